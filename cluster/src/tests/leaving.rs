@@ -114,9 +114,8 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
     let told = cluster.leader().condition.warnings().lines().join("\n");
     assert!(told.contains("s ahead of the others"), "{told}");
 
-    for node in others {
-        cluster.leader().members.uncordon(&cluster.invocation(), node).await.unwrap();
-    }
+    // Only one: it may lead before a second could be uncordoned here.
+    cluster.leader().members.uncordon(&cluster.invocation(), others[0]).await.unwrap();
     cluster
         .until("a node whose clock is right leads", |cluster| {
             cluster.nodes.values().any(|node| node.is_leader() && node.node_id() != wrong)
