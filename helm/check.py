@@ -31,6 +31,8 @@ FIRST_CHART = pathlib.Path(__file__).resolve().parent / "released" / "strongroom
 CONFIGURATION = CHART.parent.parent / "docs" / "configuration.md"
 # `strongroom init` hands out the first token; pods log to stderr, and keep their names when they move.
 UNUSED = {"bootstrap.token_file", "log.file", "peers.moved"}
+# A pod has one volume, whose size limits the audit log.
+UNUSED |= {"audit.dir", "audit.size_max", "audit.name", "audit.segment_leaves"}
 
 
 def main() -> int:

@@ -91,4 +91,27 @@ impl Tokens {
             Err(error) => Err(error),
         }
     }
+
+    /// The tokens that have a leaf since a member joined: it may have seen them.
+    pub async fn seen_by(
+        &self,
+        invocation: &Invocation,
+        node: terms::NodeId,
+    ) -> Result<Seen<Vec<Token>>, Error> {
+        let seen = self.lane.look::<ReadTokens, _>(invocation, |view| {
+            let member =
+                view::member(view, node)?.ok_or_else(|| Error::NotFound(format!("node {node}")))?;
+            let mut seen = Vec::new();
+            for token in view::tokens(view)? {
+                // The time is kept to the second.
+                if view::token_use(view, token.id)?
+                    .is_some_and(|at| at.plus(Span(1_000)) >= member.joined_at)
+                {
+                    seen.push(token);
+                }
+            }
+            Ok(seen)
+        });
+        seen.await
+    }
 }

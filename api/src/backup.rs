@@ -19,7 +19,12 @@ pub(crate) async fn make(edge: Edge<Services>, call: Call) -> Result<Streamed, R
         let piece = pieces.recv().await?;
         Some((piece, pieces))
     });
-    Ok(Streamed { index, bytes, body: Body::from_stream(pieces) })
+    Ok(Streamed {
+        index: Some(index),
+        media_type: wire::OCTETS,
+        bytes: Some(bytes),
+        body: Body::from_stream(pieces),
+    })
 }
 
 pub(crate) async fn tombstones(edge: Edge<Services>, call: Call) -> Answer {

@@ -94,7 +94,7 @@ impl Call {
         KitId::parse(self.segment("id")).ok_or_else(|| Refusal::not_found("no such recovery kit"))
     }
 
-    fn segment(&self, name: &str) -> &str {
+    pub(crate) fn segment(&self, name: &str) -> &str {
         find(&self.path, name).unwrap_or_default()
     }
 

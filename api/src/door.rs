@@ -4,6 +4,7 @@
 mod body;
 
 use std::future::Future;
+use std::net::IpAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +16,10 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::Response;
 use bytes::Bytes;
-use decision::Seams;
+use decision::{Ending, Error, Seams, Trace};
 use edge::asks::Authenticate;
-use edge::{Ask, Credential, Edge, Kind, Node, Reach};
-use terms::OperationId;
+use edge::{Ask, Credential, Edge, Kind, Node, Reach, Record};
+use terms::{KeyName, OperationId};
 use tokio::time::Instant;
 use tracing::debug;
 use wire::Code;
@@ -99,6 +100,7 @@ pub(crate) struct Door<N> {
 pub(crate) struct Identity {
     pub(crate) request_id: HeaderValue,
     operation: OperationId,
+    trace: Trace,
 }
 
 impl<N: Node> Door<N>
@@ -125,12 +127,14 @@ where
             return response;
         }
         let identity = Identity::of(&parts.headers, self.edge.node().seams());
+        let source = source(&parts);
         let conditions = Conditions::of(&parts.method, &parts.headers);
         let answer = contained(self.answer(line, parts, body, &identity, began, handler)).await;
         let answer = answer.and_then(|reply| conditions?.settle(reply));
         let reply = answer.unwrap_or_else(|refusal| refusal.reply(identity.text()));
         line.note(&identity, reply.status, began);
-        line.marked(reply.into_response(identity.request_id, self.edge.node().id()))
+        let response = line.marked(reply.into_response(identity.request_id, self.edge.node().id()));
+        self.audited(response, &identity.trace, source)
     }
 
     /// A caller's request for a stream. It is answered here, and never comes from another node.
@@ -142,15 +146,55 @@ where
     ) -> Response {
         let began = Instant::now();
         let (parts, body) = request.into_parts();
+        let source = source(&parts);
         let identity = Identity::of(&parts.headers, self.edge.node().seams());
         let answer = contained(self.answer(line, parts, body, &identity, began, handler)).await;
         let answer = answer.map_err(|refusal| refusal.reply(identity.text()));
         let status = answer.as_ref().map_or_else(|reply| reply.status, |_| StatusCode::OK);
         line.note(&identity, status, began);
         let node = self.edge.node().id();
-        match answer {
+        let response = match answer {
             Ok(streamed) => line.marked(streamed.into_response(identity.request_id, node)),
             Err(reply) => reply.into_response(identity.request_id, node),
+        };
+        self.audited(response, &identity.trace, source)
+    }
+
+    /// A known caller gets the receipt; a stranger is counted.
+    fn audited(&self, mut response: Response, trace: &Trace, source: Option<IpAddr>) -> Response {
+        if response.status() == StatusCode::UNAUTHORIZED {
+            self.edge.node().count_stranger(source);
+        } else if let Some(leaf) = trace.leaf() {
+            response.headers_mut().insert(wire::header::AUDIT, leaf.into());
+        }
+        response
+    }
+
+    /// Authenticates the caller of a request that is refused here. A value out of range gets a record.
+    async fn refuse(
+        &self,
+        line: &Line,
+        headers: &Headers,
+        parts: &mut Parts,
+        code: Code,
+    ) -> Result<(), Refusal> {
+        let refusal = if code == Code::NotFound {
+            Error::NotFound(String::new())
+        } else {
+            Error::Invalid(String::new())
+        };
+        if !matches!(code, Code::InvalidArgument | Code::NotFound) || !self.edge.node().is_audited()
+        {
+            return Ok(self.edge.authenticate(&headers.request()).await?);
+        }
+        let name = path_parameters(parts).await?.into_iter().find(|(part, _)| part == "name");
+        let key = name.and_then(|(_, name)| KeyName::new(name.as_str()).ok());
+        let dry_run =
+            parts.uri.query().is_some_and(|query| query.split('&').any(|it| it == "dry_run=true"));
+        let record = Record { action: line.route.action, key, ending: Ending::Refused(refusal) };
+        match self.edge.ask(&edge::Request { dry_run, ..headers.request() }, &record).await {
+            Err(refusal @ edge::Refusal::Failed(Error::Unauthenticated)) => Err(refusal.into()),
+            Ok(_) | Err(_) => Ok(()),
         }
     }
 
@@ -189,6 +233,7 @@ where
             identity.operation,
             began + self.request_timeout,
         )?;
+        headers.trace = identity.trace.clone();
         if line.route.kind != Kind::Node && headers.credential == Credential::None {
             return Err(Problem::because(Code::Unauthenticated, NO_CREDENTIAL).into());
         }
@@ -204,7 +249,7 @@ where
         };
         match answer.await {
             Err(Refusal::Unread(problem)) if line.route.kind != Kind::Node => {
-                self.edge.authenticate(&headers.request()).await?;
+                Box::pin(self.refuse(line, &headers, &mut parts, problem.told.code)).await?;
                 Err(Refusal::Problem(problem))
             }
             Err(Refusal::Elsewhere { address }) => Err(redirect(&address, &uri)),
@@ -262,6 +307,7 @@ impl<N: Node> Callers for Edge<N> {
     }
 
     fn turn_away(&self, headers: &HeaderMap, problem: wire::Problem) -> Response {
+        self.node().count_stranger(None);
         let identity = Identity::of(headers, self.node().seams());
         Problem::of(problem)
             .reply(identity.text())
@@ -279,7 +325,7 @@ impl Identity {
         let request_id = headers::request_id(headers).cloned().unwrap_or_else(|| {
             HeaderValue::try_from(hex::encode(ids[0])).expect("hexadecimal digits are a header")
         });
-        Self { request_id, operation: OperationId(ids[1]) }
+        Self { request_id, operation: OperationId(ids[1]), trace: Trace::default() }
     }
 
     pub(crate) fn text(&self) -> &str {
@@ -307,6 +353,10 @@ fn redirect(address: &str, uri: &Uri) -> Refusal {
         |error| Refusal::internal(format!("the leader's address: {error}")),
         Refusal::Redirect,
     )
+}
+
+fn source(parts: &Parts) -> Option<IpAddr> {
+    parts.extensions.get::<Connection>()?.source
 }
 
 fn wants_redirect(headers: &HeaderMap) -> bool {

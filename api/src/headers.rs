@@ -26,6 +26,7 @@ const IDEMPOTENCY_KEY_MAX: usize = 255;
 /// What the headers of a request say, or what another node read from them.
 #[derive(Clone, Debug)]
 pub(crate) struct Headers {
+    pub(crate) trace: decision::Trace,
     pub(crate) credential: Credential,
     pub(crate) source: Option<IpAddr>,
     pub(crate) request_id: String,
@@ -45,6 +46,7 @@ impl Headers {
         deadline: Instant,
     ) -> Result<Self, Refusal> {
         Ok(Self {
+            trace: decision::Trace::default(),
             credential: credential(only(headers, &AUTHORIZATION)?, &connection.certificates)?,
             source: connection.source,
             request_id: request_id.to_owned(),
@@ -71,6 +73,7 @@ impl Headers {
     /// The request that they belong to, before anything else of it is known.
     pub(crate) fn request(&self) -> Request {
         Request {
+            trace: self.trace.clone(),
             credential: self.credential.clone(),
             source: self.source,
             signed: None,

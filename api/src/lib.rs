@@ -11,6 +11,7 @@
 #![forbid(unsafe_code)]
 
 mod answer;
+mod audit_log;
 mod backup;
 mod batch;
 mod call;

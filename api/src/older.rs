@@ -140,6 +140,7 @@ impl Head {
 
     pub(crate) fn into_headers(self, now: Instant) -> Headers {
         Headers {
+            trace: decision::Trace::default(),
             credential: match self.credential {
                 Shown::None => Credential::None,
                 Shown::Bearer { digest } => Credential::Digest(digest),

@@ -48,6 +48,8 @@ pub(crate) struct Problem {
     cause: Option<String>,
     /// The body came in a coding; another media type is not meant.
     is_coded: bool,
+    /// What is not found will be there soon.
+    is_early: bool,
 }
 
 impl Problem {
@@ -65,8 +67,12 @@ impl Problem {
         Self { is_coded: true, ..Self::because(Code::UnsupportedMediaType, detail) }
     }
 
+    pub(crate) fn not_yet(detail: &str) -> Self {
+        Self { is_early: true, ..Self::because(Code::NotFound, detail) }
+    }
+
     pub(crate) fn of(told: wire::Problem) -> Self {
-        Self { told, cause: None, is_coded: false }
+        Self { told, cause: None, is_coded: false, is_early: false }
     }
 
     fn internal(cause: String) -> Self {
@@ -78,7 +84,8 @@ impl Problem {
         self.told.request_id = Some(request_id.to_owned());
         PROBLEMS[ProblemCode(self.told.code)].inc();
         self.log(request_id);
-        let retry_after = self.told.code.is_retryable().then_some(RETRY_AFTER_SECONDS);
+        let retry_after =
+            (self.is_early || self.told.code.is_retryable()).then_some(RETRY_AFTER_SECONDS);
         Reply { refuses_codings: self.is_coded, ..Reply::problem(&self.told, retry_after) }
     }
 
@@ -234,6 +241,8 @@ impl From<Error> for Problem {
             Error::Cryptographic => Self::because(Code::CryptographicFailure, NOT_OPENED),
             Error::TooFewSigners { .. } => Self::because(Code::CryptographicFailure, error.to_string()),
             Error::RateLimited(why) => Self::because(Code::RateLimited, why),
+            Error::AuditDegraded(why) => Self::because(Code::AuditDegraded, why),
+            Error::LimitReached => Self::because(Code::LimitReached, error.to_string()),
             Error::HsmUnavailable => Self::new(Code::HsmUnavailable),
             Error::StorageFull => Self::new(Code::StorageFull),
             Error::ShuttingDown => Self::new(Code::ShuttingDown),

@@ -16,24 +16,25 @@ const NODE: HeaderName = HeaderName::from_static(wire::header::NODE);
 const INDEX: HeaderName = HeaderName::from_static(wire::header::INDEX);
 const REPLAYED: HeaderName = HeaderName::from_static(wire::header::IDEMPOTENT_REPLAYED);
 
-/// An answer that is too long to be held: bytes as they come.
+/// An answer that is no JSON, or too long to be held: bytes as they come.
 #[derive(Debug)]
 pub(crate) struct Streamed {
-    pub(crate) index: u64,
+    pub(crate) index: Option<u64>,
+    pub(crate) media_type: &'static str,
     /// Fewer than these are none.
-    pub(crate) bytes: u64,
+    pub(crate) bytes: Option<u64>,
     pub(crate) body: Body,
 }
 
 impl Streamed {
     /// As HTTP, from this node.
     pub(crate) fn into_response(self, request_id: HeaderValue, node: NodeId) -> Response {
-        let Self { index, bytes, body } = self;
-        let head = Reply { index: Some(index), ..Reply::new(StatusCode::OK, Bytes::new()) };
+        let Self { index, media_type, bytes, body } = self;
+        let head = Reply { index, ..Reply::new(StatusCode::OK, Bytes::new()) };
         let mut response = head.into_response(request_id, node).map(|_| body);
         let headers = response.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static(wire::OCTETS));
-        headers.insert(CONTENT_LENGTH, HeaderValue::from(bytes));
+        headers.insert(CONTENT_TYPE, HeaderValue::from_static(media_type));
+        headers.extend(bytes.map(|bytes| (CONTENT_LENGTH, HeaderValue::from(bytes))));
         response
     }
 }

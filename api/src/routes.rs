@@ -24,8 +24,8 @@ use crate::problem::{Problem, Refusal};
 use crate::reply::{Reply, Streamed};
 use crate::route::{Route, delete, get, patch, post};
 use crate::{
-    backup, cluster, keys, kits, members, openapi, page, pages, settings, status, sys, tokens,
-    uses, versions,
+    audit_log, backup, cluster, keys, kits, members, openapi, page, pages, settings, status, sys,
+    tokens, uses, versions,
 };
 
 /// The API of one node: what it does itself, and what it takes to the leader.
@@ -102,6 +102,29 @@ pub(crate) fn table() -> Table<Services> {
         .on(get("/v1/tokens", Action::ListTokens, "List the bearer tokens without their secrets")
             .query(&[page::SIZE, page::TOKEN]).answers::<wire::Tokens>(), tokens::list)
         .on(delete("/v1/tokens/{id}", Action::RevokeToken, "Revoke a bearer token"), tokens::revoke)
+        .on(get("/v1/cluster/nodes/{id}/tokens", Action::ListSeenTokens, "List the tokens that were used since a node joined")
+            .answers::<wire::Tokens>(), tokens::seen)
+        // Audit
+        .on(get("/v1/audit", Action::ShowAudit, "Show the audit log and its copies")
+            .answers::<wire::AuditStatus>(), audit_log::show)
+        .on(get("/v1/audit/entries", Action::SearchAudit, "Search the audit log")
+            .query(audit_log::SEARCH).answers::<wire::AuditEntries>(), audit_log::search)
+        .on(get("/v1/audit/entries/{leaf}", Action::ShowAuditEntry, "Show one record")
+            .answers::<wire::AuditEntry>(), audit_log::entry)
+        .stream(get("/v1/audit/entries/{leaf}/proof", Action::ProveAuditEntry, "Prove that a record is in the log (c2sp.org/tlog-proof)")
+            .query(&[audit_log::WAIT]).streams(audit_log::TEXT), audit_log::proof)
+        .stream(get("/v1/audit/tail", Action::TailAudit, "Follow the audit log for up to 10 minutes")
+            .query(&[audit_log::AFTER]).streams(wire::JSON_LINES), audit_log::tail)
+        .stream(get("/v1/audit/checkpoint", Action::ShowCheckpoint, "The newest checkpoint (c2sp.org/tlog-checkpoint)")
+            .query(&[audit_log::COSIGNED, audit_log::WAIT]).streams(audit_log::TEXT), audit_log::checkpoint)
+        .stream(get("/v1/audit/tile/{tile}", Action::ShowTile, "A tile of hashes or of entries (c2sp.org/tlog-tiles)")
+            .streams(wire::OCTETS), audit_log::tile)
+        .on(get("/v1/audit/consistency", Action::ProveConsistency, "Prove that the log only grew")
+            .query(audit_log::SIZES).answers::<wire::AuditConsistency>(), audit_log::consistency)
+        .on(get("/v1/audit/signers", Action::ShowAuditSigners, "The operators' statements about those who cosign")
+            .answers::<wire::AuditSigners>(), audit_log::signers)
+        .on(post("/v1/audit/tag", Action::TagText, "What a text looks like in records")
+            .takes::<wire::AuditText>().answers::<wire::AuditTags>(), audit_log::tag)
         // Keys
         .on(post("/v1/keys", Action::CreateKey, "Create a key")
             .takes::<wire::CreateKey>().creates::<wire::Key>(), keys::create)
@@ -239,7 +262,8 @@ where
         if let Some(path) = route.namespaced() {
             self.router = self.router.route(&path, serve.clone());
         }
-        self.router = self.router.route(route.path, serve);
+        // The path of a tile has slashes, which OpenAPI can not say.
+        self.router = self.router.route(&route.path.replace("{tile}", "{*tile}"), serve);
         self.routes.push(route);
         self
     }

@@ -26,7 +26,7 @@ pub(crate) async fn update(edge: Edge<Services>, call: Call) -> Answer {
 }
 
 fn rendered(
-    ClusterSettings { settings, kek, certificate_names, development }: &ClusterSettings,
+    ClusterSettings { settings, kek, certificate_names, development, audit }: &ClusterSettings,
 ) -> Answer {
     Reply::json(&wire::Settings {
         min_destruction_after: wire::Span(settings.min_destruction_after.0),
@@ -36,6 +36,16 @@ fn rendered(
         rewrap_rate: kek.rewrap_rate,
         certificate_names: certificate_names.iter().cloned().collect(),
         development: *development,
+        audit: Some(wire::AuditSettings {
+            reads: if audit.counts_reads {
+                wire::AuditReads::Counted
+            } else {
+                wire::AuditReads::Noted
+            },
+            retention: wire::AuditRetention(audit.retention),
+            checkpoint_interval: wire::Span(audit.checkpoint_interval.0),
+            cosign_interval: wire::Span(audit.cosign_interval.0),
+        }),
     })
 }
 
@@ -62,8 +72,24 @@ fn settings_patch(body: &wire::SettingsPatch) -> Result<ClusterSettingsPatch, Re
                 .transpose()?,
             development: patched(&body.development, false),
         },
+        audit: audit_patch(&body.audit)?,
         consent: signed.map(|(statement, by)| Consent { statement: statement.0, signatures: by.0 }),
     })
+}
+
+fn audit_patch(
+    patch: &Patch<wire::AuditSettingsPatch>,
+) -> Result<Option<domain::AuditSettingsPatch>, Refusal> {
+    match patch {
+        Patch::Keep => Ok(None),
+        Patch::Clear => Err(Refusal::invalid("`audit` is not reset as a whole: name its fields")),
+        Patch::Set(it) => Ok(Some(domain::AuditSettingsPatch {
+            counts_reads: it.reads.map(|reads| reads == wire::AuditReads::Counted),
+            retention: it.retention.map(|retention| retention.0),
+            checkpoint_interval: it.checkpoint_interval.map(render::span),
+            cosign_interval: it.cosign_interval.map(render::span),
+        })),
+    }
 }
 
 fn hosts(names: &[String]) -> Result<BTreeSet<String>, Refusal> {

@@ -31,6 +31,17 @@ pub(crate) async fn list(edge: Edge<Services>, call: Call) -> Answer {
     })
 }
 
+pub(crate) async fn seen(edge: Edge<Services>, call: Call) -> Answer {
+    let seen =
+        edge.ask(&call.request, &edge::asks::ListSeenTokens { node: call.node_id()? }).await?;
+    Reply::seen(seen, |tokens| {
+        Reply::json(&wire::Tokens {
+            tokens: tokens.into_iter().map(rendered).collect(),
+            next_page_token: None,
+        })
+    })
+}
+
 pub(crate) async fn revoke(edge: Edge<Services>, call: Call) -> Answer {
     let id = call.token_id()?;
     let revoked = edge.ask(&call.request, &RevokeToken { id }).await?;

@@ -166,6 +166,7 @@ fn told(number: u64, change: Change) -> Command {
         operation: OperationId(id(1, number)),
         by: Principal::Token(TokenId(id(4, 1))),
         idempotency: None,
+        attribution: None,
         change,
     }
 }

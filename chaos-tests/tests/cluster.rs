@@ -5,6 +5,8 @@
 //! beside the build and the cluster's folder with its logs.
 
 mod stories {
+    mod audit_history;
+    mod audit_log;
     mod backup;
     mod bad_disk;
     mod bad_input;

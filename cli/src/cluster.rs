@@ -62,9 +62,11 @@ pub enum Command {
         #[arg(long, value_name = "DURATION", default_value = "24h", requires = "wait")]
         timeout: Span,
     },
-    /// Show or replace the operators, who sign for new members
-    #[command(subcommand)]
-    Operators(crate::operators::Command),
+    /// Show or replace the operators, who sign for new members. Alone it prints their keys in PEM
+    Operators {
+        #[command(subcommand)]
+        command: Option<crate::operators::Command>,
+    },
     /// Print the CA certificates that callers must trust, in PEM
     Ca,
     /// Replace the CA that issues the nodes' certificates
@@ -89,7 +91,12 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
     // `operators public` and `operators sign` work without a cluster, so the client is built on demand.
     let client = || global.client();
     match command {
-        Command::Operators(command) => crate::operators::run(command, global).await,
+        Command::Operators { command: None } => {
+            global.show(&client()?.operators().await?, crate::operators_pem::write)
+        }
+        Command::Operators { command: Some(command) } => {
+            crate::operators::run(command, global).await
+        }
         Command::Status => global.show(&client()?.cluster().await?, describe),
         Command::JoinToken(token) => {
             let made = token.run(&client()?).await?;

@@ -57,15 +57,23 @@ pub async fn sign(
 }
 
 async fn statement(client: &Client, patch: &SettingsPatch) -> Result<SettingsStatement, Failure> {
-    let (cluster, in_force) =
-        (client.cluster().await?, client.settings().await?.min_destruction_after);
+    let (cluster, in_force) = (client.cluster().await?, client.settings().await?);
     let wait =
         if let Patch::Set(wait) = patch.min_destruction_after { Some(Span(wait.0)) } else { None };
+    let mut allows = Loosening::of(
+        Span(in_force.min_destruction_after.0),
+        wait,
+        Some(patch.development == Patch::Set(true)),
+    );
+    if let (Some(in_force), Patch::Set(wanted)) = (in_force.audit, &patch.audit) {
+        allows
+            .extend(Loosening::of_retention(in_force.retention.0, wanted.retention.map(|it| it.0)));
+    }
     let strange = || Failure::local("the server's ids are not 32 hexadecimal digits");
     Ok(SettingsStatement {
         lineage: Lineage::parse(&cluster.lineage_id).ok_or_else(strange)?,
         cluster: ClusterId::parse(&cluster.cluster_id).ok_or_else(strange)?,
-        allows: Loosening::of(Span(in_force.0), wait, Some(patch.development == Patch::Set(true))),
+        allows,
         expires_at: Time(wire::Time::now().0).plus(VALID),
     })
 }

@@ -8,6 +8,7 @@
 // They panic when nobody reads: `| head` is no failure.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
+mod audit_log;
 pub mod backup;
 mod bench;
 mod choice;
@@ -27,6 +28,7 @@ pub mod kit;
 mod node;
 mod notice;
 mod operators;
+mod operators_pem;
 mod output;
 mod overview;
 mod page;
@@ -86,6 +88,9 @@ pub enum Command {
     RecoveryKit(Box<kit::Command>),
     /// Back up the whole state, or verify a backup
     Backup(Box<backup::Backup>),
+    /// Read, export and verify the audit log
+    #[command(subcommand)]
+    Audit(Box<audit_log::Command>),
     /// Print random bytes
     Random(random::Random),
     /// Measure throughput and latency
@@ -123,6 +128,7 @@ pub fn run(command: Command, global: Global) -> Running {
             Command::Operator(command) => grant::run(*command),
             Command::RecoveryKit(command) => kit::run(*command, &global).await,
             Command::Backup(backup) => backup::run(*backup, &global).await,
+            Command::Audit(command) => audit_log::run(*command, &global).await,
             Command::Random(random) => random::run(random, &global).await,
             Command::Bench(bench) => bench::run(bench, &global).await,
             Command::Completions { shell } => completions(shell, own_commands()),

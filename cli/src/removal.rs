@@ -48,7 +48,7 @@ impl Evict {
         let Member { id, name, .. } = find(client, &node).await?;
         confirm(&format!("Remove {name} and rotate every key that its HSM could open?"), yes)?;
         client.evict_lost(id, force).await?;
-        notice(SEEN_TOKENS);
+        tell_seen_tokens(client, id).await;
         notice(format!("removed {name}; `cluster exposed {id}` lists what its HSM can open"));
         Ok(())
     }
@@ -59,7 +59,7 @@ impl Remove {
         let Member { id, name, admits } = find(client, &self.node).await?;
         confirm(&format!("Remove {name} permanently?"), self.yes)?;
         client.remove_node(id, self.force).await?;
-        notice(SEEN_TOKENS);
+        tell_seen_tokens(client, id).await;
         if admits {
             notice(
                 "every new member now needs an approval, so that the removed node cannot return by \
@@ -86,4 +86,12 @@ async fn find(client: &Client, node: &NodeArgument) -> Result<Member, Failure> {
     let name = known.map_or_else(|| format!("node {id}"), described);
     let admits = status.installation.is_some_and(|installation| installation.grant.is_some());
     Ok(Member { id, name, admits })
+}
+
+/// The node is removed whether or not the list can be had.
+async fn tell_seen_tokens(client: &Client, node: NodeId) {
+    notice(SEEN_TOKENS);
+    for token in client.tokens_seen_by(node).await.into_iter().flat_map(|seen| seen.tokens) {
+        notice(format!("  used since, by the audit log: {} ({})", token.id, token.name));
+    }
 }

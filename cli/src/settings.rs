@@ -39,6 +39,12 @@ pub struct SetSettings {
     /// must sign
     #[arg(long, value_name = "BOOL")]
     development: Option<bool>,
+    /// How long the audit log keeps records: a duration, `disk` or `forever`. To shorten it the operators must sign
+    #[arg(long, value_name = "RETENTION", value_parser = |text: &str| wire::AuditRetention::try_from(text.to_owned()))]
+    audit_retention: Option<wire::AuditRetention>,
+    /// Whether each read gets a record (`noted`), or one a minute counts them (`counted`)
+    #[arg(long, value_name = "HOW")]
+    audit_reads: Option<wire::AuditReads>,
     /// An operator's private key, for a change that needs signatures; repeat it for each one who signs here
     #[arg(
         long = "operator-key",
@@ -112,11 +118,20 @@ impl SetSettings {
     }
 
     fn may_loosen(&self) -> bool {
-        self.min_destruction_after.is_some() || self.development == Some(true)
+        self.min_destruction_after.is_some()
+            || self.audit_retention.is_some()
+            || self.development == Some(true)
     }
 
     fn patch(&self) -> SettingsPatch {
+        let none = wire::AuditSettingsPatch::default();
+        let audit = wire::AuditSettingsPatch {
+            retention: self.audit_retention,
+            reads: self.audit_reads,
+            ..none
+        };
         SettingsPatch {
+            audit: if audit == none { Patch::Keep } else { Patch::Set(audit) },
             min_destruction_after: self.min_destruction_after.map_or(Patch::Keep, Patch::Set),
             idempotency_window: self.idempotency_window.map_or(Patch::Keep, Patch::Set),
             kek_rotation_period: self.kek_rotation_period.map_or(Patch::Keep, Patch::Set),
@@ -134,15 +149,21 @@ fn table(settings: &Settings) -> Page {
         rate => rate.to_string(),
     };
     let names = settings.certificate_names.join(", ");
-    facts([
-        ("min_destruction_after", settings.min_destruction_after.to_string()),
-        ("idempotency_window", settings.idempotency_window.to_string()),
-        ("kek_rotation_period", settings.kek_rotation_period.to_string()),
-        ("kek_wraps_max", settings.kek_wraps_max.to_string()),
-        ("rewrap_rate", rewrap_rate),
-        ("certificate_names", if names.is_empty() { "-".to_owned() } else { names }),
-        ("development", settings.development.to_string()),
-    ])
+    facts(
+        [
+            ("min_destruction_after", settings.min_destruction_after.to_string()),
+            ("idempotency_window", settings.idempotency_window.to_string()),
+            ("kek_rotation_period", settings.kek_rotation_period.to_string()),
+            ("kek_wraps_max", settings.kek_wraps_max.to_string()),
+            ("rewrap_rate", rewrap_rate),
+            ("certificate_names", if names.is_empty() { "-".to_owned() } else { names }),
+            ("development", settings.development.to_string()),
+        ]
+        .into_iter()
+        .chain(settings.audit.iter().flat_map(|it| {
+            [("audit.retention", it.retention.into()), ("audit.reads", it.reads.to_string())]
+        })),
+    )
 }
 
 fn rate(text: &str) -> Result<u32, std::num::ParseIntError> {

@@ -3,6 +3,7 @@
 //! Each file below holds the calls about one kind of resource. This file holds what they share: how a
 //! read, a change and a batch are sent.
 
+mod audit_log;
 mod backups;
 mod cluster;
 mod joins;

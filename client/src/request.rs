@@ -147,6 +147,8 @@ pub struct Head {
     pub node: Option<String>,
     /// `X-Strongroom-Index`
     pub index: Option<u64>,
+    /// The leaf of the audit log that records the request.
+    pub leaf: Option<u64>,
     pub etag: Option<String>,
     /// `Idempotent-Replayed`: this is the answer to an earlier request with the same idempotency key.
     pub replayed: bool,
@@ -159,6 +161,7 @@ impl Head {
         Self {
             node: text(wire::header::NODE),
             index: text(wire::header::INDEX).and_then(|index| index.parse().ok()),
+            leaf: text(wire::header::AUDIT).and_then(|leaf| leaf.parse().ok()),
             etag: text(ETAG.as_str()),
             replayed: text(wire::header::IDEMPOTENT_REPLAYED).as_deref() == Some("true"),
             request_id: text(wire::header::REQUEST_ID),

@@ -238,6 +238,7 @@ impl Condition {
         let Inner { lane, unwrapper, .. } = &*self.0;
         // Who is about to stop is nobody to hand the leadership to.
         let healthy = unwrapper.is_healthy()
+            && lane.knows_recent_uses()
             && self.doubt().is_none()
             && !self.is_draining()
             && !self.0.notice.is_told()

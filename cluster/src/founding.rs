@@ -230,6 +230,7 @@ async fn commit(
         operation: seams.operation()?,
         by: Principal::Cluster,
         idempotency: None,
+        attribution: None,
         change,
     };
     loop {

@@ -83,6 +83,6 @@ pub use protocol::{
     ERRAND_PREFIX, LANE_PREFIX, NodeRecovery, NodeStatus, Phase, Role, Verified, Waits,
 };
 pub use roster::{Peer, Roster};
-pub use settings::{ClusterSettings, ClusterSettingsPatch, Consent, Settings};
+pub use settings::{ClusterSettings, ClusterSettingsPatch, Settings};
 pub use state::{Forbidding, WholeState};
 pub use surveyor::NodeView;

@@ -4,15 +4,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use decision::{ChangeCluster, Changed, Error, Invocation, Lane, ReadCluster, Seen};
+use decision::{ChangeCluster, Changed, Consent, Error, Invocation, Lane, ReadCluster, Seen};
 use domain::{
-    KekPolicy, KekPolicyPatch, PatchKekPolicy, PatchSafeguards, PatchSettings, Records,
-    SAFEGUARDS_FORMAT, SafeguardsPatch, view,
+    AuditSettings, AuditSettingsPatch, KekPolicy, KekPolicyPatch, PatchAuditSettings,
+    PatchKekPolicy, PatchSafeguards, PatchSettings, Records, SAFEGUARDS_FORMAT, SafeguardsPatch,
+    view,
 };
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, Time};
-use trust::signature::SETTINGS;
-use trust::{Loosening, Pinned, SettingsStatement, attribute};
+use trust::Loosening;
 
 use crate::ca::Vetting;
 use crate::roster::Roster;
@@ -34,6 +33,8 @@ pub struct ClusterSettings {
     pub kek: KekPolicy,
     pub certificate_names: BTreeSet<String>,
     pub development: bool,
+    #[serde(default)]
+    pub audit: AuditSettings,
 }
 
 /// Only what is to change.
@@ -43,15 +44,9 @@ pub struct ClusterSettingsPatch {
     pub settings: domain::SettingsPatch,
     pub kek: KekPolicyPatch,
     pub safeguards: SafeguardsPatch,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit: Option<AuditSettingsPatch>,
     pub consent: Option<Consent>,
-}
-
-/// The bytes of a [`SettingsStatement`], and 64 bytes for each operator who signed it.
-#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct Consent {
-    pub statement: Vec<u8>,
-    pub signatures: Vec<u8>,
 }
 
 impl Settings {
@@ -68,7 +63,7 @@ impl Settings {
         invocation: &Invocation,
         patch: ClusterSettingsPatch,
     ) -> Result<Changed<ClusterSettings>, Error> {
-        let ClusterSettingsPatch { settings, kek, safeguards, consent } = patch;
+        let ClusterSettingsPatch { settings, kek, safeguards, audit, consent } = patch;
         // Who may not change anything holds nobody up.
         self.lane.admit::<ChangeCluster>(invocation).await?.spend();
         let _changing = self.changing.lock().await;
@@ -80,10 +75,14 @@ impl Settings {
             cluster.filter(|it| it.format >= SAFEGUARDS_FORMAT && !before.development)
         {
             let in_force = before.settings.min_destruction_after;
-            let loosens =
+            let mut loosens =
                 Loosening::of(in_force, settings.min_destruction_after, safeguards.development);
+            loosens.extend(Loosening::of_retention(
+                before.audit.retention,
+                audit.and_then(|it| it.retention),
+            ));
             let now = self.lane.now().max(log_time);
-            check_consent(consent.as_ref(), &loosens, &self.roster.pinned(), cluster.id, now)?;
+            Consent::check(consent.as_ref(), &loosens, &self.roster.pinned(), cluster.id, now)?;
         }
         if safeguards.certificate_names.is_some() {
             // The hosts of the members are written down with the first names only.
@@ -93,7 +92,10 @@ impl Settings {
             safeguards.certificate_names.clone().unwrap_or(before.certificate_names);
         let development = safeguards.development.unwrap_or(before.development);
         // What an older format knows is said as it knows it.
-        let done = if safeguards != SafeguardsPatch::default() {
+        let done = if let Some(audit) = audit {
+            let others = PatchSafeguards { settings, kek, safeguards };
+            self.lane.commit(invocation, permit, PatchAuditSettings { others, audit }).await?
+        } else if safeguards != SafeguardsPatch::default() {
             self.lane
                 .commit(invocation, permit, PatchSafeguards { settings, kek, safeguards })
                 .await?
@@ -108,6 +110,7 @@ impl Settings {
             kek,
             certificate_names,
             development,
+            audit: before.audit.patched(&audit.unwrap_or_default()),
         });
         Ok(Changed { revision: None, ..done })
     }
@@ -120,43 +123,16 @@ impl ClusterSettings {
             kek: view::kek_policy(records)?,
             certificate_names: view::certificate_names(records)?.unwrap_or_default().listed,
             development: view::is_development(records)?,
+            audit: view::audit_settings(records)?,
         })
     }
 }
 
-fn check_consent(
-    consent: Option<&Consent>,
-    loosens: &[Loosening],
-    pinned: &Pinned,
-    cluster: ClusterId,
-    now: Time,
-) -> Result<(), Error> {
-    if loosens.is_empty() {
-        return Ok(());
-    }
-    let refused = |why: &str| {
-        Error::NeedsSignatures(format!(
-            "`min_destruction_after` below 24h and `development` need the signatures of {} of the operators: {why}",
-            pinned.operators.threshold
-        ))
-    };
-    let unsigned = || refused("`strongroom cluster settings --operator-key FILE` adds them");
-    let Consent { statement, signatures } = consent.ok_or_else(unsigned)?;
-    let signatures = attribute(&pinned.operators.keys, SETTINGS, statement, signatures);
-    let signed =
-        pinned.verify_settings(statement, &signatures).map_err(|why| refused(&why.to_string()))?;
-    if signed.cluster != cluster || signed.allows != loosens {
-        return Err(refused("the statement is about another change or another cluster"));
-    }
-    if !(now..=now.plus(SettingsStatement::VALID_MAX)).contains(&signed.expires_at) {
-        return Err(refused("the statement must expire within the next 24 hours"));
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
-    use terms::Span;
+    use terms::{ClusterId, Span, Time};
+    use trust::SettingsStatement;
+    use trust::signature::SETTINGS;
 
     use super::*;
     use crate::signed::operators;
@@ -171,7 +147,7 @@ mod tests {
         let passes = |statement: &SettingsStatement, by: &[usize], domain| {
             let statement = trust::encode(statement);
             let signatures = by.iter().flat_map(|at| keys[*at].sign(domain, &statement)).collect();
-            check_consent(
+            Consent::check(
                 Some(&Consent { statement, signatures }),
                 &good.allows,
                 &pinned,

@@ -208,6 +208,9 @@ impl Cluster {
         let mut id = [0; 16];
         crypto::random(&mut id).unwrap();
         Invocation {
+            action: terms::Action::ShowCluster,
+            attempt: 1,
+            trace: decision::Trace::default(),
             credential: Credential::Bearer { digest: crypto::sha256(self.token.as_bytes()) },
             request_id: "test".into(),
             operation: OperationId(id),

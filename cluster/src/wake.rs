@@ -27,9 +27,12 @@ impl Subscriber for Wake {
             Change::Cluster(change) => !matches!(change, ClusterChange::Tick(_)),
             // Blobs are re-wrapped in many small changes, by the one who is awake.
             Change::Kek(change) => !matches!(change, KekChange::Rewrap(_)),
-            Change::Key(_) | Change::Access(_) | Change::Authority(_) | Change::Succession(_) => {
-                false
-            }
+            Change::Key(_)
+            | Change::Audit(_)
+            | Change::Use(_)
+            | Change::Access(_)
+            | Change::Authority(_)
+            | Change::Succession(_) => false,
         };
         if work {
             self.call();

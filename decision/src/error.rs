@@ -59,6 +59,11 @@ pub enum Error {
     /// No role allows it without the operators.
     #[error("{0}")]
     NeedsSignatures(String),
+    /// No result leaves without its record.
+    #[error("{0}")]
+    AuditDegraded(String),
+    #[error("this version of the key has encrypted as many messages as is safe: rotate the key")]
+    LimitReached,
 }
 
 impl From<domain::Broken> for Error {
@@ -124,6 +129,33 @@ impl From<Reject> for Error {
 }
 
 impl Error {
+    /// Its reason in the audit log. `None` where it is no answer to a known caller, or not the last one.
+    pub fn reason(&self) -> Option<&'static str> {
+        Some(match self {
+            Self::Unauthenticated
+            | Self::NotLeader { .. }
+            | Self::ShuttingDown
+            | Self::OutcomeUnknown => return None,
+            Self::Forbidden | Self::NeedsSignatures(_) => "forbidden",
+            Self::NotFound(_) => "not_found",
+            Self::AlreadyExists(_) => "already_exists",
+            Self::WrongState(_) => "wrong_state",
+            Self::AlreadyDone { .. } => "already_done",
+            Self::RevisionMismatch => "revision_mismatch",
+            Self::Invalid(_) => "invalid_argument",
+            Self::UnsupportedForKey(_) => "unsupported_for_key",
+            Self::IdempotencyKeyReused => "idempotency_key_reused",
+            Self::Cryptographic | Self::TooFewSigners { .. } => "cryptographic_failure",
+            Self::RateLimited(_) => "rate_limited",
+            Self::HsmUnavailable => "hsm_unavailable",
+            Self::StorageFull => "storage_full",
+            Self::Internal(_) => "internal",
+            Self::DryRun => "dry_run",
+            Self::AuditDegraded(_) => "audit_degraded",
+            Self::LimitReached => "limit_reached",
+        })
+    }
+
     /// For what a key in this state does not allow, and what would change that.
     pub fn of_key_state(state: KeyState) -> Self {
         let why = match state {

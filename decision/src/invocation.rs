@@ -2,13 +2,13 @@
 
 use std::net::IpAddr;
 
-use domain::Idempotency;
+use domain::{Attribution, Idempotency};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use terms::{Lineage, Namespace, OperationId, Revision};
+use terms::{Action, Lineage, Namespace, NodeId, OperationId, Revision};
 use tokio::time::Instant;
 
-use crate::Precondition;
+use crate::{Precondition, Trace};
 
 /// What the caller showed. Of a bearer token the state knows the digest alone.
 #[derive(Clone, Debug, PartialEq)]
@@ -34,6 +34,10 @@ pub struct IdempotencyKey {
 /// One request, apart from what it asks for.
 #[derive(Clone, Debug)]
 pub struct Invocation {
+    pub action: Action,
+    /// From 1, and one more after each attempt whose outcome the edge did not learn.
+    pub attempt: u16,
+    pub trace: Trace,
     pub credential: Credential,
     pub request_id: String,
     /// Made by the edge, and kept when the edge repeats the request at another leader: a change that
@@ -52,12 +56,18 @@ pub struct Invocation {
 /// Where a request comes from, as the node says that received it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Origin {
+    pub edge: NodeId,
     pub source: Option<IpAddr>,
     /// The bytes that the caller signed, where its protocol has it sign.
     pub signed: Option<Vec<u8>>,
 }
 
 impl Invocation {
+    pub(crate) fn attribution(&self, details: Vec<(String, String)>) -> Attribution {
+        let Self { action, attempt, origin: Origin { edge, source, .. }, .. } = *self;
+        Attribution { action, attempt, request_id: self.request_id.clone(), edge, source, details }
+    }
+
     /// The fingerprint is keyed by the lineage: equal requests of two clusters do not show as equal.
     pub(crate) fn idempotency(&self, lineage: Lineage) -> Option<Idempotency> {
         self.idempotency.as_ref().map(|IdempotencyKey { key, fingerprint }| Idempotency {

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use domain::{KekEpoch, Records, view};
@@ -11,8 +12,13 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use crate::first_token::FirstToken;
-use crate::permit::authorize;
-use crate::{Credential, Error, Invocation, LogTime, NodeInfo, Permit, Seams, Seen, Sight, Verb};
+use crate::permit::{authenticate, authorize};
+use crate::release::Release;
+use crate::tagger::Tags;
+use crate::{
+    Caller, Counts, Credential, Direct, Error, Invocation, LogTime, NodeInfo, Permit, Seams, Seen,
+    Sight, Tagger, Verb,
+};
 
 /// How long a leader may look for its quorum.
 const BARRIER: Duration = Duration::from_secs(1);
@@ -26,7 +32,11 @@ struct Inner {
     node: NodeInfo,
     lineage: Lineage,
     seams: Seams,
-    log_time: LogTime,
+    release: Arc<Release>,
+    tags: Tags,
+    counts: Counts,
+    /// The audit log has begun, which is for good.
+    is_audited: AtomicBool,
     first_token: FirstToken,
 }
 
@@ -38,8 +48,19 @@ impl fmt::Debug for Lane {
 
 impl Lane {
     pub fn new(replica: Replica, node: NodeInfo, lineage: Lineage, seams: Seams) -> Self {
-        let (log_time, first_token) = (LogTime::default(), FirstToken::default());
-        Self(Arc::new(Inner { replica, node, lineage, seams, log_time, first_token }))
+        let release = Release::new(replica.clone(), seams.clone(), node.id);
+        let (tags, counts, is_audited, first_token) = Default::default();
+        Self(Arc::new(Inner {
+            replica,
+            node,
+            lineage,
+            seams,
+            release,
+            tags,
+            counts,
+            is_audited,
+            first_token,
+        }))
     }
 
     pub fn replica(&self) -> &Replica {
@@ -68,7 +89,46 @@ impl Lane {
     }
 
     pub fn log_time(&self) -> &LogTime {
-        &self.0.log_time
+        &self.0.release.log_time
+    }
+
+    pub(crate) fn releasing(&self) -> &Arc<Release> {
+        &self.0.release
+    }
+
+    pub fn counts(&self) -> &Counts {
+        &self.0.counts
+    }
+
+    pub fn tag_with(&self, tagger: Arc<dyn Tagger>) {
+        self.0.tags.set(tagger);
+    }
+
+    pub fn tag(&self, text: &[u8]) -> audit::Tag {
+        self.0.tags.of(text)
+    }
+
+    /// Whether this node's state has an audit log.
+    pub fn is_audited(&self) -> bool {
+        if !self.0.is_audited.load(Ordering::Relaxed)
+            && self.0.replica.read(|view| matches!(view::audit_head(view), Ok(Some(_))))
+        {
+            self.0.is_audited.store(true, Ordering::Relaxed);
+        }
+        self.0.is_audited.load(Ordering::Relaxed)
+    }
+
+    /// Whether this node could tell a repeated use from a new one. Without that it serves none.
+    pub fn knows_recent_uses(&self) -> bool {
+        self.0.release.recent.is_complete()
+    }
+
+    /// Reads the recent uses from the audit files, if they are not known and the files have them.
+    pub async fn learn_recent_uses(&self) {
+        if !self.knows_recent_uses() {
+            let (recent, files) = (Arc::clone(&self.0.release.recent), self.0.replica.audit());
+            drop(tokio::task::spawn_blocking(move || recent.fill(&files)).await);
+        }
     }
 
     /// Returns when a caller uses the first token of a cluster that founded itself.
@@ -113,7 +173,15 @@ impl Lane {
     ///
     /// The barrier begins after the request arrived, so a revocation that was acknowledged before is
     /// in the view (promise P3).
-    pub async fn facts<V: Verb, T>(
+    pub async fn facts<V: Direct, T>(
+        &self,
+        invocation: &Invocation,
+        look: impl FnOnce(&Sight<'_>) -> Result<T, Error>,
+    ) -> Result<(Permit<V>, Seen<T>), Error> {
+        self.behind_barrier(invocation, look).await
+    }
+
+    pub(crate) async fn behind_barrier<V: Verb, T>(
         &self,
         invocation: &Invocation,
         look: impl FnOnce(&Sight<'_>) -> Result<T, Error>,
@@ -134,7 +202,7 @@ impl Lane {
     ///
     /// What is refused is not committed, so it is looked at again after a barrier; `look` may be
     /// called twice.
-    pub async fn facts_to_commit<V: Verb, T>(
+    pub async fn facts_to_commit<V: Direct, T>(
         &self,
         invocation: &Invocation,
         look: impl Fn(&Sight<'_>) -> Result<T, Error>,
@@ -150,7 +218,7 @@ impl Lane {
     }
 
     /// A read.
-    pub async fn look<V: Verb, T>(
+    pub async fn look<V: Direct, T>(
         &self,
         invocation: &Invocation,
         look: impl FnOnce(&Sight<'_>) -> Result<T, Error>,
@@ -160,13 +228,13 @@ impl Lane {
     }
 
     /// The right alone, for what needs no facts.
-    pub async fn admit<V: Verb>(&self, invocation: &Invocation) -> Result<Permit<V>, Error> {
+    pub async fn admit<V: Direct>(&self, invocation: &Invocation) -> Result<Permit<V>, Error> {
         Ok(self.facts::<V, ()>(invocation, |_| Ok(())).await?.0)
     }
 
     /// The right alone, on this node's own state: for a node that does not lead, and has just caught
     /// up with the leader.
-    pub fn admit_here<V: Verb>(&self, invocation: &Invocation) -> Result<Permit<V>, Error> {
+    pub fn admit_here<V: Direct>(&self, invocation: &Invocation) -> Result<Permit<V>, Error> {
         let decide = |view: &View<'_>| self.decide(view, invocation, |_| Ok(()));
         self.0.replica.read(decide).map(|(permit, ())| permit)
     }
@@ -182,14 +250,27 @@ impl Lane {
         invocation: &Invocation,
         look: impl FnOnce(&Sight<'_>) -> Result<T, Error>,
     ) -> Result<(Permit<V>, T), Error> {
-        let sight = Sight::new(view, view.index());
-        let caller = authorize::<V>(&sight, invocation, self.now())?;
-        let value = look(&sight)?;
-        let first_token = &self.0.first_token;
-        if !first_token.is_settled() && self.is_leader() {
-            first_token.notice(view, &caller.principal);
+        let caller = self.identify(view, invocation)?;
+        authorize(&caller, V::ALLOWED)?;
+        let value = look(&Sight::new(view))?;
+        self.notice_first_token(view, &caller);
+        Ok((Permit::new(caller), value))
+    }
+
+    pub(crate) fn identify(
+        &self,
+        records: &impl Records,
+        invocation: &Invocation,
+    ) -> Result<Caller, Error> {
+        let caller = authenticate(records, &invocation.credential, self.now())?;
+        invocation.trace.lock().caller = Some(caller.clone());
+        Ok(caller)
+    }
+
+    pub(crate) fn notice_first_token(&self, view: &View<'_>, caller: &Caller) {
+        if !self.0.first_token.is_settled() && self.is_leader() {
+            self.0.first_token.notice(view, &caller.principal);
         }
-        Ok((Permit::new(caller, sight.into_evidence()), value))
     }
 }
 

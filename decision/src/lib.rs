@@ -5,35 +5,57 @@
 //! caller on it, and lets the verb read its facts from the same view. What comes back is a [`Permit`],
 //! which can be spent once, on what it permits.
 //!
+//! A use of a key needs no such proof beforehand. Its result is [`Held`] until its record is committed, and
+//! `apply` has found that all the decision rested on still holds ([`Lane::release`]).
+//!
 //! Deliberately absent: slots, key bytes and every protocol. This crate can not name `hsm` or
 //! `crypto`, and nothing else makes a `Permit` or proposes a change for a caller.
 #![forbid(unsafe_code)]
 
+mod batch;
+mod consent;
+mod counts;
 mod error;
 mod first_token;
+mod held;
 mod invocation;
 mod lane;
 mod log_time;
+mod metrics;
 mod mint;
 mod node;
 mod own_token;
 mod permit;
 mod precondition;
 mod propose;
+mod recent;
+mod record;
+mod release;
 mod rights;
 mod seams;
 mod sight;
+mod tagger;
+mod trace;
+mod uses;
 
+pub use consent::Consent;
+pub use counts::Counts;
 pub use error::Error;
+pub use held::Held;
 pub use invocation::{Changed, Credential, IdempotencyKey, Invocation, Origin, Page, Seen};
 pub use lane::{Lane, active_epoch};
 pub use log_time::{Kept, LogTime};
+pub use metrics::METRICS;
 pub use mint::{Minted, mint};
-pub use node::NodeInfo;
-pub use permit::{Caller, Permit};
+pub use node::{AuditShape, NodeInfo};
+pub use permit::Permit;
 pub use precondition::Precondition;
 pub use propose::TRIES;
 pub use raft_store::Subscriber;
+pub use record::{Ending, Nature};
 pub use rights::*;
 pub use seams::{Clock, Entropy, NoEntropy, Seams};
-pub use sight::{Evidence, Read, Sight};
+pub use sight::Sight;
+pub use tagger::Tagger;
+pub use trace::{Caller, Trace};
+pub use uses::Asking;

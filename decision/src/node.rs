@@ -14,4 +14,20 @@ pub struct NodeInfo {
     pub version: String,
     /// The newest format of the state that this node reads.
     pub format_max: u16,
+    pub audit: AuditShape,
+}
+
+/// What the audit log is like, if this node is the one to begin it.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct AuditShape {
+    /// The first part of its origin.
+    pub name: String,
+    /// A segment has 2^this leaves.
+    pub segment_level: u32,
+}
+
+impl Default for AuditShape {
+    fn default() -> Self {
+        Self { name: "strongroom".into(), segment_level: 16 }
+    }
 }

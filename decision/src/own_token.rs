@@ -3,8 +3,7 @@
 use domain::{Principal, RevokeToken};
 use terms::TokenId;
 
-use crate::permit::authenticate;
-use crate::{ChangeTokens, Changed, Error, Invocation, Lane, Permit, Sight};
+use crate::{ChangeTokens, Changed, Error, Invocation, Lane, Permit};
 
 impl Lane {
     /// Revokes the token that the request was made with; any other one is forbidden.
@@ -17,12 +16,11 @@ impl Lane {
     ) -> Result<Changed<()>, Error> {
         self.barrier().await?;
         let permit = self.replica().read(|view| {
-            let sight = Sight::new(view, view.index());
-            let caller = authenticate(&sight, &invocation.credential, self.now())?;
+            let caller = self.identify(view, invocation)?;
             if caller.principal != Principal::Token(id) {
                 return Err(Error::Forbidden);
             }
-            Ok(Permit::<ChangeTokens>::new(caller, sight.into_evidence()))
+            Ok(Permit::<ChangeTokens>::new(caller))
         })?;
         self.commit(invocation, permit, RevokeToken { id }).await
     }

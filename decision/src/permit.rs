@@ -41,7 +41,16 @@
 //! }
 //! ```
 //!
-//! And it is spent once:
+//! Keys are used only inside of `Lane::release`, which holds the result until its record is committed:
+//!
+//! ```compile_fail,E0277
+//! # use decision::{Error, Invocation, Lane, Permit, UseKeys};
+//! async fn unrecorded(lane: &Lane, invocation: &Invocation) -> Result<Permit<UseKeys>, Error> {
+//!     lane.admit::<UseKeys>(invocation).await
+//! }
+//! ```
+//!
+//! And a permit is spent once:
 //!
 //! ```compile_fail,E0382
 //! # use decision::{ChangeKeys, Error, Invocation, Lane, Permit};
@@ -56,21 +65,14 @@
 //! }
 //! ```
 
-use std::collections::BTreeSet;
 use std::marker::PhantomData;
 
 use domain::{Principal, Records, view};
 use terms::{Time, TokenRole};
 
 use crate::rights::Verb;
-use crate::{Credential, Error, Evidence, Invocation};
-
-/// An authenticated caller.
-#[derive(Clone, Debug)]
-pub struct Caller {
-    pub principal: Principal,
-    pub roles: BTreeSet<TokenRole>,
-}
+use crate::trace::Caller;
+use crate::{Credential, Error};
 
 /// Proof that this caller may do `V`. It is spent by what it permits: a change that is committed, or
 /// the unwrapping of keys.
@@ -81,22 +83,16 @@ pub struct Permit<V> {
     /// The view was current if this node leads in this term, which nothing but a commit in this
     /// very term proves. `None` after a barrier.
     term: Option<u64>,
-    evidence: Evidence,
     verb: PhantomData<V>,
 }
 
 impl<V: Verb> Permit<V> {
-    pub(crate) fn new(caller: Caller, evidence: Evidence) -> Self {
-        Self { caller, term: None, evidence, verb: PhantomData }
+    pub(crate) fn new(caller: Caller) -> Self {
+        Self { caller, term: None, verb: PhantomData }
     }
 
     pub(crate) fn only_in(self, term: u64) -> Self {
         Self { term: Some(term), ..self }
-    }
-
-    /// What was read when it was decided.
-    pub fn rests_on(&self) -> &Evidence {
-        &self.evidence
     }
 
     /// For what is done without a change.
@@ -110,15 +106,12 @@ impl<V: Verb> Permit<V> {
     }
 }
 
-/// Authenticates a caller, and checks that it may do `V`.
-pub(crate) fn authorize<V: Verb>(
-    records: &impl Records,
-    invocation: &Invocation,
-    now: Time,
-) -> Result<Caller, Error> {
-    let caller = authenticate(records, &invocation.credential, now)?;
-    let allowed = V::ALLOWED.iter().any(|role| caller.roles.contains(role));
-    if allowed { Ok(caller) } else { Err(Error::Forbidden) }
+pub(crate) fn authorize(caller: &Caller, allowed: &[TokenRole]) -> Result<(), Error> {
+    if allowed.iter().any(|role| caller.roles.contains(role)) {
+        Ok(())
+    } else {
+        Err(Error::Forbidden)
+    }
 }
 
 pub(crate) fn authenticate(
@@ -136,5 +129,9 @@ pub(crate) fn authenticate(
     if token.expires_at.is_some_and(|expires| expires <= now) {
         return Err(Error::Unauthenticated);
     }
-    Ok(Caller { principal: Principal::Token(token.id), roles: token.roles })
+    Ok(Caller {
+        principal: Principal::Token(token.id),
+        roles: token.roles,
+        valid_until: token.expires_at,
+    })
 }

@@ -1,7 +1,8 @@
 //! From a change to its committed answer.
 
 use domain::{
-    Answer, Asks, Change, Command, FORMAT_OLDEST, Principal, Receipt, ReceiptOf, Reject, view,
+    AUDIT_FORMAT, Answer, Asks, BeginAudit, Change, Command, FORMAT_OLDEST, Principal, Receipt,
+    ReceiptOf, Reject, view,
 };
 use terms::{Revision, Time};
 use tokio::time::Instant;
@@ -34,12 +35,13 @@ impl Lane {
             by: caller.principal,
             idempotency: invocation.idempotency(self.lineage()),
             change,
+            attribution: None,
         };
         match self.tell(invocation, term, command).await? {
             Ok(Changed { value, revision, replayed, index }) => {
-                // Its audit record has the same operation and index.
+                let leaf = invocation.trace.leaf();
                 let (request_id, operation) = (&*invocation.request_id, invocation.operation);
-                info!(change = what, subject, %by, request_id, %operation, index, replayed, "changed");
+                info!(change = what, subject, %by, request_id, %operation, index, leaf, replayed, "changed");
                 Ok(Ok(Changed { value: read(value)?, revision, replayed, index }))
             }
             Err(reject) => Ok(Err(reject)),
@@ -66,6 +68,16 @@ impl Lane {
         term: Option<u64>,
         mut command: Command,
     ) -> Result<Result<Changed<Receipt>, Reject>, Error> {
+        if self.has_log(invocation.deadline).await? {
+            let key = invocation
+                .idempotency
+                .as_ref()
+                .map(|it| ("idempotency_key".to_owned(), it.key.as_str()));
+            let texts = command.change.sensitive().into_iter().chain(key);
+            let tags =
+                texts.map(|(name, text)| (name, self.tag(text.as_bytes()).to_string())).collect();
+            command.attribution = Some(Box::new(invocation.attribution(tags)));
+        }
         let mut asked = false;
         loop {
             if invocation.dry_run {
@@ -79,6 +91,7 @@ impl Lane {
                 Some(term) => replica.propose_in_term(term, told, invocation.deadline).await?,
                 None => replica.propose(told, invocation.deadline).await?,
             };
+            invocation.trace.set_leaf(committed.leaf);
             match committed.outcome {
                 Ok(Answer { receipt, replayed }) => {
                     let revision = revision(&receipt);
@@ -90,6 +103,27 @@ impl Lane {
                 }
                 Err(reject) => return Ok(Err(reject)),
             }
+        }
+    }
+
+    /// Whether there is an audit log. Begins it if the format in force has one: from the switch on, no
+    /// request goes unrecorded.
+    pub async fn has_log(&self, until: Instant) -> Result<bool, Error> {
+        if self.is_audited() {
+            return Ok(true);
+        }
+        if self
+            .replica()
+            .read(|view| view::cluster(view))?
+            .is_none_or(|it| it.format < AUDIT_FORMAT)
+        {
+            return Ok(false);
+        }
+        let crate::AuditShape { name, segment_level } = self.node().audit.clone();
+        match Box::pin(self.change_cluster(BeginAudit { name, segment_level }, until)).await {
+            // Of the caller's own request nothing has happened.
+            Err(Error::OutcomeUnknown) => Err(Error::NotLeader { leader: None }),
+            begun => begun.map(|()| true),
         }
     }
 
@@ -133,7 +167,8 @@ impl Lane {
         let (operation, by) = (self.seams().operation()?, Principal::Cluster);
         let (what, subject) = (change.name(), change.subject());
         let is_routine = change.is_routine();
-        let command = Command { at, operation, by: by.clone(), idempotency: None, change };
+        let command =
+            Command { at, operation, by: by.clone(), idempotency: None, change, attribution: None };
         let committed = self.replica().propose(command, until).await?;
         match committed.outcome {
             Ok(answer) => {
@@ -141,7 +176,7 @@ impl Lane {
                 if is_routine {
                     debug!(change = what, %by, %operation, index, "changed");
                 } else {
-                    info!(change = what, subject, %by, %operation, index, "changed");
+                    info!(change = what, subject, %by, %operation, index, leaf = committed.leaf, "changed");
                 }
                 Ok(Ok(read(answer.receipt)?))
             }
@@ -189,7 +224,7 @@ impl Lane {
     /// What the change would be answered, with the state left as it is.
     fn dry_run(&self, command: &Command) -> Result<Result<Changed<Receipt>, Reject>, Error> {
         let outcome = self.replica().read(|view| {
-            let (_, outcome) = domain::apply(view, view.index() + 1, command)?;
+            let (_, outcome) = domain::apply(view, (0, view.index() + 1), command)?;
             Ok::<_, domain::Broken>(outcome)
         })?;
         match outcome {
@@ -211,6 +246,7 @@ fn revision(receipt: &Receipt) -> Option<Revision> {
         Receipt::Version { version, .. } => Some(version.revision),
         Receipt::Settings(_, revision) | Receipt::KekPolicy(_, _, revision) => Some(*revision),
         Receipt::Done
+        | Receipt::Verdicts(_)
         | Receipt::Token(_)
         | Receipt::JoinToken(_)
         | Receipt::Join(_)

@@ -40,7 +40,22 @@ verbs! {
     ReadEscrow: Operator;
     ChangeCluster: Operator;
     MakeBackup: Operator;
+    ReadAudit: Auditor;
 }
+
+/// A verb whose permit may be had without `Lane::release`: all but the uses.
+pub trait Direct: Verb {}
+
+impl Direct for BeKnown {}
+impl Direct for ReadKeys {}
+impl Direct for ChangeKeys {}
+impl Direct for ReadTokens {}
+impl Direct for ChangeTokens {}
+impl Direct for ReadCluster {}
+impl Direct for ReadEscrow {}
+impl Direct for ChangeCluster {}
+impl Direct for MakeBackup {}
+impl Direct for ReadAudit {}
 
 /// The duties that allow an action, any of which is enough. None where nobody has to be known.
 ///
@@ -49,7 +64,7 @@ verbs! {
 pub const fn duties(action: Action) -> &'static [TokenRole] {
     match action {
         Action::Live | Action::Ready | Action::Settled | Action::Health | Action::Openapi => &[],
-        Action::Authenticate => BeKnown::ALLOWED,
+        Action::Authenticate | Action::Record => BeKnown::ALLOWED,
         Action::ListKeys | Action::ShowKey | Action::ListVersions => ReadKeys::ALLOWED,
         Action::CreateKey
         | Action::UpdateKey
@@ -68,7 +83,7 @@ pub const fn duties(action: Action) -> &'static [TokenRole] {
         | Action::Reencrypt
         | Action::MakeDataKey => UseKeys::ALLOWED,
         Action::DrawRandom => DrawRandom::ALLOWED,
-        Action::ListTokens => ReadTokens::ALLOWED,
+        Action::ListTokens | Action::ListSeenTokens => ReadTokens::ALLOWED,
         Action::CreateToken | Action::RevokeToken => ChangeTokens::ALLOWED,
         Action::ShowCluster
         | Action::ListJoinTokens
@@ -96,6 +111,16 @@ pub const fn duties(action: Action) -> &'static [TokenRole] {
         | Action::PinRecoveryKit
         | Action::DropRecoveryKit => ChangeCluster::ALLOWED,
         Action::MakeBackup => MakeBackup::ALLOWED,
+        Action::ShowAudit
+        | Action::SearchAudit
+        | Action::ShowAuditEntry
+        | Action::ProveAuditEntry
+        | Action::TailAudit
+        | Action::ShowCheckpoint
+        | Action::ShowTile
+        | Action::ProveConsistency
+        | Action::ShowAuditSigners
+        | Action::TagText => ReadAudit::ALLOWED,
     }
 }
 

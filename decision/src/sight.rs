@@ -1,53 +1,52 @@
 //! One moment of the state, and what was read of it.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
-use domain::{Broken, Record, Records};
-use terms::Revision;
+use domain::{Anchor, Anchored, Broken, Record, Records};
 
-/// The view on which one request is decided. It remembers what it served.
+/// The view on which one request is decided. For a use it notes what it served: whatever the decision
+/// reads is thereby compared at the commit, and nobody has to remember to name it.
 pub struct Sight<'a> {
     records: &'a dyn Records,
-    at: Revision,
-    read: RefCell<Vec<Read>>,
-}
-
-/// Something that was read, present or not.
-#[derive(Clone, Debug, Eq, PartialEq)]
-pub enum Read {
-    /// The record of this key.
-    Record(Vec<u8>),
-    /// Records whose keys begin with `prefix`: up to `limit` of them behind `after`.
-    Range { prefix: Vec<u8>, after: Option<Vec<u8>>, limit: usize },
-}
-
-/// What a decision rests on. It holds as long as nothing of it was changed after revision `at`.
-#[derive(Clone, Debug, Default, Eq, PartialEq)]
-pub struct Evidence {
-    pub at: Revision,
-    pub read: Vec<Read>,
+    anchors: Option<RefCell<Vec<Anchor>>>,
+    has_unanchored: Cell<bool>,
 }
 
 impl<'a> Sight<'a> {
-    pub(crate) fn new(records: &'a dyn Records, index: u64) -> Self {
-        Self { records, at: Revision(index), read: RefCell::default() }
+    pub(crate) fn new(records: &'a dyn Records) -> Self {
+        Self { records, anchors: None, has_unanchored: Cell::new(false) }
     }
 
-    pub(crate) fn into_evidence(self) -> Evidence {
-        Evidence { at: self.at, read: self.read.into_inner() }
+    pub(crate) fn noting(records: &'a dyn Records) -> Self {
+        Self { anchors: Some(RefCell::default()), ..Self::new(records) }
+    }
+
+    /// `None` if something was read that `apply` can not compare.
+    pub(crate) fn into_anchors(self) -> Option<Vec<Anchor>> {
+        let mut anchors = self.anchors.filter(|_| !self.has_unanchored.get())?.into_inner();
+        anchors.sort_unstable();
+        anchors.dedup();
+        Some(anchors)
     }
 }
 
 impl std::fmt::Debug for Sight<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Sight").field("at", &self.at).finish_non_exhaustive()
+        f.debug_struct("Sight").finish_non_exhaustive()
     }
 }
 
 impl Records for Sight<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Broken> {
-        self.read.borrow_mut().push(Read::Record(key.to_vec()));
-        self.records.get(key)
+        let value = self.records.get(key)?;
+        if let Some(anchors) = &self.anchors {
+            match Anchored::of(key, value.as_deref())? {
+                Anchored::By(anchor) => anchors.borrow_mut().push(anchor),
+                Anchored::Implied => {}
+                Anchored::No => self.has_unanchored.set(true),
+            }
+        }
+        Ok(value)
     }
 
     fn scan(
@@ -56,9 +55,7 @@ impl Records for Sight<'_> {
         after: Option<&[u8]>,
         limit: usize,
     ) -> Result<Vec<Record>, Broken> {
-        let (prefix_read, after_read) = (prefix.to_vec(), after.map(<[u8]>::to_vec));
-        let range = Read::Range { prefix: prefix_read, after: after_read, limit };
-        self.read.borrow_mut().push(range);
+        self.has_unanchored.set(true);
         self.records.scan(prefix, after, limit)
     }
 }
@@ -67,17 +64,23 @@ impl Records for Sight<'_> {
 mod tests {
     use std::collections::BTreeMap;
 
+    use domain::view;
+    use terms::Namespace;
+
     use super::*;
 
     #[test]
-    fn a_view_tells_what_it_served_found_or_not() {
-        let records = BTreeMap::from([(vec![1, 1], vec![7]), (vec![1, 2], vec![8])]);
-        let sight = Sight::new(&records, 42);
-        assert_eq!(sight.get(&[1, 1]).unwrap(), Some(vec![7]));
-        assert_eq!(sight.get(&[9]).unwrap(), None);
-        assert_eq!(sight.scan(&[1], Some(&[1, 1]), 5).unwrap().len(), 1);
-        let range = Read::Range { prefix: vec![1], after: Some(vec![1, 1]), limit: 5 };
-        let read = vec![Read::Record(vec![1, 1]), Read::Record(vec![9]), range];
-        assert_eq!(sight.into_evidence(), Evidence { at: Revision(42), read });
+    fn a_use_can_rest_only_on_what_apply_compares() {
+        let records = BTreeMap::new();
+        let anchors = |look: fn(&Sight<'_>)| {
+            let sight = Sight::noting(&records);
+            look(&sight);
+            look(&sight);
+            sight.into_anchors().map(|anchors| anchors.len())
+        };
+        assert_eq!(anchors(|sight| drop(view::key(sight, &Namespace::default(), "k"))), Some(1));
+        assert_eq!(anchors(|sight| drop(view::now(sight))), Some(0));
+        assert_eq!(anchors(|sight| drop(view::settings(sight))), None);
+        assert_eq!(anchors(|sight| drop(view::tokens(sight))), None);
     }
 }

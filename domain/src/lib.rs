@@ -20,6 +20,8 @@ mod members;
 mod succession;
 #[cfg(test)]
 mod tests;
+mod trail;
+mod uses;
 
 pub use access::*;
 pub use authority::*;
@@ -32,6 +34,8 @@ pub use kits::*;
 pub use machine::*;
 pub use members::*;
 pub use succession::*;
+pub use trail::*;
+pub use uses::*;
 
 /// Questions about the records, asked of one view.
 pub mod view {
@@ -45,6 +49,8 @@ pub mod view {
     pub use crate::kits::view::*;
     pub use crate::members::view::*;
     pub use crate::succession::view::*;
+    pub use crate::trail::view::*;
+    pub use crate::uses::view::usage;
 }
 
 /// The keys of records.
@@ -58,4 +64,5 @@ pub(crate) mod at {
     pub(crate) use crate::kits::place::*;
     pub(crate) use crate::machine::memory::place::*;
     pub(crate) use crate::members::place::*;
+    pub(crate) use crate::trail::place::*;
 }

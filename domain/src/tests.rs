@@ -20,3 +20,4 @@ mod samples;
 mod succession;
 mod tokens;
 mod tombstones;
+mod trail;

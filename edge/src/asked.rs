@@ -6,7 +6,7 @@ use std::future::Future;
 use std::pin::Pin;
 
 use bytes::Bytes;
-use decision::{Error, Invocation};
+use decision::{Error, Invocation, Trace};
 use tokio::time::Instant;
 
 use crate::encoding::Unreadable;
@@ -23,10 +23,14 @@ pub(crate) trait Attempted: Send {
     /// Asks the node that this edge stands on.
     fn serve<'a>(&'a mut self, invocation: &'a Invocation) -> Serving<'a>;
 
-    fn encode(&self, request: &Request, now: Instant) -> Bytes;
+    fn encode(&self, request: &Request, attempt: u16, now: Instant) -> Bytes;
 
     /// Reads what another node answered: see [`forwarded::decode_answer`].
-    fn read(&mut self, answer: &[u8]) -> Result<Option<Result<(), Error>>, Unreadable>;
+    fn read(
+        &mut self,
+        answer: &[u8],
+        trace: &Trace,
+    ) -> Result<Option<Result<(), Error>>, Unreadable>;
 }
 
 pub(crate) struct Asked<'a, N, A: Ask<N>> {
@@ -58,12 +62,16 @@ impl<N: Sync, A: Ask<N>> Attempted for Asked<'_, N, A> {
         })
     }
 
-    fn encode(&self, request: &Request, now: Instant) -> Bytes {
-        forwarded::encode_request(request, self.ask, now)
+    fn encode(&self, request: &Request, attempt: u16, now: Instant) -> Bytes {
+        forwarded::encode_request(request, self.ask, attempt, now)
     }
 
-    fn read(&mut self, answer: &[u8]) -> Result<Option<Result<(), Error>>, Unreadable> {
-        let told = forwarded::decode_answer(answer)?;
+    fn read(
+        &mut self,
+        answer: &[u8],
+        trace: &Trace,
+    ) -> Result<Option<Result<(), Error>>, Unreadable> {
+        let told = forwarded::decode_answer(answer, trace)?;
         Ok(told.map(|told| told.map(|answer| self.answer = Some(answer))))
     }
 }

@@ -26,13 +26,24 @@ use crate::services::Services;
 /// A page of a list, and where the next one begins.
 type Listed<T> = Seen<(Vec<T>, Option<String>)>;
 
+/// No answer to a known caller goes around the audit log. `key` is what an entry has in parentheses.
+fn account<'a>(
+    services: &'a Services,
+    invocation: &'a Invocation,
+    key: Option<&'a KeyName>,
+    refusal: Option<&'a Error>,
+) -> Serving<'a, ()> {
+    let nature = kind(invocation.action).nature(invocation.action);
+    Box::pin(services.lane.account(invocation, nature, key, refusal))
+}
+
 macro_rules! asks {
     (
         not_forwarded { $($local:ident: $local_kind:ident,)* }
 
         $(
             $(#[$doc:meta])*
-            $name:ident { $($(#[$of_field:meta])* $field:ident: $type:ty),* } $kind:ident -> $answer:ty =
+            $name:ident { $($(#[$of_field:meta])* $field:ident: $type:ty),* } $kind:ident $(($key:expr))? -> $answer:ty =
                 |$services:ident, $invocation:ident| $serve:expr;
         )*
     ) => {
@@ -53,7 +64,12 @@ macro_rules! asks {
                     $invocation: &'a Invocation,
                 ) -> Serving<'a, $answer> {
                     let Self { $($field),* } = self;
-                    Box::pin(async move { $serve.await })
+                    Box::pin(async move {
+                        let answer: Result<$answer, Error> = $serve.await;
+                        let key = None$(.or(Some($key)))?;
+                        account($services, $invocation, key, answer.as_ref().err()).await?;
+                        answer
+                    })
                 }
             }
         )*
@@ -90,52 +106,64 @@ asks! {
         Health: Node,
         Openapi: Node,
         MakeBackup: Here,
+        ShowAudit: Here,
+        SearchAudit: Here,
+        ShowAuditEntry: Here,
+        ProveAuditEntry: Here,
+        TailAudit: Here,
+        ShowCheckpoint: Here,
+        ShowTile: Here,
+        ProveConsistency: Here,
+        ShowAuditSigners: Here,
+        TagText: Here,
+        // Forwarded by every kind of node, so not by this table.
+        Record: Read,
     }
 
     /// Who is that? For a request that could not be read.
     Authenticate {} Read -> () = |services, invocation| services.tokens.authenticate(invocation);
 
     // Keys
-    CreateKey { new: NewKey } Change -> Changed<Key> =
+    CreateKey { new: NewKey } Change(&new.name) -> Changed<Key> =
         |services, invocation| services.keys.create_key(invocation, new.clone());
     ListKeys { filter: KeyFilter, page: Page } Read -> Listed<Key> =
         |services, invocation| services.keys.keys(invocation, filter.clone(), page.clone());
-    ShowKey { name: KeyName } Read -> Seen<Key> =
+    ShowKey { name: KeyName } Read(name) -> Seen<Key> =
         |services, invocation| services.keys.key(invocation, name);
-    UpdateKey { name: KeyName, patch: KeyPatch } Change -> Changed<Key> =
+    UpdateKey { name: KeyName, patch: KeyPatch } Change(name) -> Changed<Key> =
         |services, invocation| services.keys.update_key(invocation, name, patch.clone());
-    RotateKey { name: KeyName } Change -> Changed<Key> =
+    RotateKey { name: KeyName } Change(name) -> Changed<Key> =
         |services, invocation| services.keys.rotate_key(invocation, name);
-    DisableKey { name: KeyName } Change -> Changed<Key> =
+    DisableKey { name: KeyName } Change(name) -> Changed<Key> =
         |services, invocation| services.keys.disable_key(invocation, name);
-    EnableKey { name: KeyName } Change -> Changed<Key> =
+    EnableKey { name: KeyName } Change(name) -> Changed<Key> =
         |services, invocation| services.keys.enable_key(invocation, name);
-    ScheduleKeyDestruction { name: KeyName, after: Option<Span> } Change -> Changed<Key> =
+    ScheduleKeyDestruction { name: KeyName, after: Option<Span> } Change(name) -> Changed<Key> =
         |services, invocation| services.keys.schedule_key_destruction(invocation, name, *after);
-    CancelKeyDestruction { name: KeyName } Change -> Changed<Key> =
+    CancelKeyDestruction { name: KeyName } Change(name) -> Changed<Key> =
         |services, invocation| services.keys.cancel_key_destruction(invocation, name);
 
     // Versions
-    ListVersions { name: KeyName, page: Page } Read -> Listed<SeenVersion> =
+    ListVersions { name: KeyName, page: Page } Read(name) -> Listed<SeenVersion> =
         |services, invocation| services.keys.versions(invocation, name, page.clone());
-    DisableVersion { name: KeyName, version: Version } Change -> Changed<KeyVersion> =
+    DisableVersion { name: KeyName, version: Version } Change(name) -> Changed<KeyVersion> =
         |services, invocation| services.keys.disable_version(invocation, name, *version);
-    EnableVersion { name: KeyName, version: Version } Change -> Changed<KeyVersion> =
+    EnableVersion { name: KeyName, version: Version } Change(name) -> Changed<KeyVersion> =
         |services, invocation| services.keys.enable_version(invocation, name, *version);
     ScheduleVersionDestruction { name: KeyName, version: Version, after: Option<Span> }
-        Change -> Changed<KeyVersion> = |services, invocation| {
+        Change(name) -> Changed<KeyVersion> = |services, invocation| {
             services.keys.schedule_version_destruction(invocation, name, *version, *after)
         };
-    CancelVersionDestruction { name: KeyName, version: Version } Change -> Changed<KeyVersion> =
+    CancelVersionDestruction { name: KeyName, version: Version } Change(name) -> Changed<KeyVersion> =
         |services, invocation| services.keys.cancel_version_destruction(invocation, name, *version);
 
     // Uses
-    Encrypt { name: KeyName, items: Vec<EncryptItem> } Use -> Vec<Result<Encrypted, Error>> =
+    Encrypt { name: KeyName, items: Vec<EncryptItem> } Use(name) -> Vec<Result<Encrypted, Error>> =
         |services, invocation| async {
             apart(services.keys.encrypt(invocation, name, items).await?)
         };
     Decrypt { name: KeyName, items: Vec<DecryptItem>, recipients: Vec<Option<Recipient>> }
-        Use -> Vec<Result<Opened, Error>> = |services, invocation| {
+        Use(name) -> Vec<Result<Opened, Error>> = |services, invocation| {
             recipient::decrypt(&services.keys, invocation, Some(name), items, recipients)
         };
     /// The key is found from the ciphertext.
@@ -143,13 +171,13 @@ asks! {
         Use -> Vec<Result<Opened, Error>> = |services, invocation| {
             recipient::decrypt(&services.keys, invocation, None, items, recipients)
         };
-    Reencrypt { name: KeyName, items: Vec<ReencryptItem> } Use -> Vec<Result<Encrypted, Error>> =
+    Reencrypt { name: KeyName, items: Vec<ReencryptItem> } Use(name) -> Vec<Result<Encrypted, Error>> =
         |services, invocation| async {
             apart(services.keys.reencrypt(invocation, name, items).await?)
         };
     MakeDataKey {
         name: KeyName, bits: u16, aad: Vec<u8>, recipient: Option<Recipient>, wrapped_only: bool
-    } Use -> DataKey = |services, invocation| {
+    } Use(name) -> DataKey = |services, invocation| {
         let recipient = recipient.as_ref();
         recipient::data_key(&services.keys, invocation, name, *bits, aad, recipient, *wrapped_only)
     };
@@ -165,6 +193,8 @@ asks! {
         };
     ListTokens { page: Page } Read -> Listed<Token> =
         |services, invocation| services.tokens.tokens(invocation, page.clone());
+    ListSeenTokens { node: NodeId } Read -> Seen<Vec<Token>> =
+        |services, invocation| services.tokens.seen_by(invocation, *node);
     RevokeToken { id: TokenId } Change -> Changed<()> =
         |services, invocation| services.tokens.revoke_token(invocation, *id);
 
@@ -194,6 +224,9 @@ asks! {
     RemoveNode { node: NodeId, force: bool, lost: bool } Change -> Changed<Member> =
         |services, invocation| async {
             let members = &services.cluster.members;
+            if !*force {
+                services.ledger.check_spared(invocation, *node).await?;
+            }
             if *lost {
                 members.evict_lost(invocation, *node, *force).await
             } else {

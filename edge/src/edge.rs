@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use decision::Error;
+use decision::{Ending, Error, Invocation};
 use terms::{Action, NodeId};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
@@ -19,7 +19,7 @@ use crate::asks::Authenticate;
 use crate::forwarded;
 use crate::forwarder::{Form, ForwardError, Forwarder};
 use crate::metrics::{Attempt, FORWARDED};
-use crate::node::{Ask, Kind, Node};
+use crate::node::{Ask, Kind, Node, Record};
 use crate::older::{Failed, Whole};
 use crate::refusal::Refusal;
 use crate::request::{Reach, Request};
@@ -27,6 +27,9 @@ use crate::search::{NO_LEADER, Search, Step};
 
 /// An upgraded member is asked in the new form after this time at the latest.
 const OLDER_FOR: Duration = Duration::from_secs(10);
+
+/// A leader that hands over has finished its uses, but their answers may still be on their way.
+const LAST_ANSWERS: Duration = Duration::from_millis(100);
 
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
@@ -81,12 +84,33 @@ impl<N: Node> Edge<N> {
             return Err(NO_LEADER.into());
         }
         let mut asked = Asked::new(&*self.node, ask);
+        let invocation = request.invocation(A::ACTION, self.node.id());
         if request.stale || request.reach == Reach::Here {
-            asked.serve(&request.invocation()).await?;
+            asked.serve(&invocation).await?;
         } else {
-            self.search(request, &mut asked).await?;
+            self.search(request, invocation, &mut asked).await?;
+            if matches!(A::KIND, Kind::Change | Kind::Once)
+                && request.trace.leaf().is_none()
+                && self.node.is_audited()
+            {
+                // Whoever did it leads no more. It is done, with a receipt or without.
+                drop(Box::pin(self.record_served(request, A::ACTION)).await);
+            }
         }
         asked.into_answer().ok_or_else(|| Error::Internal("an answer is lost".into()).into())
+    }
+
+    pub(crate) async fn record_served(
+        &self,
+        request: &Request,
+        action: Action,
+    ) -> Result<u64, Refusal> {
+        let request = Request { reach: Reach::Leader, older: None, ..request.clone() };
+        let record = Record { action, key: None, ending: Ending::Served };
+        let mut asked = Asked::new(&*self.node, &record);
+        self.search(&request, request.invocation(Action::Record, self.node.id()), &mut asked)
+            .await?;
+        asked.into_answer().ok_or(NO_LEADER.into())
     }
 
     /// Whether a stale read is answered. The status of the cluster is needed most when the node is cut off.
@@ -109,11 +133,9 @@ impl<N: Node> Edge<N> {
 
     /// Serves a request that another node forwarded: here or not at all. What follows
     /// [`ASK_PREFIX`](crate::ASK_PREFIX) holds a credential: whoever has it wipes it when it is dropped.
-    pub async fn answer(&self, payload: Bytes) -> Bytes {
-        let answer = match forwarded::decode_request(&payload, Instant::now()) {
-            Some((action, body, request)) => {
-                self.node.serve(action, body, &request.invocation()).await
-            }
+    pub async fn answer(&self, from: NodeId, payload: Bytes) -> Bytes {
+        let answer = match forwarded::decode_request(from, &payload, Instant::now()) {
+            Some((body, invocation)) => self.node.serve(invocation.action, body, &invocation).await,
             None => None,
         };
         Bytes::from_owner(answer.unwrap_or_else(|| {
@@ -125,8 +147,13 @@ impl<N: Node> Edge<N> {
     }
 
     /// Attempts until there is an answer, which `ask` keeps, or no hope of one in time.
-    async fn search(&self, request: &Request, ask: &mut dyn Attempted) -> Result<(), Refusal> {
-        let (here, invocation) = (self.node.id(), request.invocation());
+    async fn search(
+        &self,
+        request: &Request,
+        mut invocation: Invocation,
+        ask: &mut dyn Attempted,
+    ) -> Result<(), Refusal> {
+        let here = self.node.id();
         let redirect = request.reach == Reach::Told;
         let mut watch = self.node.watch_leader();
         let mut search = Search::new(ask.kind(), request.dry_run, self.options.leader_wait);
@@ -150,7 +177,7 @@ impl<N: Node> Edge<N> {
                         address.map_or(NO_LEADER.into(), |address| Refusal::Elsewhere { address })
                     );
                 }
-                Some(to) => self.forward(to, request, ask, &watch).await,
+                Some(to) => self.forward(to, request, invocation.attempt, ask, &watch).await,
             };
             let failed = match outcome {
                 // A refusal is about this attempt; an earlier one may have done it.
@@ -162,7 +189,13 @@ impl<N: Node> Edge<N> {
                 Outcome::Answered(answer) => return answer,
                 Outcome::Failed(failed) => failed,
             };
-            if matches!(failed, Failed::NotLeader { .. } | Failed::NotSent) {
+            request.trace.set_leaf(None);
+            invocation.attempt =
+                invocation.attempt.saturating_add((failed == Failed::Unknown).into());
+            let was_cut_off = ask.kind() == Kind::Use
+                && watch.borrow().is_none()
+                && began.elapsed() > self.options.leader_wait;
+            if was_cut_off || matches!(failed, Failed::NotLeader { .. } | Failed::NotSent) {
                 // A leader that is cut off takes its time to find out: that is waiting too.
                 search.waited(began.elapsed());
             }
@@ -188,11 +221,12 @@ impl<N: Node> Edge<N> {
         &self,
         to: NodeId,
         request: &Request,
+        number: u16,
         ask: &mut dyn Attempted,
         watch: &watch::Receiver<Option<(u64, NodeId)>>,
     ) -> Outcome {
         let kind = ask.kind();
-        let attempt = timeout_at(request.deadline, self.attempt(to, request, ask));
+        let attempt = timeout_at(request.deadline, self.attempt(to, request, number, ask));
         let outcome = match unless_moved(attempt, watch, to, kind).await {
             Some(Ok(outcome)) => outcome,
             Some(Err(_)) | None => Outcome::Failed(Failed::Unknown),
@@ -207,12 +241,18 @@ impl<N: Node> Edge<N> {
         outcome
     }
 
-    async fn attempt(&self, to: NodeId, request: &Request, ask: &mut dyn Attempted) -> Outcome {
+    async fn attempt(
+        &self,
+        to: NodeId,
+        request: &Request,
+        number: u16,
+        ask: &mut dyn Attempted,
+    ) -> Outcome {
         if !self.is_older(to) {
-            let payload = ask.encode(request, Instant::now());
+            let payload = ask.encode(request, number, Instant::now());
             match self.forwarder.forward(to, Form::Typed, payload, request.deadline).await {
                 Ok(answer) => {
-                    return match ask.read(&answer) {
+                    return match ask.read(&answer, &request.trace) {
                         Ok(Some(answer)) => settle(answer),
                         Ok(None) => Outcome::Answered(Err(Refusal::NotServed)),
                         Err(_) => Outcome::Failed(Failed::Unknown),
@@ -296,6 +336,9 @@ async fn unless_moved<T>(
         // Only news counts: the attempt may have been made on a better hint than this node's own.
         while watch.changed().await.is_ok() {
             if watch.borrow_and_update().is_some_and(|(_, leader)| leader != at) {
+                if kind == Kind::Use {
+                    tokio::time::sleep(LAST_ANSWERS).await;
+                }
                 return;
             }
         }

@@ -5,9 +5,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use decision::{Error, IdempotencyKey, Invocation, Precondition};
+use decision::{Error, IdempotencyKey, Invocation, Precondition, Trace};
 use serde::{Deserialize, Serialize};
-use terms::{Action, Namespace, OperationId};
+use terms::{Action, Namespace, NodeId, OperationId};
 use tokio::time::Instant;
 
 use crate::encoding::{Encoded, Unreadable, decode, decode_head, encode, encode_with_head};
@@ -22,6 +22,9 @@ const RETURN: Duration = Duration::from_millis(100);
 /// No node asks another to wait longer.
 const REMAINING_MAX: Duration = Duration::from_mins(1);
 
+/// No door takes a longer request id, and it goes into the audit log.
+const ID_MAX: usize = 128;
+
 /// What goes before the ask itself.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -34,6 +37,9 @@ struct Head {
     signed: Option<Vec<u8>>,
     id: String,
     operation: OperationId,
+    /// Attempts before this one whose outcome is unknown.
+    #[serde(default)]
+    repeats: u16,
     namespace: Namespace,
     /// Of the time the caller is willing to wait. A length and not an instant, as clocks differ.
     remaining_ms: u64,
@@ -51,6 +57,8 @@ enum Told<T> {
     Answered(Result<T, Error>),
     /// It does not know the request: nothing was done.
     NotServed,
+    /// With the leaf of the audit log that records it.
+    Recorded(Result<T, Error>, u64),
 }
 
 /// The time that the other node is given: a little less, so that its own word on a late request is back
@@ -60,7 +68,12 @@ pub(crate) fn remaining(deadline: Instant, now: Instant) -> Duration {
     remaining.saturating_sub((remaining / 10).min(RETURN))
 }
 
-pub(crate) fn encode_request<N, A: Ask<N>>(request: &Request, ask: &A, now: Instant) -> Bytes {
+pub(crate) fn encode_request<N, A: Ask<N>>(
+    request: &Request,
+    ask: &A,
+    attempt: u16,
+    now: Instant,
+) -> Bytes {
     let remaining = remaining(request.deadline, now);
     let head = Head {
         action: A::ACTION,
@@ -69,6 +82,7 @@ pub(crate) fn encode_request<N, A: Ask<N>>(request: &Request, ask: &A, now: Inst
         signed: request.signed.clone(),
         id: request.id.clone(),
         operation: request.operation,
+        repeats: attempt - 1,
         namespace: request.namespace.clone(),
         remaining_ms: u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX),
         dry_run: request.dry_run,
@@ -78,11 +92,19 @@ pub(crate) fn encode_request<N, A: Ask<N>>(request: &Request, ask: &A, now: Inst
     Bytes::from_owner(encode_with_head(&head, ask))
 }
 
-/// What is asked, the ask as it came, and the request around it. `None` where this program does not know
+/// The ask as it came, and the invocation around it. `None` where this program does not know
 /// all of it.
-pub(crate) fn decode_request(payload: &[u8], now: Instant) -> Option<(Action, &[u8], Request)> {
+pub(crate) fn decode_request(
+    from: NodeId,
+    payload: &[u8],
+    now: Instant,
+) -> Option<(&[u8], Invocation)> {
     let (head, body) = decode_head::<Head>(payload).ok()?;
+    if head.id.len() > ID_MAX {
+        return None;
+    }
     let request = Request {
+        trace: Trace::default(),
         credential: head.credential,
         source: head.source,
         signed: head.signed,
@@ -97,7 +119,13 @@ pub(crate) fn decode_request(payload: &[u8], now: Instant) -> Option<(Action, &[
         reach: Reach::Here,
         older: None,
     };
-    Some((head.action, body, request))
+    Some((
+        body,
+        Invocation {
+            attempt: head.repeats.checked_add(1)?,
+            ..request.invocation(head.action, from)
+        },
+    ))
 }
 
 /// Serves one kind of ask for another node.
@@ -107,7 +135,11 @@ pub async fn serve<N, A: Ask<N>>(
     invocation: &Invocation,
 ) -> Option<Encoded> {
     let ask: A = decode(body).ok()?;
-    Some(encode(&Told::Answered(contained(ask.serve(node, invocation)).await)))
+    let answer = contained(ask.serve(node, invocation)).await;
+    Some(encode(&match invocation.trace.leaf() {
+        Some(leaf) => Told::Recorded(answer, leaf),
+        None => Told::Answered(answer),
+    }))
 }
 
 /// A panic is one request's failure, and no reason to ask another node for the same.
@@ -124,9 +156,14 @@ pub(crate) fn not_served() -> Encoded {
 /// nothing of what happened.
 pub(crate) fn decode_answer<T: serde::de::DeserializeOwned>(
     answer: &[u8],
+    trace: &Trace,
 ) -> Result<Option<Result<T, Error>>, Unreadable> {
     decode::<Told<T>>(answer).map(|told| match told {
         Told::Answered(answer) => Some(answer),
         Told::NotServed => None,
+        Told::Recorded(answer, leaf) => {
+            trace.set_leaf(Some(leaf));
+            Some(answer)
+        }
     })
 }

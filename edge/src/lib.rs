@@ -29,7 +29,7 @@ pub mod testing;
 mod tests;
 
 pub use cluster::{
-    Backup, BackupView, ClusterSettings, ClusterSettingsPatch, ClusterStatus, Consent, Escrowed,
+    Backup, BackupView, ClusterSettings, ClusterSettingsPatch, ClusterStatus, Escrowed,
     ExposedVersion, ExposureView, Forbidding, FormatSwitch, Health, Holdup, InstallationStatus,
     KekStatus, KitSummary, KitView, NewJoinToken, NodeRecovery, NodeStatus, NodeView, Outgoing,
     Phase, RecoveryPath, Role, Storage, StorageState,
@@ -39,12 +39,14 @@ pub use custody::{
 };
 
 pub use asks::kind;
+pub use decision::Consent;
 pub use edge::{Edge, Options};
 pub use encoding::Encoded;
 pub use forwarded::{ASK_PREFIX, serve};
 pub use forwarder::{Form, ForwardError, Forwarder};
+pub use ledger::{Found, Reader, Search};
 pub use metrics::METRICS;
-pub use node::{Answering, Ask, Kind, Node, Serving};
+pub use node::{Answering, Ask, Kind, Node, Record, Serving};
 pub use older::{Failed, Whole};
 pub use recipient::{DataKey, Opened, Recipient, Secret};
 pub use refusal::Refusal;

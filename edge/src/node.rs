@@ -4,10 +4,10 @@ use std::future::Future;
 use std::pin::Pin;
 use std::time::Duration;
 
-use decision::{Error, Invocation, Seams};
-use serde::Serialize;
+use decision::{Ending, Error, Invocation, Nature, Seams};
 use serde::de::DeserializeOwned;
-use terms::{Action, NodeId};
+use serde::{Deserialize, Serialize};
+use terms::{Action, KeyName, NodeId};
 use tokio::sync::watch;
 
 use crate::encoding::Encoded;
@@ -21,12 +21,44 @@ pub enum Kind {
     Here,
     /// A read: repeated freely.
     Read,
-    /// A use of a key: repeated freely, as it leaves nothing behind.
+    /// A use of a key: repeated freely. The record of a repeat names that of the attempt before.
     Use,
     /// A change told to the log under an operation id: told twice, it happens once.
     Change,
     /// Something that would happen twice: not repeated once it may have begun.
     Once,
+}
+
+impl Kind {
+    pub(crate) fn nature(self, action: Action) -> Nature {
+        match self {
+            // A copy of the whole state does not leave before its record is committed.
+            Self::Here if action == Action::MakeBackup => Nature::Change,
+            Self::Node | Self::Here | Self::Read => Nature::Read,
+            Self::Use => Nature::Use,
+            Self::Change | Self::Once => Nature::Change,
+        }
+    }
+}
+
+/// Has the leader record a request that this node answers. The answer is an index that holds everything
+/// acknowledged before.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Record {
+    pub action: Action,
+    pub key: Option<KeyName>,
+    pub ending: Ending,
+}
+
+impl<N: Node> Ask<N> for Record {
+    const ACTION: Action = Action::Record;
+    const KIND: Kind = Kind::Read;
+    type Answer = u64;
+
+    fn serve<'a>(&'a self, node: &'a N, invocation: &'a Invocation) -> Serving<'a, u64> {
+        node.record(self, invocation)
+    }
 }
 
 /// One thing that can be asked of a node that leads. It is served by reference, as it may be repeated.
@@ -57,6 +89,14 @@ pub trait Node: Clone + Send + Sync + 'static {
 
     /// Whether this node's own state, however old, knows a credential. Not for granting anything.
     fn knows(&self, credential: &decision::Credential) -> bool;
+
+    /// Whether its cluster has an audit log.
+    fn is_audited(&self) -> bool;
+
+    fn record<'a>(&'a self, record: &'a Record, invocation: &'a Invocation) -> Serving<'a, u64>;
+
+    /// Somebody who is not known was turned away.
+    fn count_stranger(&self, source: Option<std::net::IpAddr>);
 
     /// Whether it is a member no more: what it knows may be revoked long since.
     fn was_removed(&self) -> bool;

@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     fn invocation() -> Invocation {
-        crate::tests::request().invocation()
+        crate::tests::request().invocation(terms::Action::Decrypt, terms::NodeId(1))
     }
 
     #[test]

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use decision::{IdempotencyKey, Invocation, Origin, Precondition};
+use decision::{IdempotencyKey, Invocation, Origin, Precondition, Trace};
 use serde::{Deserialize, Serialize};
-use terms::{Namespace, OperationId};
+use terms::{Action, Namespace, NodeId, OperationId};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
@@ -42,6 +42,8 @@ pub enum Reach {
 
 #[derive(Clone, Debug)]
 pub struct Request {
+    /// Has the receipt once the request is answered.
+    pub trace: Trace,
     pub credential: Credential,
     /// Where the caller's connection comes from.
     pub source: Option<IpAddr>,
@@ -74,8 +76,11 @@ pub trait OlderForm: fmt::Debug + Send + Sync {
 }
 
 impl Request {
-    pub(crate) fn invocation(&self) -> Invocation {
+    pub(crate) fn invocation(&self, action: Action, edge: NodeId) -> Invocation {
         Invocation {
+            action,
+            attempt: 1,
+            trace: self.trace.clone(),
             credential: self.credential.shown(),
             request_id: self.id.clone(),
             operation: self.operation,
@@ -85,7 +90,7 @@ impl Request {
             precondition: self.precondition.clone(),
             idempotency: self.idempotency.clone(),
             stale: self.stale,
-            origin: Origin { source: self.source, signed: self.signed.clone() },
+            origin: Origin { edge, source: self.source, signed: self.signed.clone() },
         }
     }
 }

@@ -4,6 +4,7 @@ use access::Tokens;
 use cluster::ClusterServices;
 use custody::Keys;
 use decision::Lane;
+use ledger::Ledger;
 
 /// Clones are the same services.
 #[derive(Clone, Debug)]
@@ -12,11 +13,18 @@ pub struct Services {
     pub(crate) keys: Keys,
     pub(crate) tokens: Tokens,
     pub(crate) cluster: ClusterServices,
+    pub(crate) ledger: Ledger,
 }
 
 impl Services {
     /// They are out of reach afterwards: a protocol can only ask the edge.
-    pub fn new(lane: Lane, keys: Keys, tokens: Tokens, cluster: ClusterServices) -> Self {
-        Self { lane, keys, tokens, cluster }
+    pub fn new(
+        lane: Lane,
+        keys: Keys,
+        tokens: Tokens,
+        cluster: ClusterServices,
+        ledger: Ledger,
+    ) -> Self {
+        Self { lane, keys, tokens, cluster, ledger }
     }
 }

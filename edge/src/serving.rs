@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use cluster::{Backup, Health};
-use decision::{Credential, Invocation, Seams};
+use decision::{Credential, Error, Invocation, Seams};
 use terms::{Action, NodeId};
 use tokio::sync::watch;
 
 use crate::asks;
 use crate::edge::Edge;
-use crate::node::{Answering, Node};
+use crate::node::{Answering, Node, Record, Serving};
 use crate::refusal::Refusal;
 use crate::request::Request;
 use crate::services::Services;
@@ -35,6 +35,24 @@ impl Node for Services {
         self.lane.knows(credential)
     }
 
+    fn is_audited(&self) -> bool {
+        self.lane.is_audited()
+    }
+
+    fn record<'a>(&'a self, record: &'a Record, invocation: &'a Invocation) -> Serving<'a, u64> {
+        let (action, key) = (record.action, record.key.as_ref());
+        let invocation = Invocation { action, ..invocation.clone() };
+        Box::pin(async move {
+            self.lane
+                .record(&invocation, asks::kind(action).nature(action), key, &record.ending)
+                .await
+        })
+    }
+
+    fn count_stranger(&self, source: Option<std::net::IpAddr>) {
+        self.lane.counts().stranger(source);
+    }
+
     fn was_removed(&self) -> bool {
         self.cluster.condition.outside().is_some()
     }
@@ -49,6 +67,9 @@ impl Node for Services {
         body: &'a [u8],
         invocation: &'a Invocation,
     ) -> Answering<'a> {
+        if action == Action::Record {
+            return Box::pin(crate::forwarded::serve::<_, Record>(self, body, invocation));
+        }
         asks::serve(self, action, body, invocation)
     }
 }
@@ -78,13 +99,30 @@ impl Edge<Services> {
         settled
     }
 
+    /// The audit log on this node, once the leader has noted the read and this node has caught up with it.
+    pub async fn audit(
+        &self,
+        request: &Request,
+        action: Action,
+    ) -> Result<ledger::Reader, Refusal> {
+        let index = self.record_served(request, action).await?;
+        self.node().lane.replica().applied(index, request.deadline).await.map_err(Error::from)?;
+        Ok(self.node().ledger.reader(request.invocation(action, self.node().id()))?)
+    }
+
     /// The state of this node, once it has caught up with the leader, as a stream.
     pub async fn backup(
         &self,
         request: &Request,
         recipients: &[String],
     ) -> Result<Backup, Refusal> {
+        if self.node().is_audited() {
+            self.record_served(request, Action::MakeBackup).await?;
+        }
         let backups = &self.node().cluster.backups;
-        backups.stream(&request.invocation(), recipients).await.map_err(Refusal::Failed)
+        backups
+            .stream(&request.invocation(Action::MakeBackup, self.node().id()), recipients)
+            .await
+            .map_err(Refusal::Failed)
     }
 }

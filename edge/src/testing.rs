@@ -148,6 +148,16 @@ impl Node for Member {
         &self.seams
     }
 
+    fn is_audited(&self) -> bool {
+        false
+    }
+
+    fn record<'a>(&'a self, _: &'a crate::Record, _: &'a Invocation) -> Serving<'a, u64> {
+        Box::pin(ready(Ok(0)))
+    }
+
+    fn count_stranger(&self, _: Option<std::net::IpAddr>) {}
+
     fn was_removed(&self) -> bool {
         false
     }
@@ -189,10 +199,10 @@ impl Forwarder for Member {
             let fault = self.cluster.faults.lock().unwrap().get(&to).copied();
             let edge = self.cluster.edge(to.0);
             match (fault, form) {
-                (None, Form::Typed) => Ok(edge.answer(request).await),
+                (None, Form::Typed) => Ok(edge.answer(self.id, request).await),
                 (Some(Fault::Dead), _) => Err(ForwardError::NotSent),
                 (Some(Fault::Mute), _) => {
-                    edge.answer(request).await;
+                    edge.answer(self.id, request).await;
                     Err(ForwardError::Unknown)
                 }
                 (Some(Fault::Paused), _) => std::future::pending().await,

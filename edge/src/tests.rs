@@ -20,6 +20,7 @@ use crate::{ASK_PREFIX, Credential, Reach, Refusal, Request, forwarded};
 
 pub(crate) fn request() -> Request {
     Request {
+        trace: decision::Trace::default(),
         credential: Credential::Bearer(TOKEN.as_bytes().to_vec().into()),
         source: Some([192, 0, 2, 1].into()),
         signed: Some(vec![200; 3]),
@@ -61,7 +62,10 @@ async fn what_a_caller_showed_travels_with_the_request() {
         let (sent, came) = (request(), cluster.last().unwrap());
         let digest = crypto::sha256(TOKEN.as_bytes());
         assert_eq!(came.credential, decision::Credential::Bearer { digest });
-        assert_eq!(came.origin, Origin { source: sent.source, signed: sent.signed });
+        assert_eq!(
+            came.origin,
+            Origin { edge: NodeId(node), source: sent.source, signed: sent.signed }
+        );
         assert_eq!((came.request_id, came.namespace), (sent.id, sent.namespace));
     }
 }

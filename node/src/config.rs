@@ -3,6 +3,7 @@
 //! Every reason why a file is wrong is told at once, with its line. There are deliberately no
 //! environment variables that override it: what a node runs with is what the file says.
 
+mod audit_log;
 mod backup;
 mod bootstrap;
 mod endpoint;
@@ -70,6 +71,7 @@ pub(crate) struct Config {
     pub(crate) raft: RaftTimes,
     /// Bytes of the disk that are held back: with less free, changes are refused.
     pub(crate) reserve: u64,
+    pub(crate) audit: audit_log::Audit,
     /// How long it takes to read everything that is kept again, in search of damage.
     pub(crate) scrub_interval: Duration,
     pub(crate) backup: Option<Backup>,
@@ -262,6 +264,7 @@ impl Config {
             duration(text).ok().filter(slow).ok_or_else(|| reason.into())
         });
         reader.finish(section);
+        let audit = audit_log::read(&mut reader, &mut root);
         let backup = root.has("backup").then(|| backup::read(&mut reader, &mut root));
         let advertise = peers.as_ref().map(|peers| &*peers.advertise);
         let own = name.as_deref().zip(advertise);
@@ -297,6 +300,7 @@ impl Config {
                 cache,
                 raft,
                 reserve,
+                audit,
                 scrub_interval,
                 backup: match backup {
                     Some(backup) => Some(backup?),

@@ -23,7 +23,9 @@ fn all() -> impl Iterator<Item = &'static dyn Described> {
         api::METRICS,
         cluster::METRICS,
         custody::METRICS,
+        decision::METRICS,
         edge::METRICS,
+        ledger::METRICS,
         hsm::METRICS,
         raft_store::METRICS,
     ];

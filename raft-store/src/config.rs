@@ -13,6 +13,8 @@ use crate::disk_budget::{DiskSpace, FreeSpace};
 pub struct Config {
     /// No other replica uses this directory.
     pub dir: PathBuf,
+    /// A directory on another disk for the audit files. Replicas may share it.
+    pub audit_disk: Option<PathBuf>,
     pub node: NodeId,
     pub cluster: ClusterId,
     /// Keys the digest of the state.
@@ -48,6 +50,11 @@ pub struct Config {
 }
 
 impl Config {
+    pub fn audit_dir(&self) -> PathBuf {
+        let own = |disk: &PathBuf| disk.join(format!("{}-{}", self.cluster, self.node));
+        self.audit_disk.as_ref().map_or_else(|| self.dir.join("audit"), own)
+    }
+
     pub fn new(
         dir: impl Into<PathBuf>,
         node: NodeId,
@@ -56,6 +63,7 @@ impl Config {
     ) -> Self {
         Self {
             dir: dir.into(),
+            audit_disk: None,
             node,
             cluster,
             lineage,

@@ -3,8 +3,8 @@
 //! | state | free | still accepted |
 //! |---|---|---|
 //! | ok | the reserve or more | everything |
-//! | low | less | reads and uses; changes that may use the reserve; membership; entries |
-//! | full | less than half of it | reads and uses, votes, heartbeats; no entries |
+//! | low | less | reads; uses, down to three quarters of the reserve; changes that may use the reserve; membership; entries |
+//! | full | less than half of it | reads, votes, heartbeats; no entries |
 //!
 //! Votes and markers written below that limit fit into the log's preallocated segments. The free
 //! space is measured at every turn of the housekeeping. Between two measurements each accepted byte
@@ -24,7 +24,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 pub(crate) use quorum::Voters;
-pub use state::{Storage, StorageState};
+pub use state::{AuditRoom, Storage, StorageState};
 
 use crate::metrics::STORAGE_REFUSED;
 
@@ -37,6 +37,10 @@ const INODES_MIN: u64 = 64;
 /// Reports how much may still be written below a directory.
 pub trait FreeSpace: Debug + Send + Sync {
     fn free_bytes(&self, dir: &Path) -> io::Result<u64>;
+
+    fn total_bytes(&self, dir: &Path) -> io::Result<u64> {
+        file_system(dir).map(|found| found.f_blocks.saturating_mul(found.f_frsize))
+    }
 }
 
 /// Asks the file system that holds the directory, or will hold it.
@@ -44,13 +48,8 @@ pub trait FreeSpace: Debug + Send + Sync {
 pub struct DiskSpace;
 
 impl FreeSpace for DiskSpace {
-    fn free_bytes(&self, mut dir: &Path) -> io::Result<u64> {
-        let found = loop {
-            match (rustix::fs::statvfs(dir), dir.parent()) {
-                (Err(rustix::io::Errno::NOENT), Some(parent)) => dir = parent,
-                (found, _) => break found?,
-            }
-        };
+    fn free_bytes(&self, dir: &Path) -> io::Result<u64> {
+        let found = file_system(dir)?;
         // Some file systems have no limit on inodes and report a count of 0.
         if found.f_files > 0 && found.f_favail < INODES_MIN {
             return Ok(0);
@@ -62,6 +61,8 @@ impl FreeSpace for DiskSpace {
 #[derive(Debug)]
 pub(crate) struct DiskBudget {
     dir: PathBuf,
+    /// Where the audit files have a disk of their own, the worse of both counts.
+    audit_disk: Option<PathBuf>,
     space: Arc<dyn FreeSpace>,
     reserve: u64,
     /// As of the last measurement.
@@ -78,6 +79,7 @@ impl DiskBudget {
         let state = classify(StorageState::Ok, free_bytes, reserve);
         Ok(Self {
             dir: dir.to_path_buf(),
+            audit_disk: None,
             space,
             reserve,
             measured: Mutex::new(Storage { state, free_bytes }),
@@ -86,12 +88,47 @@ impl DiskBudget {
         })
     }
 
+    pub(crate) fn with_audit_disk(self, audit_disk: Option<PathBuf>) -> Self {
+        Self { audit_disk, ..self }
+    }
+
+    fn free_bytes(&self) -> io::Result<u64> {
+        let audit = self.audit_disk.as_ref().map(|dir| self.space.free_bytes(dir)).transpose()?;
+        Ok(self.space.free_bytes(&self.dir)?.min(audit.unwrap_or(u64::MAX)))
+    }
+
+    /// The room for the next snapshot is not the audit log's to take.
+    pub(crate) fn audit_room(&self, snapshot_bytes: u64) -> io::Result<AuditRoom> {
+        let (dir, held) =
+            self.audit_disk.as_ref().map_or((&self.dir, snapshot_bytes), |dir| (dir, 0));
+        let (free, total) = (self.space.free_bytes(dir)?, self.space.total_bytes(dir)?);
+        Ok(AuditRoom { free: free.saturating_sub(held), total, reserve: self.reserve })
+    }
+
+    /// The rest of the reserve is for revocations and membership alone.
+    pub(crate) fn has_room_for_uses(&self) -> bool {
+        let has_room = |disk: &Storage| {
+            disk.state == StorageState::Ok || disk.free_bytes >= floor_of_uses(self.reserve)
+        };
+        has_room(&self.storage()) && self.voters().is_quorum(has_room)
+    }
+
+    /// What the log may grow by before uses stop.
+    pub(crate) fn room_for_uses(&self) -> u64 {
+        self.storage().free_bytes.saturating_sub(floor_of_uses(self.reserve))
+    }
+
+    /// Whether a file of this size leaves the reserve untouched.
+    pub(crate) fn fits_easily(&self, bytes: u64) -> bool {
+        self.storage().free_bytes >= bytes.saturating_add(self.reserve)
+    }
+
     /// Measures the free space, and logs a change of the state.
     pub(crate) fn measure(&self) -> Storage {
         // Bytes accepted from here on may or may not be in this measurement, so they count until
         // the next.
         let spent = self.spent.swap(0, Ordering::Relaxed);
-        let free_bytes = match self.space.free_bytes(&self.dir) {
+        let free_bytes = match self.free_bytes() {
             Ok(free_bytes) => free_bytes,
             Err(error) => {
                 tracing::warn!(%error, "the free space of the disk can not be measured");
@@ -167,6 +204,19 @@ impl DiskBudget {
     fn measured(&self) -> MutexGuard<'_, Storage> {
         self.measured.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn file_system(mut dir: &Path) -> io::Result<rustix::fs::StatVfs> {
+    loop {
+        match (rustix::fs::statvfs(dir), dir.parent()) {
+            (Err(rustix::io::Errno::NOENT), Some(parent)) => dir = parent,
+            (found, _) => return Ok(found?),
+        }
+    }
+}
+
+fn floor_of_uses(reserve: u64) -> u64 {
+    reserve / 4 * 3
 }
 
 /// With less free space than this the log is at risk.

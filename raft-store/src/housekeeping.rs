@@ -37,6 +37,9 @@ const REST_BYTES: u64 = 64 << 10;
 /// sled takes some space even when empty; less than this is not worth a snapshot.
 const TREE_FLOOR: u64 = 16 << 20;
 
+/// However short the disk is, less log than this is not worth a snapshot.
+const LOG_FLOOR: u64 = 8 << 20;
+
 pub(crate) struct Housekeeping {
     pub(crate) raft: Raft,
     pub(crate) store: Arc<Store>,
@@ -138,6 +141,13 @@ impl Housekeeping {
         at_rest: bool,
         asked: &mut u64,
     ) -> Result<(), openraft::errors::Fatal<TypeConfig>> {
+        // Uses fill the log once they are recorded, and only a purge keeps them going.
+        let is_audited =
+            self.store.read(|view| matches!(domain::view::audit_head(view), Ok(Some(_))));
+        let is_short =
+            is_audited && !self.budget.fits_easily(2 * size_estimate(&self.store.note()));
+        let snapshots = Arc::clone(&self.snapshots);
+        drop(tokio::task::spawn_blocking(move || snapshots.keep_one(is_short)).await);
         // A snapshot that would not fit is not begun; it stays due.
         if self.is_snapshot_due(at_rest) && self.budget.fits(size_estimate(&self.store.note())) {
             self.raft.trigger().snapshot().await?;
@@ -160,11 +170,12 @@ impl Housekeeping {
 
     /// A snapshot allows purging the log and emptying sled. The limit grows with the last snapshot,
     /// so that writing snapshots costs little more than writing the log; it is lower when the log
-    /// is at rest.
+    /// is at rest, and when the disk is short.
     fn is_snapshot_due(&self, at_rest: bool) -> bool {
         let snapshot_bytes = self.snapshots.newest().map_or(0, |file| file.bytes);
         let limit = self.snapshot_log_bytes.max(snapshot_bytes / 2);
         let limit = if at_rest { limit / 8 } else { limit };
+        let limit = limit.min((self.budget.room_for_uses() / 4).max(LOG_FLOOR));
         let log = self.weight.since_snapshot();
         // While the log has hardly grown, a new snapshot would not make sled smaller.
         let tree_grew = log > limit / 16 && self.store.tree_bytes() > limit.max(TREE_FLOOR);

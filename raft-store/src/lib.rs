@@ -9,6 +9,7 @@
 //!       log/        the log, the vote, the markers            (crate wal)
 //!       state/      CURRENT  OPENING  gen-<n>/                 (sled, one generation in use)
 //!       snapshots/  <index>-<term>.snapshot                    (two, and the one below the state)
+//!       audit/      the leaves of the audit log                (or on a disk of its own)
 //!       quarantine/ damaged files, kept for a person to look at
 //! ```
 //!
@@ -20,6 +21,7 @@
 
 #![forbid(unsafe_code)]
 
+mod audit_files;
 pub mod backup;
 mod codec;
 mod completion;
@@ -40,6 +42,7 @@ mod housekeeping;
 mod inquiry;
 mod leader_contact;
 mod leader_watch;
+mod leaves;
 mod log_store;
 mod messages;
 mod metrics;
@@ -64,13 +67,15 @@ mod survivor;
 mod tests;
 mod types;
 
+pub use audit_files::{AuditFiles, Stretches, seed_leaves};
 pub use config::{Addresses, Config};
-pub use disk_budget::{DiskSpace, FreeSpace, Storage, StorageState};
+pub use disk_budget::{AuditRoom, DiskSpace, FreeSpace, Storage, StorageState};
 pub use doubt::Doubt;
 pub use error::{
     BarrierError, MembershipError, OpenError, ProposeError, SnapshotError, TransferError,
 };
 pub use handler::Handler;
+pub use leaves::{Stretch, Unheld};
 pub use metrics::METRICS;
 pub use recovered::Recovered;
 pub use recovery::{RecoveryPath, RecoveryReport};

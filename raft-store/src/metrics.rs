@@ -18,7 +18,7 @@ impl Label for StorageState {
 
 meters::label! {
     /// Where damage was found.
-    Damaged in "what" { State = "state", Snapshot = "snapshot" }
+    Damaged in "what" { State = "state", Snapshot = "snapshot", Audit = "audit" }
 }
 
 meters::metrics! {
@@ -81,6 +81,6 @@ meters::metrics! {
     RECOVERY_PATH: Open<Gauge> = "strongroom_recovery_path" by ["path"];
     /// When all records and snapshots were last checked for damage, in Unix time.
     SCRUB_FINISHED: Gauge = "strongroom_scrub_finished_timestamp_seconds";
-    /// Damage that the daily check of all data found: `state`, `snapshot`.
+    /// Damage that the daily check of all data found: `state`, `snapshot`, `audit`.
     SCRUB_DAMAGE: Each<Damaged, Counter> = "strongroom_scrub_damage_total";
 }

@@ -10,6 +10,7 @@ use peers::{BoxFuture, Peers};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 
+use crate::audit_files::AuditFiles;
 use crate::config::{Addresses, Config};
 use crate::disk_budget::DiskBudget;
 use crate::doubt::Doubts;
@@ -30,7 +31,7 @@ use crate::readiness::Readiness;
 use crate::recovery::{self, Fetcher, Opened, OtherMembers, RecoveryReport};
 use crate::replica::{Inner, Replica};
 use crate::runtime::RaftRuntime;
-use crate::scrub::Scrub;
+use crate::scrub::{Scrub, scrub_leaves};
 use crate::state::{LogWeight, State, StateMachine};
 
 pub struct Recovered {
@@ -211,6 +212,9 @@ impl Recovered {
                 interval: config.scrub_interval,
             };
             runtime.handle().spawn(scrub.run());
+            runtime
+                .handle()
+                .spawn(scrub_leaves(AuditFiles(Arc::clone(&store)), config.scrub_interval));
             let inner = Inner {
                 node: config.node,
                 raft,
@@ -223,6 +227,7 @@ impl Recovered {
                 subscribers,
                 election_time,
                 transferring: Arc::default(),
+                proposing: Arc::default(),
                 changing,
                 fatal,
                 recovery: report.clone(),
@@ -254,6 +259,7 @@ impl Recovered {
         };
         let opened = opened?;
         let budget = DiskBudget::new(&config.dir, Arc::clone(&config.space), config.reserve_bytes);
+        let budget = budget.map(|budget| budget.with_audit_disk(config.audit_disk.clone()));
         let durable = DurableState::new(opened.log.clone(), Arc::clone(&opened.store));
         let disbelief = Arc::default();
         let handler = Handler {

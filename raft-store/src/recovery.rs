@@ -33,6 +33,7 @@ use crate::digest::SetKey;
 use crate::error::OpenError;
 use crate::fatal::Fatal;
 use crate::files::{make_dir, read};
+use crate::leaves::LeafStore;
 use crate::metrics::{WAL_SYNC_SECONDS, WAL_SYNCS};
 use crate::snapshots::{Origin, SnapshotDirectory};
 use crate::state::{Generations, Loaded, Store, Unreadable, View};
@@ -178,7 +179,9 @@ fn open_store(
     // Make the state durable before the log relies on it.
     let synced = generations.sync(loaded.number, &loaded.tree);
     synced.map_err(OpenError::io(generations.path(loaded.number)))?;
-    let store = Store::new(generations, loaded, fatal.clone());
+    let leaves =
+        LeafStore::open(config, &View::of(&loaded)).map_err(OpenError::io(config.audit_dir()))?;
+    let store = Store::new(generations, loaded, leaves, fatal.clone());
     let store = store.map_err(OpenError::io(&config.dir))?;
     snapshots.set_base(store.base());
     Ok(store)

@@ -25,7 +25,8 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 pub use self::proposals::Committed;
-use crate::disk_budget::{DiskBudget, Storage};
+use crate::audit_files::AuditFiles;
+use crate::disk_budget::{AuditRoom, DiskBudget, Storage};
 use crate::doubt::Doubt;
 use crate::fatal::Fatal;
 use crate::handler::Handler;
@@ -34,7 +35,7 @@ use crate::raft::{Raft, skip_to_term, term};
 use crate::readiness::Progress;
 use crate::recovery::RecoveryReport;
 use crate::runtime::RaftRuntime;
-use crate::snapshots::SnapshotDirectory;
+use crate::snapshots::{SnapshotDirectory, size_estimate};
 use crate::state::{State, Store};
 use crate::status::{Role, StateDigest, Status};
 use crate::subscribers::{Subscriber, Subscribers};
@@ -58,6 +59,8 @@ pub(crate) struct Inner {
     pub(crate) election_time: Duration,
     /// Held during a transfer of the leadership: one at a time.
     pub(crate) transferring: Arc<tokio::sync::Mutex<()>>,
+    /// Shared by the proposals in flight. A transfer lets them finish, so that no outcome is unknown.
+    pub(crate) proposing: Arc<tokio::sync::RwLock<()>>,
     /// Held during a change of the members, whose two entries belong together.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
     pub(crate) fatal: Fatal,
@@ -81,6 +84,20 @@ impl Replica {
     /// Read access to the records, for code that exists before this handle or outlives it.
     pub fn state(&self) -> State {
         State(Arc::clone(&self.0.store))
+    }
+
+    pub fn audit(&self) -> AuditFiles {
+        AuditFiles(Arc::clone(&self.0.store))
+    }
+
+    /// Measures the disk of the audit files.
+    pub fn audit_room(&self) -> io::Result<AuditRoom> {
+        self.0.budget.audit_room(size_estimate(&self.0.store.note()))
+    }
+
+    /// Whether this node's disk and those of a quorum have room for the records of uses.
+    pub fn has_room_for_uses(&self) -> bool {
+        self.0.budget.has_room_for_uses()
     }
 
     /// Raft's own runtime. Serve the peers on it, so that heartbeats do not wait behind the API.
@@ -209,6 +226,7 @@ impl Replica {
     /// Stops Raft, makes everything durable and closes it. Other clones only get errors afterwards.
     pub fn stop(self) -> BoxFuture<'static, ()> {
         Box::pin(async move {
+            self.0.store.leaves().close();
             if let Err(error) = self.0.raft.shutdown().await {
                 tracing::warn!(%error, "raft did not end by itself");
             }
@@ -274,6 +292,7 @@ impl fmt::Debug for Replica {
 
 impl Inner {
     fn end(&self) {
+        self.store.leaves().close();
         self.runtime.end();
         self.lock.lock().unwrap_or_else(PoisonError::into_inner).take();
     }

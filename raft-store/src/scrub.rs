@@ -1,5 +1,5 @@
 //! Rereads everything, slowly, to find damage to data that is not in use: the records against their
-//! digest, the snapshots against their checksums.
+//! digest, the snapshots against their checksums, the audit files against their hashes.
 //!
 //! A damaged snapshot goes to the quarantine, and a new one is built. A damaged state, or the
 //! snapshot below it, cannot be repaired while Raft runs: the state is marked as damaged and the
@@ -11,6 +11,7 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::sleep;
 
+use crate::audit_files::AuditFiles;
 use crate::damage::Damage;
 use crate::files::in_background;
 use crate::metrics::{Damaged, SCRUB_DAMAGE, SCRUB_FINISHED};
@@ -99,5 +100,32 @@ impl Scrub {
             }
         }
         Ok(())
+    }
+}
+
+/// Reading is all it takes: a stretch that does not verify becomes a hole.
+pub(crate) async fn scrub_leaves(files: AuditFiles, interval: Duration) {
+    loop {
+        let mut left = files.kept();
+        let steps = 1 + left.end.saturating_sub(left.start) / audit::Tile::WIDTH;
+        let pause = interval / u32::try_from(steps).unwrap_or(u32::MAX);
+        sleep(pause).await;
+        while !left.is_empty() {
+            let (files, leaf) = (files.clone(), left.start);
+            let step = in_background(move || {
+                let segment = files.segment_of(leaf);
+                if leaf == segment.start {
+                    files.0.leaves().unload();
+                }
+                let after_hole =
+                    |_| files.holes(leaf..segment.end).first().map_or(segment.end, |hole| hole.end);
+                Ok(files.stretch(leaf).map_or_else(after_hole, |stretch| stretch.end()))
+            });
+            let Ok(next) = step.await else { return };
+            left.start = next;
+            if next / audit::Tile::WIDTH > leaf / audit::Tile::WIDTH {
+                sleep(pause).await;
+            }
+        }
     }
 }

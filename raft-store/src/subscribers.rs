@@ -10,6 +10,9 @@ use domain::{Change, Receipt};
 pub trait Subscriber: Send + Sync {
     fn applied(&self, change: &Change, receipt: &Receipt);
 
+    /// Leaves of the audit log, from this index on. Told before the records change.
+    fn appended(&self, _first: u64, _leaves: &[Vec<u8>]) {}
+
     /// The state is that of a snapshot now: anything may have changed.
     fn replaced(&self);
 }
@@ -24,6 +27,10 @@ impl Subscribers {
 
     pub(crate) fn applied(&self, change: &Change, receipt: &Receipt) {
         self.each(|subscriber| subscriber.applied(change, receipt));
+    }
+
+    pub(crate) fn appended(&self, first: u64, leaves: &[Vec<u8>]) {
+        self.each(|subscriber| subscriber.appended(first, leaves));
     }
 
     pub(crate) fn replaced(&self) {

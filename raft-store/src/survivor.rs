@@ -11,6 +11,7 @@ use std::sync::Arc;
 use domain::{Broken, Changes, Records};
 use terms::NodeId;
 
+use crate::audit_files::AuditFiles;
 use crate::codec::decode;
 use crate::config::Config;
 use crate::error::OpenError;
@@ -44,6 +45,10 @@ impl Survivor {
             decide(&store, entries, config.format_max).map_err(io::Error::other)
         };
         let decided = read().map_err(OpenError::io(&config.dir))?;
+        if let Some((level, leaves)) = &decided.leaves {
+            // In memory only.
+            store.leaves().append(*level, leaves);
+        }
         let known: Option<LogId> =
             log.state().committed.and_then(|committed| decode(&committed).ok());
         let committed = index_of(known.as_ref()).max(store.note().index());
@@ -74,6 +79,11 @@ impl Survivor {
     pub fn voters(&self) -> Vec<Vec<NodeId>> {
         let halves = self.note.membership.membership().get_joint_config();
         halves.iter().map(|half| half.iter().copied().map(NodeId).collect()).collect()
+    }
+
+    /// With the leaves of its whole log.
+    pub fn audit(&self) -> AuditFiles {
+        AuditFiles(Arc::clone(&self.store))
     }
 
     /// Closes the state and the log.

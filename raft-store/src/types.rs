@@ -28,9 +28,9 @@ pub(crate) type Payload = openraft::EntryPayload<Proposal, u64, ()>;
 #[derive(Clone, PartialEq)]
 pub(crate) struct Proposal(pub(crate) Vec<u8>);
 
-/// The outcome of applying an entry; Raft's own entries have none.
+/// The outcome of applying an entry; Raft's own entries have none. Then the leaf that records it.
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) struct Reply(pub(crate) Option<domain::Outcome>);
+pub(crate) struct Reply(pub(crate) Option<domain::Outcome>, pub(crate) Option<u64>);
 
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new_term_index(term, index)

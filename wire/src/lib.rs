@@ -8,6 +8,8 @@
 
 #![forbid(unsafe_code)]
 
+mod audit_entry;
+mod audit_log;
 mod backup;
 mod bytes;
 mod ca;
@@ -36,6 +38,8 @@ mod time;
 mod token;
 mod word;
 
+pub use audit_entry::*;
+pub use audit_log::*;
 pub use backup::{BackupStatus, MakeBackup, Tombstone, TombstoneState, Tombstones};
 pub use bytes::{Bytes64, NotBase64, SecretBase64};
 pub use ca::{ClusterCa, RotateCa};
@@ -75,6 +79,7 @@ pub use word::Word;
 
 /// Names of the headers that the API reads and writes, in lower case as HTTP/2 requires.
 pub mod header {
+    pub const AUDIT: &str = "x-strongroom-audit";
     pub const INDEX: &str = "x-strongroom-index";
     pub const IDEMPOTENCY_KEY: &str = "idempotency-key";
     pub const IDEMPOTENT_REPLAYED: &str = "idempotent-replayed";
@@ -85,6 +90,9 @@ pub mod header {
 
 /// The media type of a backup.
 pub const OCTETS: &str = "application/octet-stream";
+
+/// The media type of the tail of the audit log.
+pub const JSON_LINES: &str = "application/jsonl";
 
 /// The media type of a [`Problem`].
 pub const PROBLEM_JSON: &str = "application/problem+json";

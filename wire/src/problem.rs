@@ -74,6 +74,7 @@ words! {
         WrongState = "wrong_state",
         AlreadyDone = "already_done",
         ApprovalRequired = "approval_required",
+        LimitReached = "limit_reached",
         RevisionMismatch = "revision_mismatch",
         TooLarge = "too_large",
         UnsupportedMediaType = "unsupported_media_type",
@@ -120,6 +121,7 @@ impl Code {
             Self::WrongState => (409, "The resource is in the wrong state for this request"),
             Self::AlreadyDone => (409, "The request was already done, and its answer contained a secret that is not stored"),
             Self::ApprovalRequired => (409, "Other people must approve the request first"),
+            Self::LimitReached => (409, "The key may not be used any more often"),
             Self::RevisionMismatch => (412, "The resource has changed since it was read"),
             Self::TooLarge => (413, "The request body is too large"),
             Self::UnsupportedMediaType => (415, "The request body must be application/json"),
@@ -155,7 +157,7 @@ mod tests {
             assert_eq!(code.as_str().parse(), Ok(code));
             assert_eq!(code.is_retryable(), [429, 503].contains(&code.status()));
         }
-        assert_eq!(Code::ALL.len(), 24);
+        assert_eq!(Code::ALL.len(), 25);
     }
 
     #[test]

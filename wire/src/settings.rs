@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Bytes64, Patch, Span};
+use crate::{AuditSettings, AuditSettingsPatch, Bytes64, Patch, Span};
 
 /// The settings that all members share.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -27,6 +27,8 @@ pub struct Settings {
     /// The cluster keeps nothing of value, so no setting needs the signatures of the operators.
     #[serde(default)]
     pub development: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit: Option<AuditSettings>,
 }
 
 impl Settings {
@@ -53,6 +55,7 @@ impl Default for Settings {
             rewrap_rate: 1_000,
             certificate_names: Vec::new(),
             development: false,
+            audit: None,
         }
     }
 }
@@ -86,6 +89,9 @@ pub struct SettingsPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
     pub development: Patch<bool>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<AuditSettingsPatch>))]
+    pub audit: Patch<AuditSettingsPatch>,
     /// What the operators signed; `strongroom cluster settings` makes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub statement: Option<Bytes64>,

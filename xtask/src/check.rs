@@ -29,6 +29,7 @@ const CHECKS: [Step; 8] = [
     }),
     ("python", || {
         let python = tools::client_python()?;
+        run(&mut program(&python, &["-m", "ruff", "check", "--no-cache", "chaos-tests/tlog"]))?;
         for arguments in [
             &["-m", "ruff", "check"][..],
             &["-m", "ruff", "format", "--check"],

@@ -87,6 +87,11 @@ pub(crate) fn python() -> Outcome<PathBuf> {
     venv_of("venv", &["helm/requirements.txt", "chaos-tests/tours/python/requirements.txt"])
 }
 
+/// The same with another verifier of the audit log.
+pub(crate) fn tlog_python() -> Outcome<PathBuf> {
+    venv_with("venv-tlog", &["chaos-tests/tlog/requirements.txt"], &["--ignore-requires-python"])
+}
+
 /// The same for the client's own checks and tests.
 pub(crate) fn client_python() -> Outcome<PathBuf> {
     venv_of("venv-client", &["clients/python/requirements.txt"])
@@ -94,6 +99,10 @@ pub(crate) fn client_python() -> Outcome<PathBuf> {
 
 /// The Python of a virtual environment in the cache that holds exactly what these files name.
 pub(crate) fn venv_of(name: &str, requirements: &[&str]) -> Outcome<PathBuf> {
+    venv_with(name, requirements, &[])
+}
+
+fn venv_with(name: &str, requirements: &[&str], options: &[&str]) -> Outcome<PathBuf> {
     let home = cache()?.join(name);
     let wanted: Vec<String> = requirements
         .iter()
@@ -103,7 +112,14 @@ pub(crate) fn venv_of(name: &str, requirements: &[&str]) -> Outcome<PathBuf> {
     let installed = home.join("requirements.txt");
     if fs::read_to_string(&installed).ok().as_deref() != Some(&wanted) {
         println!("Installing the packages of {} into {}", requirements.join(", "), home.display());
-        make_venv(&home, &requirements.iter().flat_map(|file| ["-r", file]).collect::<Vec<_>>())?;
+        make_venv(
+            &home,
+            &requirements
+                .iter()
+                .flat_map(|file| ["-r", file])
+                .chain(options.iter().copied())
+                .collect::<Vec<_>>(),
+        )?;
         fs::write(&installed, wanted)?;
     }
     Ok(home.join("bin/python"))

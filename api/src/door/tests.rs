@@ -21,6 +21,7 @@ use crate::routes::Table;
 /// A call of which only the request around it matters.
 pub(crate) fn call() -> Call {
     let headers = Headers {
+        trace: Trace::default(),
         credential: Credential::Digest([1; 32]),
         source: None,
         request_id: "r-1".into(),

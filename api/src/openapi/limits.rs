@@ -55,6 +55,7 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         (_, "statement" | "signature" | "signatures") => json!({"minLength": 4}),
         ("CreateKey", "labels") => labels(&json!("string")),
         ("UpdateKey", "labels") => labels(&json!(["string", "null"])),
+        ("AuditText", "text") => json!({"maxLength": wire::BODY_MAX}),
         ("CreateToken", "name") => line(1, TOKEN_NAME_MAX),
         ("CreateJoinToken", "name" | "zone") => node_name(),
         ("CreateJoinToken", "uses") => json!({"minimum": 1, "maximum": JOIN_TOKEN_USES_MAX}),
@@ -99,6 +100,12 @@ pub(super) fn of_parameter(path: &str, name: &str) -> Value {
         "name" => key_name(),
         "ns" => json!({"pattern": "^[a-z0-9][a-z0-9-]{0,62}$"}),
         "version" => return number(u32::MAX.into()),
+        "from" | "to" if path.ends_with("/entries") => {
+            json!({"pattern": TIME, "format": "date-time"})
+        }
+        "leaf" | "after_leaf" | "from" | "to" => {
+            return json!({"type": "integer", "format": "int64", "minimum": 0, "maximum": i64::MAX});
+        }
         "page_size" => return number(PAGE_SIZE_MAX.into()),
         "page_token" => json!({"pattern": "^[A-Za-z0-9_-]*$"}),
         "label" => json!({"pattern": "^[^:]+:"}),

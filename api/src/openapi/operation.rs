@@ -79,7 +79,7 @@ fn described(route: &Route) -> String {
 fn tag(path: &str) -> &'static str {
     match path.split('/').nth(2) {
         Some("sys" | "openapi.json") => "system",
-        Some("cluster" | "tokens") => "cluster",
+        Some("cluster" | "tokens" | "audit") => "cluster",
         _ => "keys",
     }
 }
@@ -109,6 +109,8 @@ fn in_path(path: &str, name: &str) -> Value {
     let (describe, example) = match name {
         "name" => ("The name of the key", json!("payments")),
         "ns" => ("The namespace. There is only `default`.", json!("default")),
+        "leaf" => ("The index of the record", json!(1)),
+        "tile" => ("The path of the tile", json!("0/000.p/1")),
         "version" => ("The number of the version", json!(1)),
         _ => ("The id, as lists have it", Value::Null),
     };
@@ -143,6 +145,9 @@ fn responses(route: &Route, schemas: &Schemas, has_links: bool) -> Value {
     let mut done = json!({"description": "Done"});
     if let Some(shape) = &route.answer {
         done["content"] = content(&bodies::answer(route, shape));
+    } else if route.stream == Some(wire::JSON_LINES) {
+        // Generators of clients refuse this media type.
+        done["description"] = json!("`application/jsonl`: one `AuditEntry` a line");
     } else if let Some(media_type) = route.stream {
         let binary = json!({"type": "string", "format": "binary"});
         let schema = if media_type == JSON { json!({"type": "object"}) } else { binary };

@@ -22,6 +22,10 @@ const CONTRACT: &str = "
     DELETE /v1/cluster/recovery-kits/{id}
     POST /v1/cluster/backup  GET /v1/cluster/tombstones
     POST /v1/cluster/snapshot  GET /v1/cluster/settings  PATCH /v1/cluster/settings
+    GET /v1/audit  GET /v1/audit/entries  GET /v1/audit/entries/{leaf}
+    GET /v1/audit/entries/{leaf}/proof  GET /v1/audit/tail  GET /v1/audit/checkpoint
+    GET /v1/audit/tile/{tile}  GET /v1/audit/consistency  GET /v1/audit/signers
+    POST /v1/audit/tag  GET /v1/cluster/nodes/{id}/tokens
     POST /v1/tokens  GET /v1/tokens  DELETE /v1/tokens/{id}
     POST /v1/keys  GET /v1/keys  GET /v1/keys/{name}  PATCH /v1/keys/{name}
     GET /v1/keys/{name}/versions  POST /v1/keys/{name}/rotate  POST /v1/keys/{name}/disable

@@ -179,7 +179,10 @@ async fn every_call_needs_the_duties_that_the_document_names() {
             let is_open = operation.get("security").is_none();
             let may = is_open || named.any(|name| name == role.as_str());
             calls += 1;
-            if let Err(why) = as_named(&client, request, may).await {
+            if id == "tail_audit" && may {
+                // Its answer does not end.
+                client.download(request).await.expect("it begins");
+            } else if let Err(why) = as_named(&client, request, may).await {
                 wrong.push(format!("{id} as {role}: {why}"));
             }
         }
@@ -209,7 +212,10 @@ fn examples(document: &Value) -> Vec<(Request, Value)> {
     for (path, item) in document["paths"].as_object().expect("paths") {
         for (method, operation) in item.as_object().expect("methods") {
             let path = path.replace("{name}", "payments").replace("{ns}", "default");
-            let path = path.replace("{version}", "1");
+            let path = path
+                .replace("{version}", "1")
+                .replace("{leaf}", "1")
+                .replace("{tile}", "0/000.p/1");
             let parameters = operation["parameters"].as_array().expect("parameters");
             let id = parameters.iter().find(|parameter| parameter["name"] == "id");
             let is_number = id.is_some_and(|id| id["schema"]["type"] == "integer");

@@ -144,6 +144,7 @@ async fn await_whole(cluster: &DevCluster, ask: usize, nodes: &[usize]) -> Clust
             && status.kek.rewrapped == status.kek.total
             && status.survives.nodes == 1
         {
+            super::audit_log::is_continued(&cluster.direct(ask), "recovered").await;
             return status;
         }
         assert!(Instant::now() < give_up, "the cluster is not whole: {status:?}");

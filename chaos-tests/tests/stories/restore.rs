@@ -259,6 +259,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         sleep(Duration::from_millis(100)).await;
     }
     figure("seconds until three nodes vote and every key is rotated", began.elapsed().as_secs());
+    super::audit_log::is_continued(&client, "restored").await;
     assert_eq!(open_all(&client, &values).await, values.len());
     for name in values.keys().take(100).chain([&"key-0".to_owned()]) {
         assert_eq!(client.key(name).await.expect("it is there").primary_version, 2, "{name}");

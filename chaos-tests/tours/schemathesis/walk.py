@@ -111,6 +111,16 @@ def cluster(walk: Walk) -> None:
     walk.ask("make_backup", {"recipients": [recipient]})
 
 
+def audit(walk: Walk) -> None:
+    for name in ["show_audit", "search_audit", "show_checkpoint", "prove_consistency", "show_audit_signers"]:
+        walk.ask(name)
+    walk.ask("show_audit_entry", leaf=1)
+    walk.ask("prove_audit_entry", leaf=1)
+    walk.ask("show_tile", tile="0/000.p/1")
+    walk.ask("tag_text", {"text": "tenant"})
+    walk.ask("list_seen_tokens", id=SPARE)
+
+
 def authority(walk: Walk) -> None:
     """Another CA, which the callers after this walk have to trust as well."""
     walk.ask("rotate_ca", {"after": "2s"})
@@ -130,9 +140,11 @@ def main() -> None:
     keys(walk, "tour-walk", "")
     keys(walk, "tour-namespace", "_in_namespace", ns="default")
     walk.ask("draw_random", {"bytes": 32})
+    audit(walk)
     cluster(walk)
     authority(walk)
-    missed = set(walk.operations) - walk.done - SIGNED
+    # The answer of `tail_audit` takes ten minutes.
+    missed = set(walk.operations) - walk.done - SIGNED - {"tail_audit"}
     if missed:
         sys.exit(f"not asked: {', '.join(sorted(missed))}")
     print(f"operations answered = {len(walk.done)}")

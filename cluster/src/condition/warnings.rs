@@ -12,6 +12,8 @@ use crate::metrics::WARNINGS;
 /// What can be warned about.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Setting {
+    /// The room for the audit log, and its checkpoints.
+    Audit,
     BackupFolder,
     /// The machine's. The leader tells it of every member.
     Clock,
@@ -34,6 +36,7 @@ impl Label for Setting {
 
     fn all() -> impl Iterator<Item = Self> {
         [
+            Self::Audit,
             Self::BackupFolder,
             Self::Clock,
             Self::Doubt,
@@ -49,6 +52,7 @@ impl Label for Setting {
 
     fn word(self) -> &'static str {
         match self {
+            Self::Audit => "audit",
             Self::BackupFolder => "backup.folder",
             Self::Clock => "clock",
             Self::Doubt => "doubt",

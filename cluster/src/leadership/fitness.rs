@@ -86,6 +86,7 @@ impl Fitness {
         let mut health = self.unwrapper.slot().health();
         let mut remembered = Remembered::default();
         loop {
+            self.lane.learn_recent_uses().await;
             self.look(&mut remembered).await;
             tokio::select! {
                 () = tokio::time::sleep(LOOK) => {}

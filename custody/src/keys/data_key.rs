@@ -1,14 +1,14 @@
 //! Data keys for callers' own encryption, and random bytes.
 
 use crypto::SecretBytes;
-use decision::{DrawRandom, Error, Invocation, UseKeys};
+use decision::{Asking, DrawRandom, Error, Held, Invocation, Permit, Sight};
 use terms::limits::RANDOM_MAX;
 use terms::{KeyName, Version};
 
 use super::Keys;
 use super::encrypt::{Encrypted, encrypt_under};
 use super::named;
-use super::unwrapped::usable;
+use super::unwrapped::{Usable, primary};
 
 /// A fresh key; its ciphertext opens with `decrypt`.
 #[derive(Debug)]
@@ -32,22 +32,18 @@ impl Keys {
             let why = format!("`bits` is {bits}, allowed are 128, 192, 256 and 512");
             return Err(Error::Invalid(why));
         }
-        let (permit, seen) = self
-            .lane
-            .facts::<UseKeys, _>(invocation, |view| {
-                let key = named(view, invocation, name)?;
-                let primary = key.primary;
-                usable(view, key, primary)
-            })
-            .await?;
-        if invocation.dry_run {
-            return Err(Error::DryRun);
-        }
-        let key = self.uses(permit).unwrapped(&seen.value).await?;
-        let plaintext = random(usize::from(bits / 8))?;
-        let Encrypted { ciphertext, key, version } =
-            plaintext.expose(|bytes| encrypt_under(&seen.value, &key, aad, bytes))?;
-        Ok(DataKey { plaintext, ciphertext, key, version })
+        let look = |view: &Sight<'_>| primary(view, named(view, invocation, name)?);
+        let compute = |permit, usable: Usable| async move {
+            let key = self.uses(permit).unwrapped(&usable).await?;
+            let plaintext = random(usize::from(bits / 8))?;
+            let Encrypted { ciphertext, key, version } =
+                plaintext.expose(|bytes| encrypt_under(&usable, &key, aad, bytes))?;
+            let mut held = Held::for_items(1);
+            held.push(Ok(DataKey { plaintext, ciphertext, key, version }), None, Some(usable.id()));
+            Ok(held)
+        };
+        let asking = Asking { key: Some(name), aad: vec![aad], bytes: 0 };
+        self.lane.release(invocation, asking, look, compute).await?.remove(0)
     }
 
     pub async fn random(
@@ -59,8 +55,16 @@ impl Keys {
             let why = format!("`bytes` is {bytes}, allowed are 1 to {RANDOM_MAX}");
             return Err(Error::Invalid(why));
         }
-        let _caller = self.lane.admit::<DrawRandom>(invocation).await?.spend();
-        if invocation.dry_run { Err(Error::DryRun) } else { random(bytes) }
+        let compute = |permit: Permit<DrawRandom>, ()| async move {
+            permit.spend();
+            let mut held = Held::for_items(1);
+            held.push(random(bytes), None, None);
+            Ok(held)
+        };
+        self.lane
+            .release(invocation, Asking { bytes, ..Asking::default() }, |_| Ok(()), compute)
+            .await?
+            .remove(0)
     }
 }
 

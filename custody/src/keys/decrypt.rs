@@ -1,10 +1,11 @@
 //! Decrypts what a version of a key encrypted, be the version old or new.
 
 use std::collections::HashMap;
+use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
 use crypto::{Header, SecretBytes};
-use decision::{Error, Invocation, UseKeys};
+use decision::{Asking, Error, Held, Invocation, Sight};
 use domain::{Key, Records, view};
 use serde::{Deserialize, Serialize};
 use terms::limits::AAD_MAX;
@@ -40,46 +41,52 @@ impl Keys {
         items: &[DecryptItem],
     ) -> Result<Vec<Result<Decrypted, Error>>, Error> {
         check_batch(items.len())?;
-        let (permit, seen) = self
-            .lane
-            .facts::<UseKeys, _>(invocation, |view| {
-                let key = name.map(|name| named(view, invocation, name)).transpose()?;
-                Ok(items
-                    .iter()
-                    .map(|item| version_of(view, invocation, key.as_ref(), item))
-                    .collect::<Vec<_>>())
-            })
-            .await?;
-        if invocation.dry_run {
-            return seen.value.into_iter().find_map(Result::err).map_or(Err(Error::DryRun), Err);
-        }
-        let uses = self.uses(permit);
-        let mut opened = HashMap::<(KeyId, Version), Result<Arc<SecretBytes>, Error>>::new();
-        let mut results = Vec::with_capacity(items.len());
-        for (item, found) in items.iter().zip(seen.value) {
-            // Each item may name a version of its own, and so take the slot's time.
-            if Instant::now() >= invocation.deadline {
-                return Err(Error::HsmUnavailable);
-            }
-            let usable = match found {
-                Ok(usable) => usable,
-                Err(error) => {
-                    results.push(Err(error));
-                    continue;
+        let aad = items.iter().map(|item| &item.aad[..]).collect();
+        let bytes = items.iter().map(|item| item.ciphertext.len()).sum();
+        let look = |view: &Sight<'_>| {
+            let key = name.map(|name| named(view, invocation, name)).transpose()?;
+            each(
+                invocation,
+                items.iter().map(|item| version_of(view, invocation, key.as_ref(), item)),
+            )
+        };
+        let compute = |permit, found: Vec<Result<Usable, Error>>| async move {
+            let (uses, mut held) = (self.uses(permit), Held::for_items(items.len()));
+            let mut opened = HashMap::<(KeyId, Version), Result<Arc<SecretBytes>, Error>>::new();
+            for (item, found) in items.iter().zip(found) {
+                // Each item may name a version of its own, and so take the slot's time.
+                if Instant::now() >= invocation.deadline {
+                    return Err(Error::HsmUnavailable);
                 }
-            };
-            let id = (usable.key.id, usable.version);
-            let key = if let Some(key) = opened.get(&id) {
-                key.clone()
-            } else {
-                let key = uses.unwrapped(&usable).await;
-                opened.insert(id, key.clone());
-                key
-            };
-            results.push(key.and_then(|key| decrypt_with(&usable, &key, item)));
-        }
-        Ok(results)
+                match found {
+                    Ok(usable) => {
+                        let key = match opened.entry(usable.id()) {
+                            Entry::Occupied(known) => known.get().clone(),
+                            Entry::Vacant(place) => {
+                                place.insert(uses.unwrapped(&usable).await).clone()
+                            }
+                        };
+                        held.push(
+                            key.and_then(|key| decrypt_with(&usable, &key, item)),
+                            Some(usable.id()),
+                            None,
+                        );
+                    }
+                    Err(refusal) => held.push(Err(refusal), None, None),
+                }
+            }
+            Ok(held)
+        };
+        self.lane.release(invocation, Asking { key: name, aad, bytes }, look, compute).await
     }
+}
+
+/// What was found for each item. A dry run fails as a whole.
+pub(super) fn each<T>(
+    invocation: &Invocation,
+    found: impl Iterator<Item = Result<T, Error>>,
+) -> Result<Vec<Result<T, Error>>, Error> {
+    found.map(|item| if invocation.dry_run { item.map(Ok) } else { Ok(item) }).collect()
 }
 
 /// The version that a ciphertext names, if this key (or any, where none is given) made it.

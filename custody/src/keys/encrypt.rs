@@ -1,12 +1,12 @@
 //! Encrypts small values under the primary version of a key.
 
 use crypto::{Header, SecretBytes};
-use decision::{Error, Invocation, UseKeys};
+use decision::{Asking, Error, Held, Invocation, Sight};
 use serde::{Deserialize, Serialize};
 use terms::limits::{AAD_MAX, BATCH_MAX, PLAINTEXT_MAX};
 use terms::{KeyName, Version};
 
-use super::unwrapped::{Usable, usable};
+use super::unwrapped::{Usable, primary};
 use super::{Keys, named};
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -34,25 +34,20 @@ impl Keys {
         items: &[EncryptItem],
     ) -> Result<Vec<Result<Encrypted, Error>>, Error> {
         check_batch(items.len())?;
-        let (permit, seen) = self
-            .lane
-            .facts::<UseKeys, _>(invocation, |view| {
-                let key = named(view, invocation, name)?;
-                let primary = key.primary;
-                usable(view, key, primary)
-            })
-            .await?;
-        let usable = seen.value;
-        if invocation.dry_run {
-            return Err(Error::DryRun);
-        }
-        let key = self.uses(permit).unwrapped(&usable).await?;
-        Ok(items
-            .iter()
-            .map(|EncryptItem { plaintext, aad }| {
-                plaintext.expose(|plaintext| encrypt_under(&usable, &key, aad, plaintext))
-            })
-            .collect())
+        let aad = items.iter().map(|item| &item.aad[..]).collect();
+        let bytes = items.iter().map(|item| item.plaintext.len()).sum();
+        let look = |view: &Sight<'_>| primary(view, named(view, invocation, name)?);
+        let compute = |permit, usable: Usable| async move {
+            let key = self.uses(permit).unwrapped(&usable).await?;
+            let mut held = Held::for_items(items.len());
+            for EncryptItem { plaintext, aad } in items {
+                let encrypted =
+                    plaintext.expose(|plaintext| encrypt_under(&usable, &key, aad, plaintext));
+                held.push(encrypted, None, Some(usable.id()));
+            }
+            Ok(held)
+        };
+        self.lane.release(invocation, Asking { key: Some(name), aad, bytes }, look, compute).await
     }
 }
 

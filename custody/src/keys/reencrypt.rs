@@ -1,13 +1,14 @@
 //! From one version, or key, to another, without the plaintext leaving.
 
-use decision::{Error, Invocation, UseKeys};
+use decision::{Asking, Error, Held, Invocation, Sight};
+use domain::Key;
 use serde::{Deserialize, Serialize};
 use terms::KeyName;
 use tokio::time::Instant;
 
-use super::decrypt::{DecryptItem, decrypt_with, version_of};
+use super::decrypt::{DecryptItem, decrypt_with, each, version_of};
 use super::encrypt::{Encrypted, check_batch, encrypt_under};
-use super::unwrapped::{Usable, Uses, usable};
+use super::unwrapped::{Usable, Uses, primary};
 use super::{Keys, named};
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -29,47 +30,56 @@ impl Keys {
         items: &[ReencryptItem],
     ) -> Result<Vec<Result<Encrypted, Error>>, Error> {
         check_batch(items.len())?;
-        let (permit, seen) = self
-            .lane
-            .facts::<UseKeys, _>(invocation, |view| {
-                let key = named(view, invocation, name)?;
-                Ok(items
-                    .iter()
-                    .map(|ReencryptItem { ciphertext, aad, to_key, .. }| {
-                        let item = DecryptItem { ciphertext: ciphertext.clone(), aad: aad.clone() };
-                        let from = version_of(view, invocation, Some(&key), &item)?;
-                        let to = match to_key {
-                            Some(to) => {
-                                let to = KeyName::new(to.as_str()).map_err(|_| {
-                                    Error::Invalid("`to_key` is no name of a key".into())
-                                })?;
-                                named(view, invocation, &to)?
-                            }
-                            None => key.clone(),
-                        };
-                        let primary = to.primary;
-                        Ok((item, from, usable(view, to, primary)?))
-                    })
-                    .collect::<Vec<Result<_, Error>>>())
-            })
-            .await?;
-        if invocation.dry_run {
-            return seen.value.into_iter().find_map(Result::err).map_or(Err(Error::DryRun), Err);
-        }
-        let uses = self.uses(permit);
-        let mut results = Vec::with_capacity(items.len());
-        for (item, found) in items.iter().zip(seen.value) {
-            // Each item may name keys of its own, and so take the slot's time.
-            if Instant::now() >= invocation.deadline {
-                return Err(Error::HsmUnavailable);
+        let aad = items
+            .iter()
+            .flat_map(|item| [&item.aad[..], item.to_aad.as_deref().unwrap_or_default()])
+            .collect();
+        let bytes = items.iter().map(|item| item.ciphertext.len()).sum();
+        let look = |view: &Sight<'_>| {
+            let key = named(view, invocation, name)?;
+            each(invocation, items.iter().map(|item| way(view, invocation, &key, item)))
+        };
+        let compute = |permit, found: Vec<Result<Way, Error>>| async move {
+            let (uses, mut held) = (self.uses(permit), Held::for_items(items.len()));
+            for (item, found) in items.iter().zip(found) {
+                // Each item may name keys of its own, and so take the slot's time.
+                if Instant::now() >= invocation.deadline {
+                    return Err(Error::HsmUnavailable);
+                }
+                match found {
+                    Ok((from_item, from, to)) => {
+                        held.push(
+                            uses.moved(item, &from_item, &from, &to).await,
+                            Some(from.id()),
+                            Some(to.id()),
+                        );
+                    }
+                    Err(refusal) => held.push(Err(refusal), None, None),
+                }
             }
-            results.push(match found {
-                Ok((from_item, from, to)) => uses.moved(item, &from_item, &from, &to).await,
-                Err(error) => Err(error),
-            });
-        }
-        Ok(results)
+            Ok(held)
+        };
+        self.lane.release(invocation, Asking { key: Some(name), aad, bytes }, look, compute).await
     }
+}
+
+/// What is opened, with which version, and the version that it goes to.
+type Way = (DecryptItem, Usable, Usable);
+
+fn way(
+    view: &Sight<'_>,
+    invocation: &Invocation,
+    key: &Key,
+    item: &ReencryptItem,
+) -> Result<Way, Error> {
+    let opened = DecryptItem { ciphertext: item.ciphertext.clone(), aad: item.aad.clone() };
+    let from = version_of(view, invocation, Some(key), &opened)?;
+    let to = match item.to_key.as_deref().map(KeyName::new) {
+        Some(Ok(to)) => named(view, invocation, &to)?,
+        Some(Err(_)) => return Err(Error::Invalid("`to_key` is no name of a key".into())),
+        None => key.clone(),
+    };
+    Ok((opened, from, primary(view, to)?))
 }
 
 impl Uses<'_> {

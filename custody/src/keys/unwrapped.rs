@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crypto::{SecretBytes, Suite};
 use decision::{Error, Permit, UseKeys};
 use domain::{Key, KeyState, KeyVersion, Records, VersionState, Wrapped, view};
-use terms::{Protection, Version};
+use terms::{KeyId, Protection, Version};
 use wrapping::Bound;
 
 use super::Keys;
@@ -17,6 +17,18 @@ pub(super) struct Usable {
     pub(super) version: Version,
     pub(super) suite: Suite,
     wrapped: Wrapped,
+}
+
+impl Usable {
+    pub(super) fn id(&self) -> (KeyId, Version) {
+        (self.key.id, self.version)
+    }
+}
+
+/// The version that a key encrypts with.
+pub(super) fn primary(records: &impl Records, key: Key) -> Result<Usable, Error> {
+    let primary = key.primary;
+    usable(records, key, primary)
 }
 
 /// Reads a version of a key if both allow uses.

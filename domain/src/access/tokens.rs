@@ -67,6 +67,9 @@ impl<R: Records> Applying<'_, R> {
         let token = read::<Token>(&self.draft, &at::token(id))?
             .ok_or_else(|| Reject::NotFound(format!("the token {id}")))?;
         self.draft.remove(at::token(id));
+        if self.head.is_some() {
+            self.draft.remove(crate::at::token_use(id));
+        }
         self.draft.remove(at::token_digest(&token.digest));
         Ok(Receipt::Done)
     }

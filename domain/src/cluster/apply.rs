@@ -28,6 +28,11 @@ impl<R: Records> Applying<'_, R> {
                 self.draft.put(at::certificate_names(), names.as_ref().unwrap_or(&first.0));
                 Ok(Receipt::Done)
             }
+            ClusterChange::PatchAuditSettings(it) => {
+                self.patch_audit_settings(&it.audit)?;
+                self.patch_safeguards(&it.others.safeguards)?;
+                self.patch_kek_policy(&it.others.settings, &it.others.kek)
+            }
             ClusterChange::PatchSafeguards(it) => {
                 self.patch_safeguards(&it.safeguards)?;
                 self.patch_kek_policy(&it.settings, &it.kek)

@@ -16,6 +16,7 @@ use crate::kek::NewEpoch;
 use crate::keys::CreateKey;
 use crate::machine::changes;
 use crate::members::Member;
+use crate::trail::{AUDIT_FORMAT, AuditSettingsPatch};
 
 changes! {
     /// What can happen to the cluster as a whole.
@@ -27,6 +28,7 @@ changes! {
         SwitchFormat -> (),
         BeginCertificateNames -> (),
         PatchSafeguards -> (Settings, KekPolicy, Revision),
+        PatchAuditSettings -> (Settings, KekPolicy, Revision),
     }
 }
 
@@ -40,17 +42,20 @@ impl ClusterChange {
             | Self::SwitchFormat(_) => 1,
             Self::PatchKekPolicy(_) => 3,
             Self::BeginCertificateNames(_) | Self::PatchSafeguards(_) => SAFEGUARDS_FORMAT,
+            Self::PatchAuditSettings(_) => AUDIT_FORMAT,
         }
     }
 
     /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         match self {
-            Self::Initialise(_) | Self::Tick(_) | Self::BeginCertificateNames(_) => true,
-            Self::PatchSafeguards(_)
-            | Self::PatchSettings(_)
-            | Self::PatchKekPolicy(_)
-            | Self::SwitchFormat(_) => false,
+            // An upgrade is completed, and a shorter retention makes room.
+            Self::SwitchFormat(_)
+            | Self::PatchAuditSettings(_)
+            | Self::Initialise(_)
+            | Self::Tick(_)
+            | Self::BeginCertificateNames(_) => true,
+            Self::PatchSafeguards(_) | Self::PatchSettings(_) | Self::PatchKekPolicy(_) => false,
         }
     }
 
@@ -63,7 +68,7 @@ impl ClusterChange {
             | Self::PatchKekPolicy(_)
             | Self::BeginCertificateNames(_)
             | Self::SwitchFormat(_) => false,
-            Self::PatchSafeguards(_) => true,
+            Self::PatchSafeguards(_) | Self::PatchAuditSettings(_) => true,
         }
     }
 }
@@ -104,6 +109,13 @@ pub struct PatchSafeguards {
     pub settings: SettingsPatch,
     pub kek: KekPolicyPatch,
     pub safeguards: SafeguardsPatch,
+}
+
+/// As `PatchSafeguards`, with the settings of the audit log besides.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct PatchAuditSettings {
+    pub others: PatchSafeguards,
+    pub audit: AuditSettingsPatch,
 }
 
 /// Writes down the first names, unless there are some.

@@ -8,8 +8,8 @@ mod state;
 pub(crate) mod view;
 
 pub use change::{
-    BeginCertificateNames, ClusterChange, Initialise, PatchKekPolicy, PatchSafeguards,
-    PatchSettings, SwitchFormat, Tick,
+    BeginCertificateNames, ClusterChange, Initialise, PatchAuditSettings, PatchKekPolicy,
+    PatchSafeguards, PatchSettings, SwitchFormat, Tick,
 };
 pub use settings::{
     CertificateNames, KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, SAFEGUARDS_FORMAT,

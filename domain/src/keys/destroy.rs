@@ -113,6 +113,7 @@ impl<R: Records> Applying<'_, R> {
                     break;
                 }
                 self.draft.remove(record);
+                self.append_destroyed(id, version)?;
                 if version == WHOLE {
                     self.destroy_key(id)?;
                 } else {
@@ -123,6 +124,14 @@ impl<R: Records> Applying<'_, R> {
             }
         }
         Ok(Receipt::Done)
+    }
+
+    fn append_destroyed(&mut self, id: KeyId, version: Version) -> Result<(), Stop> {
+        let Key { namespace, name, .. } = self.key_of(id)?;
+        let keys = vec![self.key_named(&namespace, &name, Some(version))?];
+        let action = if version == WHOLE { "destroy_key" } else { "destroy_version" };
+        self.append(audit::Leaf { namespace: namespace.into(), keys, ..self.event(action, []) });
+        Ok(())
     }
 
     pub(crate) fn destroy_key(&mut self, id: KeyId) -> Result<(), Stop> {

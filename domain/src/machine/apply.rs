@@ -7,8 +7,10 @@ use terms::{Revision, Time};
 
 use super::applying::{Applying, Stop};
 use super::change::Change;
+use super::clock::MAX_JUMP;
 use super::command::{Answer, Command, Outcome};
-use super::draft::Draft;
+use super::memory;
+use super::principal::Principal;
 use super::receipt::Receipt;
 use super::records::{Broken, Changes, Records, read};
 use super::reject::Reject;
@@ -19,51 +21,94 @@ use crate::cluster::FORMAT_OLDEST;
 /// left for states, times and memories to grow into.
 const MAX_BROUGHT: usize = 3_900;
 
-/// What a command does to the state and to the audit log. A rejected one does nothing.
+/// What a command does to the state and to the audit log.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Effects {
     pub changes: Changes,
-    /// Entries of the audit log, which stores them as they are. No change makes one yet.
+    /// Entries of the audit log, which stores them as they are.
     pub leaves: Vec<Vec<u8>>,
+    /// The index of the leaf that records the command. That of a repeated operation is an older one.
+    pub recorded: Option<u64>,
+    /// The change was made now: it was neither rejected nor remembered.
+    pub is_made: bool,
 }
 
-/// Applies one committed command. Equal records given equal commands stay equal, and a rejected
-/// command changes nothing.
+/// Applies the committed command at this term and index. Equal records given equal commands stay equal,
+/// and a rejected command changes nothing but the audit log.
 ///
 /// # Errors
 /// `Broken` when a record does not decode: the replica must stop, for it can not decide.
 pub fn apply(
     records: &impl Records,
-    index: u64,
+    (term, index): (u64, u64),
     command: &Command,
 ) -> Result<(Effects, Outcome), Broken> {
-    let now = read::<Time>(records, &at::clock())?.unwrap_or_default();
-    let mut applying = Applying { draft: Draft::new(records), revision: Revision(index), now };
-    match applying.run(command) {
-        Ok(answer) => {
-            let changes = applying.draft.into_changes();
-            Ok((Effects { changes, leaves: Vec::new() }, Ok(answer)))
-        }
-        Err(Stop::Rejected(reject)) => Ok((Effects::default(), Err(reject))),
-        Err(Stop::Broken(broken)) => Err(broken),
+    if let Some((outcome, recorded)) = memory::repeated(records, command.operation)? {
+        return Ok((Effects { recorded, ..Effects::default() }, outcome));
     }
+    let now = read::<Time>(records, &at::clock())?.unwrap_or_default();
+    let begin = |now| {
+        let (operation, head) = (command.operation, read(records, &at::audit_head())?);
+        Ok(Applying { term, operation, head, ..Applying::new(records, Revision(index), now) })
+    };
+    let mut applying = begin(now)?;
+    let outcome = match applying.run(command) {
+        Ok((answer, _)) if answer.replayed => Ok(answer),
+        Ok((answer, recorded)) => {
+            return Ok((Effects { recorded, is_made: true, ..applying.finish() }, Ok(answer)));
+        }
+        Err(Stop::Rejected(reject)) => Err(reject),
+        Err(Stop::Broken(broken)) => return Err(broken),
+    };
+    // The proposer repeats what is refused for its clock.
+    if command.by == Principal::Cluster || matches!(outcome, Err(Reject::ClockAhead { .. })) {
+        return Ok((Effects::default(), outcome));
+    }
+    let mut applying = begin(command.at.clamp(now, now.plus(MAX_JUMP)))?;
+    applying.append_owed();
+    let recorded = match &outcome {
+        Ok(answer) => {
+            applying.append_change(command, audit::Outcome::Replayed, Ok(&answer.receipt))
+        }
+        Err(reject) => applying.append_change(command, reject.outcome(), Err(reject.code())),
+    }?;
+    Ok((Effects { recorded, ..applying.finish() }, outcome))
 }
 
 impl<R: Records> Applying<'_, R> {
-    fn run(&mut self, command: &Command) -> Result<Answer, Stop> {
+    fn run(&mut self, command: &Command) -> Result<(Answer, Option<u64>), Stop> {
         if let Some(answer) = self.recall(command)? {
-            return Ok(answer);
+            return Ok((answer, None));
         }
         self.advance(command)?;
+        self.append_owed();
         self.vouch(&command.by)?;
         // Before room is asked for: what is over takes none.
         self.expire(command)?;
         self.make_room(command)?;
         self.gate(command)?;
         let receipt = self.change(&command.change)?;
-        self.remember(command, &receipt)?;
+        let recorded = if has_leaf(command) {
+            self.append_change(command, audit::Outcome::Done, Ok(&receipt))?
+        } else {
+            None
+        };
+        self.remember(command, &receipt, recorded)?;
         self.bound(command)?;
-        Ok(Answer { receipt, replayed: false })
+        Ok((Answer { receipt, replayed: false }, recorded))
+    }
+
+    fn append_owed(&mut self) {
+        if let Some(leaf) = self.head.as_mut().and_then(|head| head.owed.take()) {
+            self.append(*leaf);
+        }
+    }
+
+    fn finish(mut self) -> Effects {
+        if let Some(head) = self.head.filter(|_| !self.leaves.is_empty()) {
+            self.draft.put(at::audit_head(), &head);
+        }
+        Effects { changes: self.draft.into_changes(), leaves: self.leaves, ..Effects::default() }
     }
 
     /// Refuses what the format in force does not know yet.
@@ -86,6 +131,8 @@ impl<R: Records> Applying<'_, R> {
             Change::Exposure(change) => self.change_exposures(change),
             Change::Succession(change) => self.change_succession(change),
             Change::Cluster(change) => self.change_cluster(change),
+            Change::Audit(change) => self.change_audit(change),
+            Change::Use(change) => self.change_uses(change),
         }
     }
 
@@ -99,4 +146,9 @@ impl<R: Records> Applying<'_, R> {
         }
         Ok(())
     }
+}
+
+/// What the cluster does to the audit log itself writes leaves of its own, or none.
+fn has_leaf(Command { by, change, .. }: &Command) -> bool {
+    *by != Principal::Cluster || !(change.is_routine() || matches!(change, Change::Audit(_)))
 }

@@ -1,12 +1,13 @@
 //! What the changes of every noun are applied to.
 
-use terms::{Revision, Time};
+use terms::{OperationId, Revision, Time};
 
 use super::draft::Draft;
 use super::records::{Broken, Records, read};
 use super::reject::Reject;
 use crate::at;
 use crate::cluster::Cluster;
+use crate::trail::AuditHead;
 
 /// Why a change stops: it is refused, or the state can not be read.
 #[derive(Debug)]
@@ -33,9 +34,23 @@ pub(crate) struct Applying<'a, R> {
     pub(crate) draft: Draft<'a, R>,
     pub(crate) revision: Revision,
     pub(crate) now: Time,
+    pub(crate) term: u64,
+    pub(crate) operation: OperationId,
+    /// Without it no leaf is written.
+    pub(crate) head: Option<AuditHead>,
+    pub(crate) leaves: Vec<Vec<u8>>,
 }
 
-impl<R: Records> Applying<'_, R> {
+impl<'a, R: Records> Applying<'a, R> {
+    pub(crate) fn new(records: &'a R, revision: Revision, now: Time) -> Self {
+        let (draft, operation) = (Draft::new(records), OperationId([0; 16]));
+        Self { draft, revision, now, term: 0, operation, head: None, leaves: Vec::new() }
+    }
+
+    pub(crate) fn audit_head(&self) -> Result<&AuditHead, Reject> {
+        self.head.as_ref().ok_or_else(Reject::no_audit_log)
+    }
+
     pub(crate) fn cluster(&self) -> Result<Cluster, Stop> {
         Ok(read(&self.draft, &at::cluster())?.ok_or(Reject::Uninitialised)?)
     }

@@ -3,6 +3,7 @@
 use super::asks::Asks;
 use super::receipt::Receipt;
 use super::reject::Reject;
+use crate::trail::AuditChange;
 
 macro_rules! nouns {
     ($($noun:ident($group:ident),)+) => {
@@ -58,12 +59,23 @@ impl Change {
         if current < needed { Err(Reject::NeedsFormat { needed, current }) } else { Ok(()) }
     }
 
-    /// Whether the cluster makes many of these on its own, which are of no interest one by one.
+    /// Whether the cluster makes many of these on its own, which are of no interest one by one. They get no
+    /// leaf, so the answer for a stored change must stay.
     pub fn is_routine(&self) -> bool {
         matches!(
             self,
-            Self::Cluster(crate::ClusterChange::Tick(_)) | Self::Kek(crate::KekChange::Rewrap(_))
+            Self::Cluster(crate::ClusterChange::Tick(_))
+                | Self::Kek(crate::KekChange::Rewrap(_))
+                | Self::Use(_)
+                | Self::Audit(
+                    AuditChange::SealHead(_) | AuditChange::Cosign(_) | AuditChange::Tally(_)
+                )
         )
+    }
+
+    /// Whether it only records requests.
+    pub fn is_record(&self) -> bool {
+        matches!(self, Self::Use(_) | Self::Audit(AuditChange::Tally(_)))
     }
 
     /// The format that is in force once this is applied.
@@ -91,4 +103,6 @@ nouns! {
     Exposure(ExposureChange),
     Succession(SuccessionChange),
     Cluster(ClusterChange),
+    Audit(AuditChange),
+    Use(UseChange),
 }

@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 use terms::{Namespace, OperationId, Time};
-use trust::{Undecodable, decode, encode};
+use trust::{Undecodable, decode, decode_first, encode};
 
+use super::attribution::Attribution;
 use super::change::Change;
 use super::principal::Principal;
 use super::receipt::Receipt;
@@ -20,16 +21,26 @@ pub struct Command {
     pub by: Principal,
     pub idempotency: Option<Idempotency>,
     pub change: Change,
+    /// Stored behind the command, and only once there is an audit log: older programs refuse such bytes.
+    #[serde(skip)]
+    pub attribution: Option<Box<Attribution>>,
 }
 
 impl Command {
     /// The bytes that stand in the log.
     pub fn to_bytes(&self) -> Vec<u8> {
-        encode(self)
+        let mut bytes = encode(self);
+        bytes.extend(self.attribution.iter().flat_map(encode));
+        bytes
     }
 
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, Undecodable> {
-        decode(bytes)
+        let (command, rest) = decode_first(bytes)?;
+        let attribution = (!rest.is_empty()).then(|| decode(rest)).transpose();
+        Ok(Self {
+            attribution: attribution.map_err(|_| Undecodable::Trailing(rest.len()))?,
+            ..command
+        })
     }
 }
 
@@ -49,5 +60,5 @@ pub struct Answer {
     pub replayed: bool,
 }
 
-/// A rejected command changed nothing.
+/// A rejected command changed nothing but the audit log.
 pub type Outcome = Result<Answer, Reject>;

@@ -8,7 +8,7 @@ use terms::{Namespace, OperationId, Span, Time, TokenId};
 
 use super::applying::{Applying, Stop};
 use super::change::Change;
-use super::command::{Answer, Command, Idempotency};
+use super::command::{Answer, Command, Idempotency, Outcome};
 use super::principal::Principal;
 use super::receipt::Receipt;
 use super::records::{Broken, Records, parse, read};
@@ -37,6 +37,8 @@ pub(crate) enum Memory {
     Kept(Receipt),
     /// The answer bore a secret, of which only the id is known.
     Secret(TokenId),
+    /// With the index of its leaf in the audit log.
+    Recorded(Box<Memory>, u64),
 }
 
 #[derive(Deserialize, Serialize)]
@@ -59,6 +61,7 @@ impl Memory {
             | Receipt::Rewrapped(_)
             | Receipt::Settings(..)
             | Receipt::KekPolicy(..)
+            | Receipt::Verdicts(_)
             | Receipt::Kit(_) => Self::Kept(receipt.clone()),
         }
     }
@@ -67,16 +70,25 @@ impl Memory {
         match self {
             Self::Kept(receipt) => Ok(Answer { receipt, replayed }),
             Self::Secret(id) => Err(Reject::AlreadyDone { id }),
+            Self::Recorded(memory, _) => memory.answer(replayed),
         }
     }
 }
 
+/// The outcome and the leaf of an operation that was applied before.
+pub(super) fn repeated(
+    records: &impl Records,
+    operation: OperationId,
+) -> Result<Option<(Outcome, Option<u64>)>, Broken> {
+    Ok(read::<Memory>(records, &at::done(operation))?.map(|memory| {
+        let leaf = if let Memory::Recorded(_, leaf) = memory { Some(leaf) } else { None };
+        (memory.answer(false), leaf)
+    }))
+}
+
 impl<R: Records> Applying<'_, R> {
-    /// The answer of a command that was applied before.
+    /// The answer of a command that was applied before under the same idempotency key.
     pub(super) fn recall(&self, command: &Command) -> Result<Option<Answer>, Stop> {
-        if let Some(memory) = read::<Memory>(&self.draft, &at::done(command.operation))? {
-            return Ok(Some(memory.answer(false)?));
-        }
         let Some(Idempotency { namespace, key, fingerprint }) = named(command) else {
             return Ok(None);
         };
@@ -104,12 +116,21 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    pub(super) fn remember(&mut self, command: &Command, receipt: &Receipt) -> Result<(), Stop> {
+    pub(super) fn remember(
+        &mut self,
+        command: &Command,
+        receipt: &Receipt,
+        leaf: Option<u64>,
+    ) -> Result<(), Stop> {
         // The cluster's own changes are safe to repeat by what they are: they compare and set.
         if command.by == Principal::Cluster {
             return Ok(());
         }
-        self.draft.put(at::done(command.operation), &Memory::of(receipt));
+        let memory = match leaf {
+            Some(leaf) => Memory::Recorded(Box::new(Memory::of(receipt)), leaf),
+            None => Memory::of(receipt),
+        };
+        self.draft.put(at::done(command.operation), &memory);
         self.draft.put(
             at::expiry(self.now.plus(OPERATION_WINDOW), command.operation),
             &Expiring::Operation(command.operation),
@@ -130,6 +151,10 @@ impl<R: Records> Applying<'_, R> {
 
     /// Forgets a few of the memories whose time is over.
     pub(super) fn expire(&mut self, command: &Command) -> Result<(), Stop> {
+        // They add none, and are too many for a scan each.
+        if command.change.is_record() {
+            return Ok(());
+        }
         let is_tick = matches!(command.change, Change::Cluster(ClusterChange::Tick(_)));
         let most = if is_tick { SWEPT_BY_TICK } else { SWEPT_AT_ONCE };
         for (record, value) in self.draft.scan(&at::expiries(), None, most)? {

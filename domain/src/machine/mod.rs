@@ -5,6 +5,7 @@
 mod apply;
 mod applying;
 mod asks;
+mod attribution;
 mod change;
 mod clock;
 mod command;
@@ -22,6 +23,8 @@ pub use apply::{Effects, apply};
 pub(crate) use applying::{Applying, Stop};
 pub use asks::Asks;
 pub(crate) use asks::changes;
+pub use attribution::Attribution;
+pub(crate) use attribution::role_bits;
 pub use change::Change;
 pub use clock::MAX_JUMP;
 pub use command::{Answer, Command, Idempotency, Outcome};

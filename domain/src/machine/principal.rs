@@ -20,6 +20,15 @@ impl Principal {
     const CLUSTER: &str = "cluster";
     const TOKEN: &str = "token:";
 
+    /// As a leaf names it.
+    pub fn who(&self) -> audit::Who {
+        match self {
+            Self::Cluster => audit::Who::Cluster,
+            Self::Token(id) => audit::Who::Token(id.0),
+            Self::Recorded(text) => audit::Who::Named(text.clone()),
+        }
+    }
+
     /// Every text is read, for what is stored has to be written again as it was.
     fn read(text: String) -> Self {
         if text == Self::CLUSTER {

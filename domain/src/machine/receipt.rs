@@ -10,6 +10,7 @@ use crate::kek::KekEpoch;
 use crate::keys::{Key, KeyVersion};
 use crate::kits::Kit;
 use crate::members::Member;
+use crate::uses::Verdicts;
 
 /// The places of its variants are stored: new ones come last.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
@@ -32,6 +33,7 @@ pub enum Receipt {
     Settings(Box<Settings>, Revision),
     Kit(Box<Kit>),
     KekPolicy(Box<Settings>, Box<KekPolicy>, Revision),
+    Verdicts(Verdicts),
 }
 
 /// What one kind of change is answered, out of any receipt.
@@ -73,6 +75,7 @@ receipts! {
     Receipt::Epoch(epoch) => KekEpoch: *epoch,
     Receipt::Rewrapped(count) => u32: count,
     Receipt::Settings(settings, revision) => (Settings, Revision): (*settings, revision),
+    Receipt::Verdicts(verdicts) => Verdicts: verdicts,
     Receipt::Kit(kit) => Kit: *kit,
     Receipt::KekPolicy(settings, policy, revision) =>
         (Settings, KekPolicy, Revision): (*settings, *policy, revision),

@@ -49,3 +49,43 @@ pub enum Reject {
     #[error("that needs format {needed} of the state, which is at format {current}")]
     NeedsFormat { needed: u16, current: u16 },
 }
+
+impl Reject {
+    pub fn no_audit_log() -> Self {
+        Self::WrongState("the audit log begins with format 4, which is not in force yet".into())
+    }
+
+    /// The outcome in its leaf. What lost a race is made anew by its proposer.
+    pub(crate) fn outcome(&self) -> audit::Outcome {
+        if matches!(self, Self::StaleVersion { .. } | Self::StaleEpoch { .. }) {
+            audit::Outcome::Superseded
+        } else if matches!(self, Self::AlreadyDone { .. }) {
+            audit::Outcome::Replayed
+        } else {
+            audit::Outcome::Rejected
+        }
+    }
+
+    /// The reason in its leaf.
+    pub(crate) fn code(&self) -> &'static str {
+        match self {
+            Self::AlreadyExists(_) => "already_exists",
+            Self::NotFound(_) => "not_found",
+            Self::RevisionMismatch { .. } => "revision_mismatch",
+            Self::Uninitialised
+            | Self::Initialised
+            | Self::WrongKeyState { .. }
+            | Self::WrongState(_)
+            | Self::NeedsFormat { .. } => "wrong_state",
+            Self::StaleVersion { .. } => "version",
+            Self::StaleEpoch { .. } => "epoch",
+            Self::Invalid(_) => "invalid_argument",
+            Self::ClockAhead { .. } | Self::ClockUnwitnessed => "clock",
+            Self::IdempotencyKeyReused => "idempotency_key_reused",
+            Self::AlreadyDone { .. } => "already_done",
+            Self::TooManyIdempotencyKeys => "rate_limited",
+            Self::JoinRefused => "forbidden",
+            Self::Revoked => "unauthenticated",
+        }
+    }
+}

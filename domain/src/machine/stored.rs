@@ -45,7 +45,7 @@ macro_rules! stored {
         )+
 
         impl Change {
-            /// What it is called in the code.
+            /// What it is called in the code. Leaves of the audit log have it, so it is for ever.
             pub fn name(&self) -> &'static str {
                 match self {
                     $(Self::$noun(crate::$group::$change(_)) => stringify!($change),)+
@@ -106,4 +106,12 @@ stored! {
     Access::AccessChange::ClaimFirstToken,
     Cluster::ClusterChange::BeginCertificateNames,
     Cluster::ClusterChange::PatchSafeguards,
+    Use::UseChange::Uses,
+    Cluster::ClusterChange::PatchAuditSettings,
+    Audit::AuditChange::BeginAudit,
+    Audit::AuditChange::AddAuditKey,
+    Audit::AuditChange::SealHead,
+    Audit::AuditChange::Cosign,
+    Audit::AuditChange::Tally,
+    Audit::AuditChange::PruneAudit,
 }

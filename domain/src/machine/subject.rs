@@ -8,6 +8,7 @@ use crate::joins::JoinChange;
 use crate::keys::KeyChange;
 use crate::kits::KitChange;
 use crate::members::MemberChange;
+use crate::trail::AuditChange;
 
 impl Change {
     /// The thing that is changed, by its name or its id. Nothing where there is only one.
@@ -51,11 +52,17 @@ impl Change {
                 ClusterChange::PatchKekPolicy(it) => {
                     Some(format!("{:?}, {:?}", it.settings, it.kek))
                 }
+                ClusterChange::PatchAuditSettings(it) => Some(format!("{it:?}")),
                 ClusterChange::SwitchFormat(it) => Some(it.to.to_string()),
                 ClusterChange::Initialise(_) | ClusterChange::Tick(_) => None,
             },
+            Self::Audit(AuditChange::PruneAudit(it)) => {
+                Some(format!("before {}, {:?}", it.before, it.cause))
+            }
             // A kit's id stands in its statement, which only `trust` reads.
             Self::Kit(KitChange::PinKit(_))
+            | Self::Audit(_)
+            | Self::Use(_)
             | Self::Kek(_)
             | Self::Authority(_)
             | Self::Succession(_) => None,

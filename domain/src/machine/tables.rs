@@ -44,6 +44,15 @@ pub(crate) const OPERATORS: u8 = 34;
 pub(crate) const FOUNDING: u8 = 35;
 pub(crate) const CERTIFICATE_NAMES: u8 = 36;
 pub(crate) const DEVELOPMENT: u8 = 37;
+pub(crate) const AUDIT_HEAD: u8 = 38;
+pub(crate) const AUDIT_SUBTREE: u8 = 39;
+pub(crate) const AUDIT_MARK: u8 = 40;
+pub(crate) const TOKEN_USE: u8 = 41;
+pub(crate) const AUDIT_LOG: u8 = 42;
+pub(crate) const COSIGNED: u8 = 43;
+pub(crate) const AUDIT_SETTINGS: u8 = 44;
+pub(crate) const TALLIED: u8 = 45;
+pub(crate) const USAGE: u8 = 46;
 
 /// The key of a record: its table, then parts of fixed length, or text that ends it.
 pub(crate) fn key_of(table: u8, parts: &[&[u8]]) -> Vec<u8> {

@@ -14,7 +14,7 @@ use crate::joins;
 use crate::kek::{self, EpochState};
 use crate::keys::{NextVersion, Progress};
 use crate::machine::records::read;
-use crate::machine::{Applying, Changes, Draft, Receipt, Records, Reject, Stop, tables};
+use crate::machine::{Applying, Changes, Receipt, Records, Reject, Stop, tables};
 use crate::members::Member;
 
 /// The changes that make the records of one cluster those of the next: same lineage, same
@@ -35,7 +35,7 @@ pub fn succeed(records: &impl Records, plan: &Plan) -> Result<Changes, NoSuccess
         return Err(NoSuccession::GoesBack { last: plan.index, found: plan.revision });
     }
     let now = cluster::view::now(records)?.max(plan.at);
-    let mut applying = Applying { draft: Draft::new(records), revision: plan.revision, now };
+    let mut applying = Applying::new(records, plan.revision, now);
     applying.succeed(records, cluster, plan)?;
     Ok(applying.draft.into_changes())
 }
@@ -65,6 +65,7 @@ impl<R: Records> Applying<'_, R> {
         if let Some(tombstones) = &plan.tombstones {
             self.bury(records, tombstones, plan)?;
         }
+        self.succeed_audit(plan)?;
         self.hand_over_epochs(plan.member.node, cluster.active_epoch, &plan.shares)?;
         let succession = Succession {
             cause: plan.cause,
@@ -114,7 +115,9 @@ impl<R: Records> Applying<'_, R> {
     fn replace_callers(&mut self, records: &R, callers: &Callers) -> Result<(), Stop> {
         let Callers::Dropped { bootstrap } = callers else { return Ok(()) };
         let memory = [tables::DONE, tables::ANSWERED, tables::EXPIRY, tables::ANSWERED_COUNT];
-        for table in [tables::TOKEN, tables::TOKEN_DIGEST].into_iter().chain(memory) {
+        for table in
+            [tables::TOKEN, tables::TOKEN_DIGEST, tables::TOKEN_USE].into_iter().chain(memory)
+        {
             self.drop_table(records, table)?;
         }
         self.put_token(bootstrap);

@@ -62,6 +62,8 @@ pub struct Plan {
     /// The join token that goes on, with its grant. All others are void.
     pub admits: Option<TokenId>,
     pub tombstones: Option<Tombstones>,
+    /// The first leaf of the audit log that the new cluster has.
+    pub audit_from: u64,
 }
 
 /// What becomes of those who called the old cluster.

@@ -89,7 +89,7 @@ fn every_log_begins_at_the_oldest_format() {
 fn a_replica_stops_at_a_format_that_it_does_not_know() {
     let mut replica = Replica::of_one();
     let command = replica.command(switch(FORMAT + 1));
-    let Broken(why) = apply(&replica.records, replica.index + 1, &command).unwrap_err();
+    let Broken(why) = apply(&replica.records, (1, replica.index + 1), &command).unwrap_err();
     assert!(why.contains(&format!("reads up to format {FORMAT}")), "{why}");
     assert!(replica.no(switch(0)).to_string().contains("go back"));
 }

@@ -59,7 +59,7 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 14 | 16 | 27 => again::<()>,
                 17 => again::<Cluster>,
                 18 => again::<Settings>,
-                19 => again::<Time>,
+                19 | 41 | 45 => again::<Time>,
                 20 => again::<Authority>,
                 21 => again::<Kit>,
                 22 => again::<Vec<u8>>,
@@ -76,6 +76,14 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 35 => again::<Founding>,
                 36 => again::<CertificateNames>,
                 37 => again::<bool>,
+                39 => again::<audit::Hash>,
+                38 => again::<crate::AuditHead>,
+                40 => again::<crate::AuditMark>,
+                42 => again::<crate::AuditLog>,
+                43 => again::<crate::Cosigned>,
+                44 => again::<crate::AuditSettings>,
+                46 => again::<crate::Usage>,
+
                 other => panic!("table {other} is not known here"),
             },
             name: hex::encode(record),
@@ -192,6 +200,24 @@ fn commands_are_the_golden_ones() {
     compare("commands-heir.txt", commands(samples::commands_of_an_heir()));
     compare("commands-enrolment.txt", commands(samples::commands_of_enrolment()));
     compare("commands-founding.txt", commands(samples::commands_of_founding()));
+}
+
+#[test]
+fn the_audit_log_is_the_golden_one() {
+    let (replica, told) = super::trail::life();
+    let command = |it: &Command| Sample {
+        name: it.change.name().into(),
+        bytes: it.to_bytes(),
+        again: |bytes| Ok(Command::from_bytes(bytes)?.to_bytes()),
+    };
+    let leaf = |bytes: &Vec<u8>| Sample {
+        name: audit::Leaf::parse(bytes).unwrap().action,
+        bytes: bytes.clone(),
+        again: |bytes| Ok(audit::Leaf::parse(bytes).unwrap().into_bytes()),
+    };
+    compare("commands-audit.txt", told.iter().map(command).collect());
+    compare("leaves.txt", replica.leaves.iter().map(leaf).collect());
+    compare("records-audit.txt", records(replica));
 }
 
 #[test]

@@ -235,6 +235,7 @@ fn compares_and_sets(change: &Change) -> bool {
 /// without saying which it brings.
 fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
     match change {
+        Change::Audit(crate::AuditChange::AddAuditKey(it)) => vec![&mut it.key.wrapped],
         Change::Cluster(change) => match change {
             ClusterChange::Initialise(first) => vec![&mut first.authority_key.wrapped],
             ClusterChange::Tick(_)
@@ -242,6 +243,7 @@ fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
             | ClusterChange::SwitchFormat(_)
             | ClusterChange::BeginCertificateNames(_)
             | ClusterChange::PatchSafeguards(_)
+            | ClusterChange::PatchAuditSettings(_)
             | ClusterChange::PatchKekPolicy(_) => Vec::new(),
         },
         Change::Key(change) => match change {
@@ -286,6 +288,7 @@ fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
             | KekChange::ForgetEpoch(_)
             | KekChange::ProposeEscrowedEpoch(_) => Vec::new(),
         },
+        Change::Audit(_) | Change::Use(_) => Vec::new(),
         Change::Kit(change) => match change {
             KitChange::PinKit(_) | KitChange::DropKit(_) => Vec::new(),
         },
@@ -418,7 +421,7 @@ proptest! {
         let at = at.index(bytes.len());
         bytes[at] ^= damage;
         if let Ok(command) = trust::decode::<Command>(&bytes) {
-            match apply(&replica.records, replica.index + 1, &command) {
+            match apply(&replica.records, (1, replica.index + 1), &command) {
                 Ok((changes, outcome)) => prop_assert!(outcome.is_ok() || changes == Effects::default()),
                 // A replica stops where it can not go on as the others do.
                 Err(_) => {

@@ -153,7 +153,7 @@ fn a_principal_has_ten_thousand_live_names() {
     let mut ask = |records: &Map, key: &str, named_at_all: bool| {
         let mut command = replica.command(create(key, |_| {}));
         command.idempotency = named_at_all.then(|| named(key, 1));
-        crate::apply(records, 99, &command).unwrap()
+        crate::apply(records, (1, 99), &command).unwrap()
     };
     records.insert(counted.clone(), encode(&(most - 1)));
     let (effects, outcome) = ask(&records, "a", true);
@@ -180,7 +180,7 @@ fn what_is_over_takes_no_room() {
     replica.records.insert(at::clock(), encode(&BEGIN.plus(DAY)));
     let mut command = replica.command(create("l", |_| {}));
     command.idempotency = Some(named("y", 1));
-    assert!(crate::apply(&replica.records, 99, &command).unwrap().1.is_ok());
+    assert!(crate::apply(&replica.records, (1, 99), &command).unwrap().1.is_ok());
 }
 
 #[test]

@@ -9,18 +9,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::at::{self, Due};
 use crate::{
-    Callers, Cause, Change, Command, Effects, EpochState, Initialise, Key, KeyState, KeyVersion,
-    Member, NoSuccession, Outcome, Plan, Principal, Receipt, Records, Reject, Tick, VersionState,
-    Wraps, apply, view,
+    Callers, Cause, Change, Command, EpochState, Initialise, Key, KeyState, KeyVersion, Member,
+    NoSuccession, Outcome, Plan, Principal, Receipt, Records, Reject, Tick, VersionState, Wraps,
+    apply, view,
 };
 
 use super::changes::*;
+
+use crate::machine::tables;
 
 pub(super) type Map = BTreeMap<Vec<u8>, Vec<u8>>;
 
 #[derive(Clone, Debug)]
 pub(super) struct Replica {
     pub(super) records: Map,
+    pub(super) leaves: Vec<Vec<u8>>,
     pub(super) index: u64,
     pub(super) now: Time,
     pub(super) operations: u64,
@@ -50,7 +53,14 @@ impl Replica {
     }
 
     pub(super) fn empty() -> Self {
-        Self { records: Map::new(), index: 0, now: BEGIN, operations: 0, by: alice() }
+        Self {
+            records: Map::new(),
+            leaves: Vec::new(),
+            index: 0,
+            now: BEGIN,
+            operations: 0,
+            by: alice(),
+        }
     }
 
     /// A new voter asks with the token of [`join_token`] 1 and is signed for.
@@ -64,16 +74,31 @@ impl Replica {
         let change = change.into();
         self.operations += 1;
         let operation = OperationId(id(self.operations));
-        Command { at: self.now, operation, by: self.by.clone(), idempotency: None, change }
+        Command {
+            at: self.now,
+            operation,
+            by: self.by.clone(),
+            idempotency: None,
+            attribution: None,
+            change,
+        }
     }
 
     /// Applies a command and checks all that must hold after any.
     pub(super) fn run(&mut self, command: &Command) -> Outcome {
         self.index += 1;
-        let (effects, outcome) = apply(&self.records, self.index, command).expect("it is whole");
+        let (effects, outcome) =
+            apply(&self.records, (1, self.index), command).expect("it is whole");
         if outcome.is_err() {
-            assert_eq!(effects, Effects::default(), "a rejection changes nothing: {command:?}");
+            let of_audit =
+                |record: &Vec<u8>| (tables::AUDIT_HEAD..=tables::TOKEN_USE).contains(&record[0]);
+            assert!(
+                effects.changes.keys().all(of_audit),
+                "a rejection changes only the audit log: {command:?}"
+            );
+            assert_eq!(effects.changes.is_empty(), effects.leaves.is_empty());
         }
+        self.leaves.extend(effects.leaves);
         let before = view::now(&self.records).unwrap();
         for (key, change) in effects.changes {
             match change {
@@ -176,6 +201,7 @@ pub(super) fn text(outcome: &Result<Receipt, Reject>) -> String {
         Ok(Receipt::JoinToken(token)) => format!("join token for {}", token.uses_left),
         Ok(Receipt::Settings(..) | Receipt::KekPolicy(..)) => "settings".into(),
         Ok(Receipt::Kit(kit)) => format!("kit {}", kit_statement(kit).name),
+        Ok(Receipt::Verdicts(verdicts)) => format!("{:?}", verdicts.each),
         Ok(Receipt::Done) => "done".into(),
         Err(reject) => reject.to_string(),
     }
@@ -340,5 +366,6 @@ pub(super) fn plan(replica: &Replica) -> Plan {
         callers: Callers::Kept,
         admits: None,
         tombstones: None,
+        audit_from: 0,
     }
 }

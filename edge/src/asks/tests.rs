@@ -73,10 +73,11 @@ fn a_field_of_a_later_release_is_refused_wherever_it_is() {
     });
     refuses_what_it_does_not_know(&UpdateSettings {
         patch: ClusterSettingsPatch {
+            audit: None,
             settings: SettingsPatch::default(),
             kek: KekPolicyPatch::default(),
             safeguards: domain::SafeguardsPatch::default(),
-            consent: Some(cluster::Consent { statement: vec![1], signatures: vec![2] }),
+            consent: Some(decision::Consent { statement: vec![1], signatures: vec![2] }),
         },
     });
 }

@@ -139,14 +139,17 @@ async fn a_forwarded_request_goes_no_further() {
 async fn what_can_not_be_read_is_not_done() {
     let cluster = Cluster::new(Some(2));
     let edge = cluster.edge(2);
-    let payload = forwarded::encode_request::<Member, _>(&request(), &Change {}, Instant::now());
+    let payload = forwarded::encode_request::<Member, _>(&request(), &Change {}, 1, Instant::now());
     for cut in 0..payload.len() {
-        edge.answer(payload.slice(..cut)).await;
+        edge.answer(NodeId(1), payload.slice(..cut)).await;
     }
     assert!(cluster.done().is_empty());
-    let not_served = forwarded::decode_answer::<NodeId>(&edge.answer(Bytes::new()).await);
+    let not_served = forwarded::decode_answer::<NodeId>(
+        &edge.answer(NodeId(1), Bytes::new()).await,
+        &request().trace,
+    );
     assert_eq!(not_served.unwrap(), None);
-    edge.answer(payload).await;
+    edge.answer(NodeId(1), payload).await;
     assert_eq!(cluster.done().len(), 1);
 }
 

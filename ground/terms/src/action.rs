@@ -1,7 +1,7 @@
 //! The names of actions: what a caller may ask for, whatever protocol says it.
 //!
 //! They are operation ids of the OpenAPI document and part of what an `Idempotency-Key` remembers, so a
-//! name is for ever.
+//! name is for ever. Commands store the places of the variants: new ones come last.
 
 use crate::words;
 
@@ -63,6 +63,29 @@ words! {
         DrawRandom = "draw_random",
         Openapi = "openapi",
         Authenticate = "authenticate",
+        Record = "record",
+        ShowAudit = "show_audit",
+        SearchAudit = "search_audit",
+        ShowAuditEntry = "show_audit_entry",
+        ProveAuditEntry = "prove_audit_entry",
+        TailAudit = "tail_audit",
+        ShowCheckpoint = "show_checkpoint",
+        ShowTile = "show_tile",
+        ProveConsistency = "prove_consistency",
+        ShowAuditSigners = "show_audit_signers",
+        TagText = "tag_text",
+        ListSeenTokens = "list_seen_tokens",
+    }
+}
+
+impl Action {
+    /// Its name in the audit log, which does not tell the two ways to decrypt apart.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "all others keep their name")]
+    pub const fn recorded(self) -> &'static str {
+        match self {
+            Self::DecryptAny => Self::Decrypt.as_str(),
+            other => other.as_str(),
+        }
     }
 }
 

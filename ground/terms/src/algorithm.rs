@@ -86,7 +86,7 @@ macro_rules! material {
     };
 }
 
-// The place of a row is stored: those with material come first and stay where they are.
+// The place of a row is stored: rows stay where they are.
 #[rustfmt::skip]
 catalogue! {
     //                                                         number  bytes   suite   since format
@@ -98,8 +98,8 @@ catalogue! {
     EcdsaP384        = "ecdsa-p384",         SignVerify;
     EcdsaP521        = "ecdsa-p521",         SignVerify;
     EcdsaSecp256k1   = "ecdsa-secp256k1",    SignVerify;
-    Ed25519          = "ed25519",            SignVerify;
-    HmacSha256       = "hmac-sha256",        Mac;
+    Ed25519          = "ed25519",            SignVerify,           15,    32,    None, 4;
+    HmacSha256       = "hmac-sha256",        Mac,                  21,    32,    None, 4;
     HmacSha384       = "hmac-sha384",        Mac;
     HmacSha512       = "hmac-sha512",        Mac;
     Rsa2048          = "rsa-2048",           SignVerify;
@@ -118,6 +118,11 @@ impl Algorithm {
     /// Those that callers' keys are made of today.
     pub fn served() -> impl Iterator<Item = Self> {
         Self::ALL.iter().copied().filter(|algorithm| algorithm.is_served())
+    }
+
+    /// How many messages one version may encrypt: its nonces are random and short (NIST SP 800-38D, 8.3).
+    pub const fn messages_max(self) -> u64 {
+        if matches!(self, Self::Aes128Gcm) { 1 << 32 } else { u64::MAX }
     }
 
     pub const fn is_served(self) -> bool {

@@ -12,6 +12,7 @@ mod ids;
 mod label;
 pub mod limits;
 mod names;
+mod retention;
 mod roles;
 mod sealing;
 pub mod text;
@@ -25,6 +26,7 @@ pub use ids::{
 };
 pub use label::{Label, LabelError};
 pub use names::{KeyName, KeyNameError, Namespace, NodeName, NodeNameError};
+pub use retention::Retention;
 pub use roles::{MemberRole, TokenRole};
 pub use sealing::sealing_info;
 pub use time::{Span, Time};

@@ -27,11 +27,15 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 }
 
 pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Undecodable> {
+    let (value, rest) = decode_first(bytes)?;
+    if rest.is_empty() { Ok(value) } else { Err(Undecodable::Trailing(rest.len())) }
+}
+
+/// A value, and the bytes that follow it.
+pub fn decode_first<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), Undecodable> {
     let (format, body) = bytes.split_first().ok_or(Undecodable::Empty)?;
     if *format != FORMAT {
         return Err(Undecodable::Format { found: *format });
     }
-    let (value, rest) = postcard::take_from_bytes(body)
-        .map_err(|error| Undecodable::Malformed(error.to_string()))?;
-    if rest.is_empty() { Ok(value) } else { Err(Undecodable::Trailing(rest.len())) }
+    postcard::take_from_bytes(body).map_err(|error| Undecodable::Malformed(error.to_string()))
 }

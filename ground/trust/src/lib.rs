@@ -16,7 +16,7 @@ mod pinned;
 mod settings;
 pub mod signature;
 
-pub use encoding::{Undecodable, decode, encode};
+pub use encoding::{Undecodable, decode, decode_first, encode};
 pub use fingerprint::fingerprint;
 pub use grant::{AdmissionGrant, GrantStatement, Voucher, name_fits};
 pub use kit::KitStatement;

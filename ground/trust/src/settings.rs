@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, Lineage, Span, Time};
+use terms::{ClusterId, Lineage, Retention, Span, Time};
 
-/// Allows a change that takes away the time in which people can stop a destruction.
+/// Allows a change that takes away the time in which people can stop a destruction, or evidence of what
+/// was done.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct SettingsStatement {
     pub lineage: Lineage,
@@ -26,9 +27,15 @@ pub enum Loosening {
     MinDestructionAfter(Span),
     /// From then on nothing of this needs a signature.
     Development,
+    /// A shorter one than is in force.
+    AuditRetention(Retention),
 }
 
 impl Loosening {
+    pub fn of_retention(in_force: Retention, wanted: Option<Retention>) -> Option<Self> {
+        wanted.filter(|wanted| *wanted < in_force).map(Self::AuditRetention)
+    }
+
     /// What a change loosens in a cluster that is not for development, and waits for `in_force`.
     pub fn of(in_force: Span, wait: Option<Span>, development: Option<bool>) -> Vec<Self> {
         let wait = wait.filter(|wait| *wait < in_force.min(Span::from_hours(24)));

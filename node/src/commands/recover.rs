@@ -67,6 +67,7 @@ async fn succeed(config: Config, recover: Recover) -> Result<(), Failed> {
     let (node, cluster, lineage) = (local.node, local.cluster, local.pinned.lineage);
     let replica = raft_store::Config {
         format_max: config.format_max,
+        audit_disk: config.audit.dir.clone(),
         ..raft_store::Config::new(dir.replica(&local), node, cluster, lineage)
     };
     let take = async |slot: &Slot, keys: &NodeKeys| {
@@ -100,7 +101,7 @@ async fn succeed(config: Config, recover: Recover) -> Result<(), Failed> {
         };
         let heir = decide(&config, &keys, &before, wanted, shares)?;
         dir.keep_node_file(&local).map_err(text)?;
-        let made = seed_replica(&dir, &config, heir, &survivor)?;
+        let made = seed_replica(&dir, &config, heir, &survivor, Some(&survivor.audit()))?;
         survivor.close();
         let kept = dir.retire_replica(&local).map_err(text)?;
         say(format_args!("what this node was before is kept in {}", kept.display()));

@@ -107,7 +107,7 @@ async fn succeed(config: Config, restore: Restore) -> Result<(), Failed> {
         let records = &backup.records;
         let before = Predecessor { records, cause: Cause::Restored, term, index, last_term: term };
         let heir = decide(&config, &keys, &before, wanted, shares)?;
-        seed_replica(&dir, &config, heir, records)
+        seed_replica(&dir, &config, heir, records, None)
     });
     Ok(made.await.map_err(text)??.tell()?)
 }

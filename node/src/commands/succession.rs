@@ -157,6 +157,8 @@ pub(crate) fn decide<R: Records>(
         callers,
         admits,
         tombstones: wanted.tombstones,
+        // A backup has the head of the audit log, and no leaves.
+        audit_from: if before.cause == Cause::Recovered { 0 } else { u64::MAX },
     };
     let changes = domain::succeed(before.records, &plan).map_err(text)?;
     let authority = view::authority(before.records).map_err(text)?;
@@ -216,6 +218,7 @@ pub(crate) fn seed_replica(
     config: &Config,
     heir: Heir,
     records: &impl Records,
+    leaves: Option<&raft_store::AuditFiles>,
 ) -> Result<Succeeded, String> {
     let Heir { plan, changes, pinned, last_term, token, authority_pem, from } = heir;
     let node = plan.member.node;
@@ -238,10 +241,15 @@ pub(crate) fn seed_replica(
     let lineage = local.pinned.lineage;
     let replica = raft_store::Config {
         format_max: config.format_max,
+        audit_disk: config.audit.dir.clone(),
         ..raft_store::Config::new(path, node, plan.cluster, lineage)
     };
     let at = (last_term + 1, plan.revision.0);
     let seeded = raft_store::seed_replica(&replica, at, records, &changes).map_err(text)?;
+    if let Some(leaves) = leaves {
+        say(format_args!("copying the audit log"));
+        raft_store::seed_leaves(&replica, records, leaves).map_err(text)?;
+    }
     dir.write(&local).map_err(text)?;
     tracing::warn!(
         cause = ?plan.cause, from, index = plan.index, cluster = %plan.cluster, %node,

@@ -10,6 +10,7 @@ use cluster::{ClusterServices, Founded, Naming, Roster, SlotIdentity};
 use custody::Keys;
 use decision::{Lane, NodeInfo};
 use edge::{Edge, Services};
+use ledger::Ledger;
 use peers::Peers;
 use raft_store::{Recovered, Replica};
 use tokio::net::TcpListener;
@@ -34,6 +35,7 @@ pub(super) struct Member {
     pub(super) roster: Arc<Roster>,
     pub(super) replica: Replica,
     pub(super) keys: Keys,
+    pub(super) ledger: Ledger,
     pub(super) cluster: ClusterServices,
     pub(super) edge: Edge<Services>,
     pub(super) router: Router,
@@ -94,6 +96,8 @@ pub(super) async fn assemble(
     let lane = Lane::new(replica.clone(), info(node, &local), roster.lineage(), node.seams.clone());
     let unwrapper = Unwrapper::new(node.slot.clone());
     let keys = Keys::new(lane.clone(), unwrapper.clone(), node.config.cache);
+    let members = ledger::Members { peers: peers.clone(), addresses: roster.clone() };
+    let ledger = Ledger::new(lane.clone(), unwrapper.clone(), members, node.config.audit.size_max);
     let tokens = Tokens::new(lane.clone());
     let cluster = ClusterServices::new(
         lane.clone(),
@@ -110,13 +114,20 @@ pub(super) async fn assemble(
         Err(error) => warn!(%error, "this node can not let expected members in by itself"),
     }
     let forwarder = ToLeader { peers, addresses: roster.clone() };
-    let services = Services::new(lane.clone(), keys.clone(), tokens, cluster.clone());
+    let services =
+        Services::new(lane.clone(), keys.clone(), tokens, cluster.clone(), ledger.clone());
     let options =
         edge::Options { stale_max: node.config.api_stale_max, ..edge::Options::default() };
     let edge = Edge::new(services, Arc::new(forwarder), options);
     let router = api::router(edge.clone(), api::Options::default());
-    service.serve_all(lane, cluster.answering.clone(), edge.clone(), router.clone());
-    Ok(Member { local, roster, replica, keys, cluster, edge, router, wire })
+    service.serve_all(
+        lane,
+        cluster.answering.clone(),
+        ledger.clone(),
+        edge.clone(),
+        router.clone(),
+    );
+    Ok(Member { local, roster, replica, keys, ledger, cluster, edge, router, wire })
 }
 
 /// On raft's own threads: a heartbeat does not wait behind the API.
@@ -168,6 +179,7 @@ fn info(node: &Node, local: &Local) -> NodeInfo {
         api_address: node.config.api.advertise.clone(),
         peer_address: node.config.peers.advertise.clone(),
         zone: node.config.zone.clone(),
+        audit: node.config.audit.shape.clone(),
         version: env!("CARGO_PKG_VERSION").into(),
         format_max: node.config.format_max,
     }
@@ -179,6 +191,7 @@ fn replica_config(node: &Node, local: &Local) -> raft_store::Config {
         heartbeat: node.config.raft.heartbeat,
         election_min: node.config.raft.election_min,
         election_max: node.config.raft.election_max,
+        audit_disk: node.config.audit.dir.clone(),
         reserve_bytes: node.config.reserve,
         format_max: node.config.format_max,
         scrub_interval: node.config.scrub_interval,

@@ -57,6 +57,14 @@ pub(super) fn serve(node: &Node, member: &Member, api: TcpListener) -> Result<Ru
     loops.spawn(async move {
         stop.run_until_cancelled_owned(keys.keep()).await;
     });
+    let (warnings, stop) = (node.warnings.clone(), loops_stop.clone());
+    let warn = move |trouble: Option<&str>| {
+        warnings.tell(cluster::Setting::Audit, trouble.map_or(Ok(()), Err));
+    };
+    let ledger = member.ledger.clone().keep(Box::new(warn));
+    loops.spawn(async move {
+        stop.run_until_cancelled_owned(ledger).await;
+    });
     if node.config.tls.is_none() {
         let (certificates, stop) = (cluster.certificates.clone(), loops_stop.clone());
         let (files, certificate) = (node.dir.certificate(), node.certificate.clone());

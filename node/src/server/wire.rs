@@ -12,6 +12,7 @@ use axum::Router;
 use cluster::Answering;
 use domain::view;
 use edge::{ASK_PREFIX, Edge, Form, ForwardError, Forwarder, Services};
+use ledger::{LEDGER_PREFIX, Ledger};
 use peers::{BoxFuture, Bytes, CallError, Caller, Incoming, Lane, Peers, Refusal, Service};
 use raft_store::Handler;
 use terms::NodeId;
@@ -31,6 +32,7 @@ pub(super) struct WireService {
 struct Above {
     lane: decision::Lane,
     members: Answering,
+    ledger: Ledger,
     edge: Edge<Services>,
     router: Router,
 }
@@ -59,10 +61,11 @@ impl WireService {
         &self,
         lane: decision::Lane,
         members: Answering,
+        ledger: Ledger,
         edge: Edge<Services>,
         router: Router,
     ) {
-        let _ = self.above.set(Above { lane, members, edge, router });
+        let _ = self.above.set(Above { lane, members, ledger, edge, router });
     }
 
     fn raft(&self) -> Result<&Handler, Refusal> {
@@ -76,7 +79,12 @@ impl WireService {
     async fn answer(&self, from: Caller, lane: Lane, request: Bytes) -> Result<Bytes, Refusal> {
         match (lane, from) {
             (Lane::Forward, Caller::Member(node)) => match request.first() {
-                Some(&ASK_PREFIX) => Ok(self.above()?.edge.answer(request.slice(1..)).await),
+                Some(&ASK_PREFIX) => {
+                    Ok(self.above()?.edge.answer(NodeId(node), request.slice(1..)).await)
+                }
+                Some(&LEDGER_PREFIX) => {
+                    self.above()?.ledger.answer(NodeId(node), &request[1..]).await.map(Bytes::from)
+                }
                 Some(&OLDER_REQUEST) => self.above()?.older_request(request.slice(1..)).await,
                 Some(_) | None => {
                     let members = &self.above()?.members;

@@ -38,6 +38,12 @@ impl Voters {
         &self.reported
     }
 
+    /// Whether a majority of each half has such a disk, counted as in [`Voters::quorum`].
+    pub(crate) fn is_quorum(&self, such: impl Fn(&Storage) -> bool) -> bool {
+        let counts = |node: &&u64| **node == self.me || self.reported.get(node).is_none_or(&such);
+        self.halves.iter().all(|half| half.iter().filter(counts).count() > half.len() / 2)
+    }
+
     /// The best state that a majority of each half has at least. A node that has not reported
     /// counts as `Ok`. So does this node: its own disk is checked by the caller.
     pub(crate) fn quorum(&self) -> StorageState {

@@ -29,3 +29,11 @@ pub struct Storage {
     pub state: StorageState,
     pub free_bytes: u64,
 }
+
+/// The disk of the audit files, in bytes.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub struct AuditRoom {
+    pub free: u64,
+    pub total: u64,
+    pub reserve: u64,
+}

@@ -12,7 +12,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::VoteRequest;
 use peers::BoxFuture;
 use terms::NodeId;
-use tokio::sync::watch;
+use tokio::sync::{RwLock, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use crate::error::TransferError;
@@ -40,6 +40,7 @@ impl Replica {
             let handover = Handover {
                 raft: self.0.raft.clone(),
                 leader: self.watch_leader(),
+                proposing: Arc::clone(&self.0.proposing),
                 election_time: self.0.election_time,
                 term,
                 to,
@@ -65,6 +66,7 @@ impl Replica {
 struct Handover {
     raft: Raft,
     leader: watch::Receiver<Leader>,
+    proposing: Arc<RwLock<()>>,
     /// How long it takes to notice that nobody leads and to elect another leader.
     election_time: Duration,
     /// The term in which this node leads.
@@ -99,7 +101,10 @@ impl Handover {
     }
 
     async fn run(mut self) -> Result<(), TransferError> {
+        // Proposals that come meanwhile wait, and are then refused.
+        let quiet = timeout(self.election_time / 2, self.proposing.write()).await;
         let triggered = self.raft.trigger().transfer_leader(self.to.0).await;
+        drop(quiet);
         triggered.map_err(|_| TransferError::Stopped)?;
         let mut leader = self.next_leader().await?;
         if leader.is_none() {

@@ -23,6 +23,8 @@ pub struct Committed {
     pub index: u64,
     pub term: u64,
     pub outcome: Outcome,
+    /// The leaf of the audit log that records it.
+    pub leaf: Option<u64>,
 }
 
 /// Why one attempt failed.
@@ -61,14 +63,18 @@ impl Replica {
             const RETRY_INTERVAL: Duration = Duration::from_millis(5);
             let proposal = Proposal(command.to_bytes());
             // A follower cannot judge the quorum's disk space; it reports `NotLeader` below.
-            if self.leading().is_ok()
-                && !self
-                    .0
-                    .budget
-                    .admit_change(command.change.may_use_reserve(), proposal.0.len() as u64)
-            {
+            let (budget, is_record) = (&self.0.budget, command.change.is_record());
+            let admits = || {
+                (!is_record || budget.has_room_for_uses())
+                    && budget.admit_change(
+                        is_record || command.change.may_use_reserve(),
+                        proposal.0.len() as u64,
+                    )
+            };
+            if self.leading().is_ok() && !admits() {
                 return Err(ProposeError::StorageFull);
             }
+            let _proposing = self.0.proposing.read().await;
             loop {
                 // Read before the attempt: a quorum may answer right after the refusal.
                 let new = self.is_new();
@@ -106,6 +112,7 @@ impl Replica {
                 index: response.log_id.index(),
                 term: **response.log_id.committed_leader_id(),
                 outcome: response.data.0.expect("a command has an outcome"),
+                leaf: response.data.1,
             }),
             // openraft answers this only before it appends; afterwards it answers
             // `LogEntryDiscarded`.

@@ -3,7 +3,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use openraft::type_config::alias::SnapshotOf;
@@ -42,6 +42,7 @@ pub(crate) struct SnapshotDirectory {
     /// The snapshot below the state. It is kept even when newer ones exist.
     base: Mutex<Option<PathBuf>>,
     temporaries: AtomicU64,
+    kept: AtomicUsize,
 }
 
 /// What became of a damaged snapshot.
@@ -103,7 +104,7 @@ impl SnapshotDirectory {
         files.sort_by_key(SnapshotFile::index);
         let (files, base, temporaries) = (Mutex::new(files), Mutex::default(), AtomicU64::new(0));
         let quarantine = quarantine.to_path_buf();
-        Ok(Self { disk, dir, quarantine, origin, key, files, base, temporaries })
+        Ok(Self { disk, dir, quarantine, origin, key, files, base, temporaries, kept: KEPT.into() })
     }
 
     pub(crate) fn disk(&self) -> &dyn Files {
@@ -144,7 +145,14 @@ impl SnapshotDirectory {
     /// The log up to here is not needed to rebuild the state, even if one snapshot is lost.
     pub(crate) fn purgeable_index(&self) -> u64 {
         let files = self.files();
-        if files.len() < KEPT { 0 } else { files[files.len() - KEPT].index() }
+        files.iter().rev().nth(self.kept.load(Ordering::Relaxed) - 1).map_or(0, SnapshotFile::index)
+    }
+
+    /// While the disk is short the older snapshot goes, and the log up to the newer one. Should that one be
+    /// damaged, the state must come from another member.
+    pub(crate) fn keep_one(&self, is_short: bool) {
+        self.kept.store(if is_short { 1 } else { KEPT }, Ordering::Relaxed);
+        self.remove_outdated();
     }
 
     /// A new path for a file in the making. The next start removes what is left there.
@@ -226,7 +234,7 @@ impl SnapshotDirectory {
         let base = self.base.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let gone = {
             let mut files = self.files();
-            let mut older = files.len().saturating_sub(KEPT);
+            let mut older = files.len().saturating_sub(self.kept.load(Ordering::Relaxed));
             let is_over = |file: &mut SnapshotFile| {
                 let is_older = older > 0;
                 older = older.saturating_sub(1);

@@ -13,17 +13,19 @@ use tokio::sync::oneshot;
 pub(super) enum Request {
     /// Much of the state is in memory only.
     Write,
+    /// Leaves of the audit log wait in memory; nothing need be synced.
+    Leaves,
     Flush(oneshot::Sender<io::Result<()>>),
 }
 
 /// Runs until the sender is dropped, or `flush` returns `None`: the store is gone.
 pub(super) fn start(
-    flush: impl Fn() -> Option<io::Result<()>> + Send + 'static,
+    flush: impl Fn(&Request) -> Option<io::Result<()>> + Send + 'static,
     requests: Receiver<Request>,
 ) -> io::Result<JoinHandle<()>> {
     std::thread::Builder::new().name("state-flusher".into()).spawn(move || {
         for request in requests {
-            let Some(flushed) = flush() else { return };
+            let Some(flushed) = flush(&request) else { return };
             if let Request::Flush(done) = request {
                 // The caller may have stopped waiting.
                 let _ = done.send(flushed);

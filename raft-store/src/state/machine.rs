@@ -21,7 +21,7 @@ use crate::state::snapshot_builder::Builder;
 use crate::state::store::Store;
 use crate::state::view::View;
 use crate::subscribers::Subscribers;
-use crate::types::{Entry, LogId, Membership, Reply, SnapshotMeta, TypeConfig};
+use crate::types::{Entry, LogId, Membership, Reply, SnapshotMeta, TypeConfig, term_of};
 
 /// Entries applied in one batch. Nobody can read while a batch is applied.
 const BATCH_ENTRIES: usize = 256;
@@ -42,6 +42,8 @@ pub(crate) struct StateMachine {
 pub(crate) struct Decided {
     pub(crate) changes: Changes,
     pub(crate) note: Note,
+    /// With the level of their segments; `None` where there are none.
+    pub(crate) leaves: Option<(u32, Vec<Vec<u8>>)>,
     /// The change of each entry; `None` where nothing was changed.
     applied: Vec<Option<Change>>,
     replies: Vec<Reply>,
@@ -74,10 +76,13 @@ impl StateMachine {
         self.await_log(last.log_id.index()).await?;
         let (entries, responders): (Vec<Entry>, Vec<_>) = batch.into_iter().unzip();
         let decided = decide(&self.store, entries, self.format_max).map_err(io::Error::other)?;
+        if let Some((level, leaves)) = &decided.leaves {
+            self.subscribers.appended(self.store.append(*level, leaves), leaves);
+        }
         self.store.commit(decided.changes, decided.note).map_err(io::Error::other)?;
         self.weight.add(decided.bytes);
         for (change, reply) in decided.applied.iter().zip(&decided.replies) {
-            if let (Some(change), Reply(Some(Ok(answer)))) = (change, reply) {
+            if let (Some(change), Reply(Some(Ok(answer)), _)) = (change, reply) {
                 self.subscribers.applied(change, &answer.receipt);
             }
         }
@@ -111,7 +116,7 @@ pub(crate) fn decide(
     let mut note = store.note();
     let mut replies = Vec::with_capacity(entries.len());
     let mut applied = Vec::with_capacity(entries.len());
-    let mut bytes = 0;
+    let (mut bytes, mut leaves) = (0, Vec::new());
     store.read(|view| {
         let mut records = Overlay::new(view);
         for entry in entries {
@@ -121,25 +126,28 @@ pub(crate) fn decide(
             }
             let EntryPayload::Normal(proposal) = entry.payload else {
                 applied.push(None);
-                replies.push(Reply(None));
+                replies.push(Reply(None, None));
                 continue;
             };
             let index = entry.log_id.index();
             bytes += proposal.0.len() as u64;
             let command = Command::from_bytes(&proposal.0)
                 .map_err(|error| Broken(format!("the command of entry {index}: {error}")))?;
-            let (effects, outcome) = domain::apply(&records, index, &command)?;
+            let (effects, outcome) =
+                domain::apply(&records, (term_of(Some(&entry.log_id)), index), &command)?;
             if let (Some(to), Ok(_)) = (command.change.switches_to(), &outcome) {
                 // To go on without it would be to go another way than the others.
                 domain::readable(to, format_max).map_err(|newer| Broken(newer.to_string()))?;
             }
-            // An operation that is told a second time changes nothing.
-            let changed = !effects.changes.is_empty();
+            let changed = effects.is_made && !effects.changes.is_empty();
+            leaves.extend(effects.leaves);
             records.extend(effects.changes);
             applied.push(changed.then_some(command.change));
-            replies.push(Reply(Some(outcome)));
+            replies.push(Reply(Some(outcome), effects.recorded));
         }
-        Ok(Decided { changes: records.into_changes(), note, applied, replies, bytes })
+        let head = if leaves.is_empty() { None } else { domain::view::audit_head(&records)? };
+        let leaves = head.map(|head| (head.segment_level, leaves));
+        Ok(Decided { changes: records.into_changes(), note, leaves, applied, replies, bytes })
     })
 }
 
@@ -230,6 +238,8 @@ fn install(
     file: &SnapshotFile,
     format_max: u16,
 ) -> io::Result<()> {
+    // From here on a start may take its state from the snapshot.
+    store.leaves().sync()?;
     let kept = snapshots.add(file)?;
     if kept.meta != *meta {
         return Err(io::Error::other("the snapshot is not what its sender said"));

@@ -1,5 +1,7 @@
 //! The records in use, behind the lock that makes each read a consistent point in time.
 
+mod rebase;
+
 use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
@@ -14,9 +16,8 @@ use tokio::sync::oneshot;
 use crate::damage::Damage;
 use crate::fatal::Fatal;
 use crate::files::unix_seconds;
-use crate::metrics::STATE_REBASES;
+use crate::leaves::{LeafStore, is_full};
 use crate::note::{NOTE_KEY, Note};
-use crate::snapshots::SnapshotFile;
 use crate::state::flusher::{self, Request};
 use crate::state::freeze::Frozen;
 use crate::state::generation::Generations;
@@ -32,11 +33,12 @@ use crate::types::term_of;
 /// this much of the log again.
 const RECENT_BYTES: usize = 24 << 20;
 
+/// Uses change few records, so a run is also written after this much of leaves.
+const LEAVES_SYNCED_BYTES: u64 = 64 << 20;
+/// Leaves go from memory to their files in such portions.
+const LEAVES_WRITTEN_BYTES: u64 = 1 << 20;
 /// A lookup of an absent record asks every run.
 const RUNS_MAX: usize = 16;
-
-/// Records of a new base that are hidden under the lock, while nothing is applied.
-const HIDDEN_AT_ONCE: usize = 64;
 
 /// Read access to a replica's records, without the rest of the replica.
 #[derive(Clone, Debug)]
@@ -53,6 +55,7 @@ impl State {
 pub(crate) struct Store {
     generations: Generations,
     inner: RwLock<Inner>,
+    leaves: LeafStore,
     /// The last index that sled would still hold after a loss of power.
     durable: AtomicU64,
     /// The generation that `CURRENT` names. Locked before `inner`, when writing a run or replacing
@@ -78,6 +81,7 @@ impl Store {
     pub(crate) fn new(
         generations: Generations,
         loaded: Loaded,
+        leaves: LeafStore,
         fatal: Fatal,
     ) -> io::Result<Arc<Self>> {
         let durable = AtomicU64::new(loaded.note.index());
@@ -86,6 +90,7 @@ impl Store {
         let store = Arc::new(Self {
             generations,
             inner,
+            leaves,
             durable,
             named,
             fatal,
@@ -95,7 +100,7 @@ impl Store {
         });
         let (requests, queue) = flusher::queue();
         let flushed = Arc::downgrade(&store);
-        let flush = move || flushed.upgrade().map(|store| store.flush_now());
+        let flush = move |request: &Request| flushed.upgrade().map(|store| store.serve(request));
         let thread = flusher::start(flush, queue)?;
         *store.flusher() = Some((requests, thread));
         Ok(store)
@@ -130,6 +135,24 @@ impl Store {
 
     pub(crate) fn fatal(&self) -> &Fatal {
         &self.fatal
+    }
+
+    pub(crate) fn leaves(&self) -> &LeafStore {
+        &self.leaves
+    }
+
+    /// Comes before the commit of the same entries. Returns the index of the first leaf.
+    pub(crate) fn append(&self, segment_level: u32, leaves: &[Vec<u8>]) -> u64 {
+        let (first, bytes) = self.leaves.append(segment_level, leaves);
+        let passes = |every: u64| bytes.start / every < bytes.end / every;
+        if passes(LEAVES_WRITTEN_BYTES) {
+            self.ask_flusher(if passes(LEAVES_SYNCED_BYTES) {
+                Request::Write
+            } else {
+                Request::Leaves
+            });
+        }
+        first
     }
 
     /// Applies the changes together with `note`, whose sums it updates. Only the state machine
@@ -211,7 +234,10 @@ impl Store {
     pub(crate) fn freeze(&self) -> io::Result<Frozen> {
         let mut named = self.named();
         self.make_durable(&mut named)?;
-        Ok(self.inner().loaded.freeze())
+        let frozen = self.inner().loaded.freeze();
+        // A start may take its state from this snapshot.
+        self.leaves.sync()?;
+        Ok(frozen)
     }
 
     /// Whether the generation of that moment is still in use.
@@ -223,6 +249,9 @@ impl Store {
     pub(crate) fn replace(&self, loaded: Loaded) -> io::Result<()> {
         let (number, index) = (loaded.number, loaded.note.index());
         let mut named = self.named();
+        let head = domain::view::audit_head(&View::of(&loaded)).map_err(io::Error::other)?;
+        self.leaves.sync()?;
+        self.leaves.resume(&head.unwrap_or_default());
         let mut inner = self.inner_mut();
         self.generations.switch(&loaded.current())?;
         let before = std::mem::replace(&mut *named, number);
@@ -236,73 +265,6 @@ impl Store {
         self.generations.remove(before);
         self.generations.remove(unnamed);
         Ok(())
-    }
-
-    /// Moves the state onto a snapshot of the frozen moment: copies the later runs into a new
-    /// generation, and hides in the snapshot what has changed since. The state keeps changing
-    /// meanwhile, except while the last few records are hidden. The next flush makes the move
-    /// durable and updates `CURRENT`; a start before that finds the old generation. Does nothing if
-    /// another generation was installed meanwhile.
-    pub(crate) fn rebase(&self, frozen: &Frozen, snapshot: &SnapshotFile) -> io::Result<()> {
-        let next = self.generations.over(snapshot)?;
-        let number = next.number;
-        let moved = self.move_over(frozen, next);
-        if let Ok(true) = moved {
-            STATE_REBASES.inc();
-        } else {
-            self.inner_mut().watched = None;
-            self.generations.remove(number);
-        }
-        moved.map(drop)
-    }
-
-    /// Returns whether the state was moved.
-    fn move_over(&self, frozen: &Frozen, mut next: Loaded) -> io::Result<bool> {
-        {
-            let mut named = self.named();
-            self.make_durable(&mut named)?;
-            let mut inner = self.inner_mut();
-            // From here on, changed names are collected. Earlier changes are in the runs or in
-            // `recent`.
-            inner.watched = Some(inner.loaded.recent_names());
-        }
-        let mut adopted = frozen.run;
-        let _named = loop {
-            let named = self.named();
-            let runs = {
-                let inner = self.inner();
-                if inner.loaded.number != frozen.generation {
-                    return Ok(false);
-                }
-                inner.loaded.runs_after(adopted).to_vec()
-            };
-            // While this lock is held, no run is written.
-            if runs.is_empty() {
-                break named;
-            }
-            drop(named);
-            for run in &runs {
-                next.adopt(run).map_err(io::Error::other)?;
-                adopted += 1;
-            }
-        };
-        let mut before = usize::MAX;
-        let old = loop {
-            let mut inner = self.inner_mut();
-            let names = inner.watched.replace(BTreeSet::new()).unwrap_or_default();
-            // Few names are left, or their number no longer shrinks much.
-            if names.len() <= HIDDEN_AT_ONCE || names.len() > before / 2 {
-                next.hide(&names).map_err(io::Error::other)?;
-                next.succeed(&mut inner.loaded, frozen.run).map_err(io::Error::other)?;
-                inner.watched = None;
-                break std::mem::replace(&mut inner.loaded, next);
-            }
-            drop(inner);
-            next.hide(&names).map_err(io::Error::other)?;
-            before = names.len();
-        };
-        drop(old);
-        Ok(true)
     }
 
     /// The snapshot below the state.
@@ -339,6 +301,15 @@ impl Store {
         requests.is_some_and(|requests| requests.send(request).is_ok())
     }
 
+    fn serve(&self, request: &Request) -> io::Result<()> {
+        let Request::Leaves = request else { return self.flush_now() };
+        self.leaves.write().inspect_err(|error| {
+            if !is_full(error) {
+                self.fatal.raise(format!("the audit files can not be written: {error}"));
+            }
+        })
+    }
+
     pub(crate) fn flush_now(&self) -> io::Result<()> {
         self.make_durable(&mut self.named())
     }
@@ -360,6 +331,8 @@ impl Store {
             }
             (current, loaded.take())
         };
+        // First: once the note is durable, the log does not tell these leaves again.
+        self.leaves.sync()?;
         let sealed = taken.note.seal(self.generations.key());
         let written = run::write(&taken.tree, taken.number, &taken.recent, sealed);
         let synced = self.generations.sync(current.number, &taken.tree);
@@ -378,6 +351,7 @@ impl Store {
 
     /// Ends the flusher. What is applied but not flushed is in the log.
     pub(crate) fn close(&self) {
+        self.leaves.close();
         let flusher = self.flusher().take();
         if let Some((requests, thread)) = flusher {
             drop(requests);

@@ -52,7 +52,15 @@ impl Rig {
             }
         };
         let index = loaded.note.index();
-        let store = Store::new(generations, loaded, Fatal::new()).expect("a store");
+        let config = crate::Config::new(
+            generations.path(0),
+            terms::NodeId(1),
+            terms::ClusterId([0; 16]),
+            terms::Lineage([0; 16]),
+        );
+        let leaves =
+            crate::leaves::LeafStore::open(&config, &BTreeMap::new()).expect("there are none");
+        let store = Store::new(generations, loaded, leaves, Fatal::new()).expect("a store");
         snapshots.set_base(store.base());
         Self { store, snapshots, index }
     }

@@ -27,11 +27,12 @@ fn command(number: u64, change: Change) -> Command {
         operation: OperationId(id(number)),
         by: Principal::Cluster,
         idempotency: None,
+        attribution: None,
         change,
     }
 }
 
-pub(super) fn initialise() -> Command {
+pub(crate) fn initialise() -> Command {
     let node = NodeId(1);
     let ca = KeyName::new("ca").unwrap();
     let first = Initialise {
@@ -73,6 +74,11 @@ pub(super) fn initialise() -> Command {
 
 pub(super) fn switch_format(to: u16) -> Command {
     command(u64::from(to) << 32, Change::from(SwitchFormat { to }))
+}
+
+/// With segments of 16 leaves.
+pub(super) fn begin_audit() -> Command {
+    command(1 << 41, Change::from(domain::BeginAudit { name: "test".into(), segment_level: 4 }))
 }
 
 pub(super) fn create_key(number: u64) -> Command {

@@ -3,7 +3,7 @@
 mod backup;
 mod base;
 mod cluster;
-mod commands;
+pub(crate) mod commands;
 mod disk_budget;
 mod faulty;
 mod formats;

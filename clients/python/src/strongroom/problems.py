@@ -19,6 +19,7 @@ __all__ = [
     "IdempotencyKeyReused",
     "InternalError",
     "InvalidArgument",
+    "LimitReached",
     "Malformed",
     "MethodNotAllowed",
     "NoLeader",
@@ -167,6 +168,12 @@ class ApprovalRequired(Problem):
     """409: other people must approve the request first."""
 
     code = "approval_required"
+
+
+class LimitReached(Problem):
+    """409: the key may not be used any more often."""
+
+    code = "limit_reached"
 
 
 class RevisionMismatch(Problem):

@@ -83,6 +83,7 @@ fn config(node: &PlannedNode, token: &str) -> String {
          [api]\nlisten = \"127.0.0.1:{base}\"\n\n\
          [peers]\nlisten = \"127.0.0.1:{peers}\"\nadvertise = \"{advertised}\"\n\n\
          [admin]\nlisten = \"127.0.0.1:{admin}\"\n\n\
+         [audit]\nsize_max = \"2GiB\"\n\n\
          [hsm]\npin_file = {pin_file}\n{token}\n\
          [log]\nformat = \"json\"\nlevel = \"info\"\n"
     )

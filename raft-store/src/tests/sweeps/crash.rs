@@ -343,7 +343,7 @@ enum Found {
 
 /// Proves that the sweep can fail: each of these stands for a sync that the code might have
 /// forgotten.
-const SKIPPED_SYNCS: [(SkippedSync, Found); 8] = [
+const SKIPPED_SYNCS: [(SkippedSync, Found); 10] = [
     // Entries are acknowledged before the log is synced.
     (SkippedSync::Bytes("log/"), Found::Loss),
     // The vote, and the position up to which the log was synced.
@@ -353,6 +353,9 @@ const SKIPPED_SYNCS: [(SkippedSync, Found); 8] = [
     // Snapshots, by bytes or by name, before the log is purged.
     (SkippedSync::Bytes("snapshots/"), Found::Loss),
     (SkippedSync::Names("snapshots"), Found::Loss),
+    // The audit files, before the state says that their entries are applied.
+    (SkippedSync::Bytes("audit/"), Found::Loss),
+    (SkippedSync::Names("audit"), Found::Loss),
     // CURRENT, by bytes or by name: nothing depends on it alone.
     (SkippedSync::Bytes("state/"), Found::Rebuild),
     (SkippedSync::Names("state"), Found::Rebuild),

@@ -6,7 +6,7 @@ use openraft::storage::RaftLogStorage;
 use openraft::{RaftLogReader, StorageHelper};
 
 use super::history::Model;
-use super::node::{LONGEST, Node, entry, open, text};
+use super::node::{AUDIT_BEGINS, LONGEST, Node, entry, open, text};
 use super::reference::Reference;
 use crate::config::Config;
 use crate::recovery::RecoveryReport;
@@ -86,7 +86,7 @@ impl Checked<'_> {
         Ok(found)
     }
 
-    /// Checks that state, snapshots and log agree.
+    /// Checks that state, audit files, snapshots and log agree.
     pub(super) fn agree(&self, node: &Node, purged: Option<u64>) -> Result<u64, String> {
         let purged = purged.unwrap_or(0);
         let note = node.store.note();
@@ -101,6 +101,13 @@ impl Checked<'_> {
         ensure(note.digest.to_bytes() == right, || {
             format!("the state at {applied} is another than it was")
         })?;
+        let files = crate::AuditFiles(node.store.clone());
+        for (index, right) in (AUDIT_BEGINS..=applied).zip(&self.reference.leaves) {
+            let found = files.leaf(index - AUDIT_BEGINS);
+            let is_right =
+                found.as_ref().map_or(self.requested.skipped.contains(&index), |it| it == right);
+            ensure(is_right, || format!("the leaf of entry {index} is {found:?}"))?;
+        }
         let newest = node.snapshots.newest().map_or(0, |file| file.index());
         ensure(newest >= purged, || {
             format!("the log begins at {purged}, the newest snapshot is of {newest}")

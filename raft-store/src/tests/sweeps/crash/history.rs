@@ -94,6 +94,8 @@ pub(super) struct Model {
     pub(super) committed: u64,
     /// The last snapshot from a leader. A start purges the log up to it if nothing else did.
     pub(super) installed: Option<u64>,
+    /// Entries that came in a leader's snapshot, without their leaves.
+    pub(super) skipped: Vec<u64>,
 }
 
 impl Model {
@@ -230,6 +232,7 @@ impl<'a> Run<'a> {
         node.log.truncate_after(model.last_committed()).await.map_err(text)?;
         self.acknowledged = model.clone();
         // A leader's snapshot holds committed entries, whether it arrives or not.
+        model.skipped.extend(model.committed..=*index);
         model.committed = index + 1;
         model.installed = Some(*index);
         node.machine.install_snapshot(meta, file).await.map_err(text)?;

@@ -16,13 +16,17 @@ use crate::log_store::LogStore;
 use crate::recovery::{self, Opened, RecoveryReport};
 use crate::snapshots::SnapshotDirectory;
 use crate::state::{StateMachine, Store};
-use crate::tests::commands::{CLUSTER, LINEAGE, create_key, initialise};
+use crate::tests::commands::{
+    CLUSTER, LINEAGE, begin_audit, create_key, initialise, switch_format,
+};
 use crate::types::{Entry, Proposal, log_id};
 
 /// The number of entries in the reference, and so the length of the longest history.
 pub(super) const LONGEST: u64 = 400;
 /// The reference keeps a snapshot of every so many entries, to be installed as a leader's.
 pub(super) const LEADER_SNAPSHOT_EVERY: u64 = 20;
+/// This entry makes leaf 0, and each later one the next.
+pub(super) const AUDIT_BEGINS: u64 = 3;
 /// Marks entries that are never committed.
 pub(super) const UNCOMMITTED: u64 = 1_000_000;
 
@@ -43,6 +47,8 @@ pub(super) fn entry(index: u64, term: u64, number: u64) -> Entry {
             [],
         )),
         1 => EntryPayload::Normal(Proposal(initialise().to_bytes())),
+        2 => EntryPayload::Normal(Proposal(switch_format(domain::AUDIT_FORMAT).to_bytes())),
+        AUDIT_BEGINS => EntryPayload::Normal(Proposal(begin_audit().to_bytes())),
         number => EntryPayload::Normal(Proposal(create_key(number).to_bytes())),
     };
     Entry { log_id: log_id(term, index), payload }

@@ -15,6 +15,7 @@ use crate::recovery;
 /// The digest at every index, and snapshots, from a replica without any failure.
 pub(super) struct Reference {
     pub(super) digests: Vec<[u8; 32]>,
+    pub(super) leaves: Vec<Vec<u8>>,
     pub(super) leader_snapshots: BTreeMap<u64, (crate::types::SnapshotMeta, Vec<u8>)>,
 }
 
@@ -38,6 +39,8 @@ impl Reference {
                 leader_snapshots.insert(index, (built.meta, bytes));
             }
         }
-        Self { digests, leader_snapshots }
+        let files = crate::AuditFiles(node.store.clone());
+        let leaves = files.kept().map(|index| files.leaf(index).expect("it has all")).collect();
+        Self { digests, leaves, leader_snapshots }
     }
 }

@@ -1,0 +1,198 @@
+//! `/v1/audit`: every node serves its own copy of the audit log.
+
+use std::time::Duration;
+
+use audit::{Outcome, Tile};
+use axum::body::Body;
+use decision::Error;
+use edge::{Edge, Found, Reader, Search, Services};
+use futures_util::stream;
+use terms::Action;
+use tokio::time::{Instant, sleep};
+
+use crate::answer::Answer;
+use crate::call::{Call, number};
+use crate::page;
+use crate::problem::{Problem, Refusal};
+use crate::reply::{Reply, Streamed};
+use crate::route::Parameter;
+
+pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
+
+const TAIL: Duration = Duration::from_mins(10);
+const LOOK: Duration = Duration::from_millis(100);
+
+const fn any(name: &'static str, describe: &'static str) -> Parameter {
+    Parameter { name, words: &[], describe }
+}
+
+pub(crate) const AFTER: Parameter = any("after_leaf", "Only records with a higher index");
+pub(crate) const WAIT: Parameter = Parameter {
+    words: &["true", "false"],
+    ..any("wait", "`true` waits some seconds for a checkpoint that is new enough")
+};
+pub(crate) const COSIGNED: Parameter = Parameter {
+    words: &["true", "false"],
+    ..any("cosigned", "`true`: the newest that most members signed")
+};
+pub(crate) const SIZES: &[Parameter] = &[
+    any("from", "The older size; 0 when absent"),
+    any("to", "The newer size; the present one when absent"),
+];
+pub(crate) const SEARCH: &[Parameter] = &[
+    page::SIZE,
+    page::TOKEN,
+    any("key", "The name or the id of a key"),
+    any("principal", "`token:<id>` or `cluster`"),
+    any("action", "The id of an operation of this document"),
+    Parameter { words: &Outcome::WORDS, ..any("outcome", "How it ended") },
+    any("operation", "All attempts of one request"),
+    any("request_id", "Its `X-Request-Id`"),
+    any("from", "Not before this time"),
+    any("to", "Not after this time"),
+    AFTER,
+    Parameter {
+        words: &["newest", "oldest"],
+        ..any("order", "Which come first; `newest` when absent")
+    },
+];
+
+pub(crate) async fn show(edge: Edge<Services>, call: Call) -> Answer {
+    Reply::json(&edge.audit(&call.request, Action::ShowAudit).await?.status().await?)
+}
+
+pub(crate) async fn search(edge: Edge<Services>, call: Call) -> Answer {
+    let page = page::page(&call)?;
+    let leaves = match &page.after {
+        None => first_after(&call)?.unwrap_or(0)..u64::MAX,
+        Some(rest) => {
+            (rest.split_once('-').and_then(|(start, end)| Some(number(start)?..number(end)?)))
+                .ok_or_else(|| Refusal::malformed("`page_token` is not one that this list gave"))?
+        }
+    };
+    let text = |name| call.parameter(name).map(str::to_owned);
+    let time = |name, absent| match call.parameter(name).map(str::parse::<wire::Time>) {
+        None => Ok(absent),
+        Some(time) => {
+            time.map(|time| time.0).map_err(|why| Refusal::malformed(format!("`{name}`: {why}")))
+        }
+    };
+    let search = Search {
+        leaves,
+        newest_first: call.parameter("order") != Some("oldest"),
+        limit: page.size,
+        times: time("from", 0)?..=time("to", u64::MAX)?,
+        keys: text("key").into_iter().collect(),
+        principal: text("principal"),
+        action: text("action"),
+        outcome: text("outcome"),
+        operation: text("operation"),
+        request_id: text("request_id"),
+    };
+    let Found { entries, rest } =
+        edge.audit(&call.request, Action::SearchAudit).await?.search(search).await?;
+    let rest = (!rest.is_empty()).then(|| format!("{}-{}", rest.start, rest.end));
+    Reply::json(&wire::AuditEntries { entries, next_page_token: page::token(rest) })
+}
+
+pub(crate) async fn entry(edge: Edge<Services>, call: Call) -> Answer {
+    let leaf = index("leaf", call.segment("leaf"))?;
+    let reader = edge.audit(&call.request, Action::ShowAuditEntry).await?;
+    let found = reader.search(Search::all(leaf..leaf.saturating_add(1), 1)).await?;
+    Reply::json(found.entries.first().ok_or_else(|| Error::NotFound(format!("leaf {leaf}")))?)
+}
+
+pub(crate) async fn proof(edge: Edge<Services>, call: Call) -> Result<Streamed, Refusal> {
+    let leaf = index("leaf", call.segment("leaf"))?;
+    let reader = edge.audit(&call.request, Action::ProveAuditEntry).await?;
+    let proof = reader.inclusion(leaf, is_set(&call, WAIT)).await?;
+    Ok(body(
+        TEXT,
+        proof.ok_or_else(|| Problem::not_yet("no checkpoint has this leaf yet"))?.to_text(),
+    ))
+}
+
+pub(crate) async fn checkpoint(edge: Edge<Services>, call: Call) -> Result<Streamed, Refusal> {
+    let reader = edge.audit(&call.request, Action::ShowCheckpoint).await?;
+    let least = if is_set(&call, WAIT) { reader.size()? } else { 0 };
+    let found = reader.checkpoint(least, is_set(&call, COSIGNED), true).await?;
+    Ok(body(TEXT, found.ok_or_else(|| Problem::not_yet("no such checkpoint is signed yet"))?.1))
+}
+
+pub(crate) async fn tile(edge: Edge<Services>, call: Call) -> Result<Streamed, Refusal> {
+    let tile = Tile::parse(call.segment("tile"));
+    let reader = edge.audit(&call.request, Action::ShowTile).await?;
+    Ok(body(
+        wire::OCTETS,
+        reader.tile(tile.ok_or_else(|| Error::NotFound("such a tile".into()))?).await?,
+    ))
+}
+
+pub(crate) async fn consistency(edge: Edge<Services>, call: Call) -> Answer {
+    let (from, to) = (optional(&call, "from")?, optional(&call, "to")?);
+    let reader = edge.audit(&call.request, Action::ProveConsistency).await?;
+    Reply::json(&reader.consistency(from.unwrap_or(0), to.unwrap_or(reader.size()?)).await?)
+}
+
+pub(crate) async fn signers(edge: Edge<Services>, call: Call) -> Answer {
+    Reply::json(&edge.audit(&call.request, Action::ShowAuditSigners).await?.signers()?)
+}
+
+pub(crate) async fn tag(edge: Edge<Services>, call: Call) -> Answer {
+    let wire::AuditText { text } = call.json()?;
+    Reply::json(&wire::AuditTags {
+        tags: edge.audit(&call.request, Action::TagText).await?.tags(&text)?,
+    })
+}
+
+pub(crate) async fn tail(edge: Edge<Services>, call: Call) -> Result<Streamed, Refusal> {
+    let first = first_after(&call)?;
+    let reader = edge.audit(&call.request, Action::TailAudit).await?;
+    let (next, until) = (first.unwrap_or(reader.size()?), Instant::now() + TAIL);
+    let lines =
+        stream::try_unfold((edge, reader, next), move |(edge, reader, mut next)| async move {
+            while Instant::now() < until
+                && edge.health().phase != edge::Phase::Draining
+                && reader.may_go_on()
+            {
+                if next < reader.size()? {
+                    return Ok(Some((lines(&reader, &mut next).await?, (edge, reader, next))));
+                }
+                sleep(LOOK).await;
+            }
+            Ok::<_, Error>(None)
+        });
+    Ok(body(wire::JSON_LINES, Body::from_stream(lines)))
+}
+
+async fn lines(reader: &Reader, next: &mut u64) -> Result<Vec<u8>, Error> {
+    let found = reader.search(Search::all(*next..u64::MAX, wire::PAGE_SIZE_MAX as usize)).await?;
+    *next = found.rest.start;
+    let mut lines = Vec::new();
+    for entry in &found.entries {
+        serde_json::to_writer(&mut lines, entry)
+            .map_err(|error| Error::Internal(error.to_string()))?;
+        lines.push(b'\n');
+    }
+    Ok(lines)
+}
+
+fn body(media_type: &'static str, body: impl Into<Body>) -> Streamed {
+    Streamed { index: None, media_type, bytes: None, body: body.into() }
+}
+
+fn is_set(call: &Call, flag: Parameter) -> bool {
+    call.parameter(flag.name) == Some("true")
+}
+
+fn first_after(call: &Call) -> Result<Option<u64>, Refusal> {
+    Ok(optional(call, AFTER.name)?.map(|leaf| leaf.saturating_add(1)))
+}
+
+fn optional(call: &Call, name: &str) -> Result<Option<u64>, Refusal> {
+    call.parameter(name).map(|text| index(name, text)).transpose()
+}
+
+fn index(name: &str, text: &str) -> Result<u64, Refusal> {
+    number(text).ok_or_else(|| Refusal::malformed(format!("`{name}` is a number from 0")))
+}

@@ -1,0 +1,81 @@
+//! Coordinates and paths of tiles (c2sp.org/tlog-tiles).
+
+use std::fmt;
+use std::ops::Range;
+
+use crate::tree::Subtree;
+
+const HEIGHT: u32 = 8;
+
+/// Up to 256 neighbouring hashes of one level, or as many leaves.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub struct Tile {
+    /// `None` for a bundle of entries.
+    pub level: Option<u32>,
+    pub index: u64,
+    pub width: u64,
+}
+
+impl Tile {
+    pub const WIDTH: u64 = 1 << HEIGHT;
+
+    /// Reads what follows `tile/`. Each tile has one path: no other spelling is taken.
+    pub fn parse(path: &str) -> Option<Self> {
+        let (level, rest) = path.split_once('/')?;
+        let level =
+            if level == "entries" { None } else { Some(level.parse().ok().filter(|it| *it < 7)?) };
+        let (index, width) = match rest.split_once(".p/") {
+            Some((index, width)) => {
+                (index, width.parse().ok().filter(|it| (1..Self::WIDTH).contains(it))?)
+            }
+            None => (rest, Self::WIDTH),
+        };
+        let tile = Self { level, index: index.replace(['x', '/'], "").parse().ok()?, width };
+        (tile.index < 1 << (63 - HEIGHT - tile.height()) && tile.to_string() == path)
+            .then_some(tile)
+    }
+
+    /// The tiles of one level of a tree of `leaves.end` leaves that have any of these below them.
+    pub fn over(level: Option<u32>, leaves: Range<u64>) -> impl Iterator<Item = Self> {
+        let height = HEIGHT * level.unwrap_or(0);
+        let (first, end) = (leaves.start >> height, leaves.end >> height);
+        (first / Self::WIDTH..end.div_ceil(Self::WIDTH)).map(move |index| Self {
+            level,
+            index,
+            width: (end - index * Self::WIDTH).min(Self::WIDTH),
+        })
+    }
+
+    /// The levels of hashes that a tree of this size has.
+    pub fn levels(size: u64) -> Range<u32> {
+        0..size.checked_ilog2().map_or(0, |bits| bits / HEIGHT + 1)
+    }
+
+    pub fn leaves(self) -> Range<u64> {
+        let first = self.index * Self::WIDTH;
+        first << self.height()..(first + self.width) << self.height()
+    }
+
+    pub fn subtrees(self) -> impl Iterator<Item = Subtree> {
+        (0..self.width)
+            .map(move |at| Subtree { level: self.height(), index: self.index * Self::WIDTH + at })
+    }
+
+    fn height(self) -> u32 {
+        HEIGHT * self.level.unwrap_or(0)
+    }
+}
+
+impl fmt::Display for Tile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.level {
+            Some(level) => write!(f, "{level}/")?,
+            None => f.write_str("entries/")?,
+        }
+        for group in (1..=self.index.checked_ilog(1000).unwrap_or(0)).rev() {
+            write!(f, "x{:03}/", self.index / 1000_u64.pow(group) % 1000)?;
+        }
+        write!(f, "{:03}", self.index % 1000)?;
+        if self.width < Self::WIDTH { write!(f, ".p/{}", self.width) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,110 @@
+//! The Merkle tree of RFC 6962, section 2.1.
+
+use std::ops::Range;
+
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+
+pub type Hash = [u8; 32];
+
+pub fn leaf_hash(leaf: &[u8]) -> Hash {
+    Sha256::new().chain_update([0]).chain_update(leaf).finalize().into()
+}
+
+pub fn node_hash(left: &Hash, right: &Hash) -> Hash {
+    Sha256::new().chain_update([1]).chain_update(left).chain_update(right).finalize().into()
+}
+
+/// The `index`th complete subtree of 2^`level` leaves.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub struct Subtree {
+    pub level: u32,
+    pub index: u64,
+}
+
+impl Subtree {
+    pub fn leaves(self) -> Range<u64> {
+        self.index << self.level..(self.index + 1) << self.level
+    }
+
+    /// The fewest subtrees that make up these leaves, from left to right.
+    pub fn covering(Range { mut start, end }: Range<u64>) -> impl Iterator<Item = Self> {
+        std::iter::from_fn(move || {
+            let level = end.checked_sub(start)?.checked_ilog2()?.min(start.trailing_zeros());
+            let index = start >> level;
+            start += 1 << level;
+            Some(Self { level, index })
+        })
+    }
+}
+
+/// The right edge of a tree: all that is needed to append to it, and to compute its root.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(try_from = "(u64, Vec<Hash>)")]
+pub struct Frontier {
+    size: u64,
+    /// One for each bit of the size that is set, the largest subtree first.
+    hashes: Vec<Hash>,
+}
+
+impl Frontier {
+    /// `None` unless there is a hash for each of the subtrees that cover `0..size`.
+    pub fn new(size: u64, hashes: Vec<Hash>) -> Option<Self> {
+        (size < 1 << 63 && hashes.len() == size.count_ones() as usize)
+            .then_some(Self { size, hashes })
+    }
+
+    pub fn size(&self) -> u64 {
+        self.size
+    }
+
+    pub fn hashes(&self) -> &[Hash] {
+        &self.hashes
+    }
+
+    pub fn push(&mut self, leaf: &[u8]) {
+        self.push_telling(leaf, |_, _| {});
+    }
+
+    /// Tells each subtree that the leaf completes, the leaf itself first.
+    pub fn push_telling(&mut self, leaf: &[u8], mut completed: impl FnMut(Subtree, &Hash)) {
+        let mut hash = leaf_hash(leaf);
+        completed(Subtree { level: 0, index: self.size }, &hash);
+        for level in 1..=self.size.trailing_ones() {
+            hash = node_hash(&self.hashes.pop().expect("each set bit has a hash"), &hash);
+            completed(Subtree { level, index: self.size >> level }, &hash);
+        }
+        self.hashes.push(hash);
+        self.size += 1;
+    }
+
+    pub fn root(&self) -> Hash {
+        fold(&self.hashes)
+    }
+
+    /// What follows the last complete subtree of this level, as a tree of its own.
+    #[must_use]
+    pub fn below(&self, level: u32) -> Self {
+        let above = (self.size >> level).count_ones() as usize;
+        Self { size: self.size % (1 << level), hashes: self.hashes[above..].to_vec() }
+    }
+
+    /// The hash of a subtree, if it is one of those at the edge.
+    pub fn hash_of(&self, subtree: Subtree) -> Option<Hash> {
+        Subtree::covering(0..self.size).position(|it| it == subtree).map(|at| self.hashes[at])
+    }
+}
+
+impl TryFrom<(u64, Vec<Hash>)> for Frontier {
+    type Error = &'static str;
+
+    fn try_from((size, hashes): (u64, Vec<Hash>)) -> Result<Self, Self::Error> {
+        Self::new(size, hashes).ok_or("the hashes do not fit the size")
+    }
+}
+
+/// The root over neighbouring subtrees of falling sizes.
+pub(crate) fn fold(hashes: &[Hash]) -> Hash {
+    let root = hashes.iter().rev().copied().reduce(|right, left| node_hash(&left, &right));
+    root.unwrap_or_else(|| Sha256::digest([]).into())
+}

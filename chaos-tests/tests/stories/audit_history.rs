@@ -1,0 +1,265 @@
+//! The audit log is the history that callers saw, through lost leaders and revocations.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use chaos_tests::dev_cluster::{DevCluster, Plan};
+use client::{Client, Request};
+use http::Method;
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+use wire::AuditEntry;
+
+use super::support::{clients, figure, size, turn, until};
+
+/// The answer to a change, and its receipt.
+pub(crate) async fn change(
+    client: &Client,
+    method: Method,
+    path: &str,
+    body: Value,
+) -> (Value, u64) {
+    let request = Request::change(method, path).unwrap();
+    let request = if body.is_null() { request } else { request.json(&body).unwrap() };
+    let answered = client.call::<Value>(request).await.unwrap();
+    (answered.value, answered.head.leaf.expect("a change has a receipt"))
+}
+
+pub(crate) fn encrypt() -> Request {
+    Request::usage("/v1/keys/k/encrypt")
+        .json(&json!({"plaintext": "aGk=", "aad": "dGVuYW50"}))
+        .unwrap()
+}
+
+async fn each_entry(client: &Client, mut look: impl FnMut(AuditEntry)) {
+    let mut token = None;
+    loop {
+        let query = [
+            ("order", Some("oldest".into())),
+            ("page_size", Some("1000".into())),
+            ("page_token", token),
+        ];
+        let page = client.audit_entries(&query).await.unwrap();
+        page.entries.into_iter().for_each(&mut look);
+        token = page.next_page_token;
+        if token.is_none() {
+            return;
+        }
+    }
+}
+
+#[derive(Default)]
+struct Seen {
+    token: String,
+    /// Request ids are the numbers below this.
+    attempted: u64,
+    /// Request ids by receipt.
+    acknowledged: BTreeMap<u64, u64>,
+    /// The highest request id that was refused, and how many were.
+    refused: (u64, usize),
+    stop: bool,
+}
+
+/// Callers that encrypt on all nodes, one attempt a request.
+struct Callers(Arc<Mutex<Seen>>, JoinSet<()>);
+
+impl Callers {
+    async fn start(cluster: &DevCluster) -> Self {
+        change(
+            &cluster.client(),
+            Method::POST,
+            "/v1/keys",
+            json!({"name": "k", "algorithm": "aes-256-gcm"}),
+        )
+        .await;
+        let (seen, mut tasks) = (
+            Arc::new(Mutex::new(Seen { token: cluster.token.clone(), ..Seen::default() })),
+            JoinSet::new(),
+        );
+        for caller in 0..clients(12) as usize {
+            let (seen, client) = (
+                Arc::clone(&seen),
+                cluster.client_with(Duration::from_secs(12)).pinned(caller % 3),
+            );
+            tasks.spawn(async move {
+                while !seen.lock().unwrap().stop {
+                    let (id, token) = {
+                        let mut seen = seen.lock().unwrap();
+                        seen.attempted += 1;
+                        (seen.attempted - 1, format!("Bearer {}", seen.token))
+                    };
+                    let client = client
+                        .with_header("x-request-id", &id.to_string())
+                        .unwrap()
+                        .with_header("authorization", &token)
+                        .unwrap();
+                    if let Ok(answered) = client.call::<Value>(encrypt()).await {
+                        let leaf = answered.head.leaf.expect("a result has a receipt");
+                        assert_eq!(seen.lock().unwrap().acknowledged.insert(leaf, id), None);
+                        continue;
+                    }
+                    // A dead node refuses at once.
+                    tokio::time::sleep(Duration::from_millis(5)).await;
+                    let refused = &mut seen.lock().unwrap().refused;
+                    *refused = (refused.0.max(id), refused.1 + 1);
+                }
+            });
+        }
+        Self(seen, tasks)
+    }
+
+    fn seen(&self) -> std::sync::MutexGuard<'_, Seen> {
+        self.0.lock().unwrap()
+    }
+
+    async fn are_served(&self) {
+        let wanted = self.seen().acknowledged.len() + 30;
+        until("uses are served", Duration::from_mins(1), || {
+            self.seen().acknowledged.len() >= wanted
+        })
+        .await;
+    }
+
+    /// Compares the log with what they saw. Returns that, and how many results the log calls unknown.
+    async fn judge(self, cluster: &DevCluster, mut look: impl FnMut(&AuditEntry)) -> (Seen, usize) {
+        self.seen().stop = true;
+        self.1.join_all().await;
+        let seen = std::mem::take(&mut *self.0.lock().unwrap());
+        let (mut released, mut unknown) = (BTreeMap::new(), 0);
+        each_entry(&cluster.client(), |entry| {
+            if entry.action == "encrypt" && !entry.details.contains_key("count") {
+                let id: u64 = entry.request_id.parse().unwrap();
+                assert!(id < seen.attempted, "nobody attempted {entry:?}");
+                assert!(
+                    entry.effective != "released" || released.insert(id, entry.leaf).is_none(),
+                    "twice: {entry:?}"
+                );
+                unknown += usize::from(entry.effective == "unknown");
+                look(&entry);
+            }
+        })
+        .await;
+        for (leaf, id) in &seen.acknowledged {
+            assert_eq!(released.get(id), Some(leaf), "the record of request {id}");
+        }
+        figure("acknowledged uses, each with its one leaf", seen.acknowledged.len());
+        figure("leaves renounced", unknown);
+        (seen, unknown)
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn every_acknowledged_use_has_one_leaf_through_leader_kills() {
+    let _turn = turn().await;
+    let mut cluster = DevCluster::start(&Plan::default()).await;
+    let callers = Callers::start(&cluster).await;
+    for _ in 0..size("CHAOS_KILLS", 3) {
+        callers.are_served().await;
+        let leader = cluster.leader().await;
+        cluster.kill(leader);
+        callers.are_served().await;
+        cluster.restart(leader).await;
+    }
+    callers.judge(&cluster, |_| {}).await;
+    assert_eq!(cluster.client().audit().await.unwrap().copies, 3);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_leaves_nothing_unknown_and_a_lone_leader_releases_nothing() {
+    let _turn = turn().await;
+    let cluster = DevCluster::start(&Plan::default()).await;
+    let callers = Callers::start(&cluster).await;
+    for transfer in 1..=size("CHAOS_TRANSFERS", 3) {
+        callers.are_served().await;
+        cluster.lead(transfer % 3).await;
+    }
+    let (seen, unknown) = callers.judge(&cluster, |_| {}).await;
+    assert_eq!((seen.refused.1, unknown), (0, 0));
+
+    let leader = cluster.leader().await;
+    let others = [(leader + 1) % 3, (leader + 2) % 3];
+    for node in others {
+        cluster.pause(node);
+    }
+    let (began, alone) =
+        (Instant::now(), cluster.client_with(Duration::from_secs(12)).pinned(leader));
+    // A signal takes a moment to stop a process.
+    let refusal = loop {
+        if let Err(refusal) = alone.call::<Value>(encrypt()).await {
+            break refusal;
+        }
+        assert!(began.elapsed() < Duration::from_millis(300), "a result without a quorum");
+    };
+    figure("a leader without a quorum refuses after", format!("{:.1?}", began.elapsed()));
+    assert!(began.elapsed() < Duration::from_secs(3));
+    assert_eq!(refusal.code(), Some(wire::Code::NoLeader));
+    for node in others {
+        cluster.resume(node);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_released_leaf_stands_behind_a_revocation() {
+    let _turn = turn().await;
+    let cluster = DevCluster::start(&Plan::default()).await;
+    let callers = Callers::start(&cluster).await;
+    let (mut closed, mut revoked, mut late) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+    let all = cluster.client();
+    for round in 0..size("CHAOS_ROUNDS", 30) {
+        let (token, _) =
+            change(&all, Method::POST, "/v1/tokens", json!({"name": "t", "roles": ["user"]})).await;
+        callers.seen().token = token["token"].as_str().unwrap().into();
+        callers.are_served().await;
+        let (mut client, mut paused) = (all.clone(), None);
+        if round % 100 < 3 {
+            let leader = *paused.insert(cluster.leader().await);
+            cluster.pause(leader);
+            client =
+                all.starting_at(cluster.leader_among(&[(leader + 1) % 3, (leader + 2) % 3]).await);
+        }
+        let (id, path) =
+            (token["id"].as_str().unwrap(), ["/v1/keys/k", "/v1/keys/k/versions/1"].get(round % 3));
+        let (_, leaf) = match path {
+            Some(path) => {
+                change(&client, Method::POST, &format!("{path}/disable"), Value::Null).await
+            }
+            None => change(&client, Method::DELETE, &format!("/v1/tokens/{id}"), Value::Null).await,
+        };
+        let after = callers.seen().attempted;
+        if let Some(leader) = paused {
+            cluster.resume(leader);
+        }
+        until("uses are refused", Duration::from_mins(1), || callers.seen().refused.0 >= after)
+            .await;
+        late.extend(
+            callers
+                .seen()
+                .acknowledged
+                .values()
+                .rev()
+                .take(1_000)
+                .copied()
+                .filter(|id| *id >= after),
+        );
+        match path {
+            Some(path) => closed.insert(
+                leaf,
+                change(&client, Method::POST, &format!("{path}/enable"), Value::Null).await.1,
+            ),
+            None => revoked.insert(format!("token:{id}"), leaf),
+        };
+    }
+    assert_eq!(late, BTreeSet::new(), "invoked after the acknowledgement, and served");
+    let mut superseded = 0;
+    let look = |entry: &AuditEntry| {
+        let is_behind =
+            closed.range(..entry.leaf).next_back().is_some_and(|(_, opened)| entry.leaf < *opened)
+                || revoked.get(&entry.principal).is_some_and(|leaf| *leaf < entry.leaf);
+        assert!(!is_behind || entry.outcome != "released", "{entry:?}");
+        superseded += usize::from(entry.outcome == "superseded");
+    };
+    callers.judge(&cluster, look).await;
+    figure("uses that a revocation overtook", superseded);
+    assert!(superseded > 0, "no use raced a revocation, so nothing is shown");
+}

@@ -1,0 +1,232 @@
+//! An auditor exports the log and checks it, with our verifier and with another; nodes keep their copies whole.
+
+use std::fs;
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use chaos_tests::dev_cluster::{DevCluster, Plan};
+use client::Request;
+use futures_util::{StreamExt, stream};
+use http::Method;
+use serde_json::{Value, json};
+
+use super::audit_history::{change, encrypt};
+use super::support::{half_turn, turn};
+
+/// Types a command in the cluster's folder. Returns all that it printed.
+#[track_caller]
+fn typed(cluster: &DevCluster, line: &str, code: i32) -> String {
+    let mut command = Command::new(chaos_tests::dev_cluster::binary());
+    command
+        .args(line.split(' '))
+        .current_dir(cluster.folder())
+        .env("STRONGROOM_ADDR", &cluster.nodes[1].address);
+    let output = command
+        .env("STRONGROOM_TOKEN", &cluster.token)
+        .env("STRONGROOM_CACERT", &cluster.ca)
+        .output()
+        .unwrap();
+    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{line}: {printed}");
+    printed
+}
+
+async fn with_uses(uses: usize) -> DevCluster {
+    let cluster = DevCluster::start(&Plan::default()).await;
+    typed(&cluster, "key create k", 0);
+    let client = cluster.client().starting_at(cluster.leader().await);
+    let used = stream::iter(0..uses)
+        .for_each_concurrent(100, async |_| drop(client.call::<Value>(encrypt()).await.unwrap()));
+    used.await;
+    cluster
+}
+
+async fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
+    let give_up = Instant::now() + Duration::from_mins(1);
+    while !holds().await {
+        assert!(Instant::now() < give_up, "{what}");
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// All three members of a cluster that succeeds another get its audit log, and sign it under a new origin.
+pub(crate) async fn is_continued(client: &client::Client, cause: &str) {
+    eventually("three copies", async || client.audit().await.unwrap().copies == 3).await;
+    let log = client.audit().await.unwrap();
+    let seam = client
+        .audit_entries(&[("action", Some("succeeded".into()))])
+        .await
+        .unwrap()
+        .entries
+        .remove(0);
+    assert_eq!(seam.reason.as_deref(), Some(cause));
+    assert_eq!(log.minimum, if cause == "restored" { seam.leaf } else { 0 });
+    assert!(
+        seam.details["from_origin"] != log.origin && seam.details["from_log_key"] != log.log_key
+    );
+    assert!(client.audit_proof(log.minimum).await.unwrap().contains(&log.origin));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn refusals_have_records_and_strangers_are_counted() {
+    let _turn = half_turn().await;
+    let cluster = with_uses(1).await;
+    let client = cluster.direct((cluster.leader().await + 1) % 3);
+    let (token, _) =
+        change(&client, Method::POST, "/v1/tokens", json!({"name": "t", "roles": ["officer"]}))
+            .await;
+    let officer = client
+        .with_header("authorization", &format!("Bearer {}", token["token"].as_str().unwrap()))
+        .unwrap();
+    let post =
+        |path: &str, body: Value| Request::usage(format!("/v1/keys/{path}")).json(&body).unwrap();
+    for (caller, request, expected) in [
+        (&officer, encrypt(), "encrypt denied forbidden k"),
+        (&officer, Request::get("/v1/audit"), "show_audit denied forbidden "),
+        (
+            &client,
+            post("k/decrypt", json!({"ciphertext": "aGk="})),
+            "decrypt failed cryptographic_failure k",
+        ),
+        (&client, post("no/encrypt", json!({"plaintext": "aGk="})), "encrypt failed not_found no"),
+        (
+            &client,
+            post("k/data-key", json!({"bits": 7})),
+            "make_data_key failed invalid_argument k",
+        ),
+        (&client, post("k/encrypt", json!({"batch": []})), "encrypt failed invalid_argument k"),
+        (&client, post("no/rotate", json!({})), "rotate_key rejected not_found no"),
+        (
+            &client,
+            post("k/cancel-destruction", json!({})),
+            "cancel_key_destruction rejected wrong_state k",
+        ),
+    ] {
+        let leaf = caller.send(request).await.unwrap().head().leaf.expect(expected);
+        let entry = client.audit_entry(leaf).await.unwrap();
+        let keys: String = entry.keys.into_iter().filter_map(|key| key.name).collect();
+        assert_eq!(
+            format!("{} {} {} {keys}", entry.action, entry.outcome, entry.reason.unwrap()),
+            expected
+        );
+    }
+    let used: Value = serde_json::from_str(&typed(
+        &cluster,
+        "audit search --key k --outcome released -o json",
+        0,
+    ))
+    .unwrap();
+    assert_eq!(used["entries"][0]["aad"], typed(&cluster, "audit tag tenant", 0).trim());
+    assert!(
+        client.tokens_seen_by(2).await.unwrap().tokens.iter().any(|seen| seen.id == token["id"])
+    );
+
+    let mut tail = client.download(Request::get("/v1/audit/tail")).await.unwrap();
+    let stranger = client.with_header("authorization", "Bearer nobody").unwrap();
+    for _ in 0..300 {
+        assert_eq!(stranger.send(encrypt()).await.unwrap().head().leaf, None);
+    }
+    while !String::from_utf8_lossy(&tail.next().await.unwrap().unwrap()).contains("127.0.0.0/24") {}
+    let counted =
+        client.audit_entries(&[("principal", Some("stranger".into()))]).await.unwrap().entries;
+    assert!((1..=2).contains(&counted.len()), "{counted:?}");
+
+    typed(&cluster, "cluster settings --development false --audit-retention forever", 0);
+    assert!(typed(&cluster, "cluster settings --audit-retention 400d", 2).contains("signatures"));
+    let signed = format!(
+        "cluster settings --audit-retention 400d --operator-key {}",
+        cluster.operator_key.display()
+    );
+    assert!(typed(&cluster, &signed, 0).contains("400d"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
+    let _turn = half_turn().await;
+    let cluster = with_uses(600).await;
+    let write = |name: &str, text: &str| fs::write(cluster.folder().join(name), text).unwrap();
+    let earlier = cluster.client().cosigned_checkpoint().await.unwrap();
+    write("earlier", &earlier.replace('\n', "\r\n"));
+    write("operators", &typed(&cluster, "cluster operators", 0));
+    write("proof", &typed(&cluster, "audit show 300 --proof", 0));
+    cluster
+        .client()
+        .with_header("x-request-id", "=1+1")
+        .unwrap()
+        .call::<Value>(encrypt())
+        .await
+        .unwrap();
+    for form in ["--jsonl log", "--tiles tiles", "--csv sheet", "--jsonl part --from 77 --to 333"] {
+        typed(&cluster, &format!("audit export {form}"), 0);
+    }
+    for export in ["log --checkpoint earlier", "tiles --checkpoint earlier", "part"] {
+        let said = typed(&cluster, &format!("audit verify {export} --operators operators"), 0);
+        assert_eq!(said.contains("only a part"), export == "part", "{said}");
+    }
+    assert!(fs::read_to_string(cluster.folder().join("sheet")).unwrap().contains(",\"'=1+1\","));
+    let mut other = Command::new(
+        std::env::var("STRONGROOM_TLOG_PYTHON").expect("`cargo xtask test` installs it"),
+    );
+    other.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tlog/check.py")).current_dir(cluster.folder());
+    assert!(other.status().unwrap().success());
+
+    let log = fs::read_to_string(cluster.folder().join("log")).unwrap();
+    let lines: Vec<&str> = log.lines().collect();
+    let altered = lines[301].replace("\"attempt\":", "\"attempt\":1");
+    let denied = lines[301].replace("\"effective\":\"released", "\"effective\":\"unknown");
+    let copied = lines[302].replace("\"leaf\":301", "\"leaf\":300");
+    for (middle, rest, said) in [
+        (vec![], 302, "leaf 300 is removed"),
+        (vec![lines[302], lines[301]], 303, "leaf 300 is removed or out of order"),
+        (vec![&altered], 302, "leaf 300 is altered"),
+        (vec![&denied], 302, "leaf 300 is altered"),
+        (vec![&copied], 302, "do not hash to the checkpoint"),
+        (vec![], lines.len(), "leaf 300 is missing"),
+    ] {
+        write("changed", &[&lines[..301], &middle, &lines[rest..]].concat().join("\n"));
+        assert!(typed(&cluster, "audit verify changed", 1).contains(said), "{said}");
+    }
+    write(
+        "fork",
+        &earlier.replace(earlier.lines().nth(2).unwrap(), &format!("{}=", "A".repeat(43))),
+    );
+    assert!(typed(&cluster, "audit verify log --checkpoint fork", 1).contains("forked"));
+    // `check.py` signed this one with a key of its own.
+    assert!(typed(&cluster, "audit verify forged", 0).contains("warning"));
+    assert!(
+        typed(&cluster, "audit verify forged --operators operators", 1).contains("0 of 3 members")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
+    let _turn = turn().await;
+    let mut cluster = with_uses(2 << 16).await;
+    let files = cluster.nodes[1].data_dir.join("replica/audit");
+    cluster.terminate(1);
+    cluster.await_end(1).await;
+    fs::remove_dir_all(&files).unwrap();
+    cluster.restart(1).await;
+    let client = cluster.client();
+    eventually("three copies", async || client.audit().await.unwrap().copies == 3).await;
+    typed(&cluster, "audit export --tiles all", 0);
+    assert!(typed(&cluster, "audit verify all", 0).contains("leaves 0 to"));
+    let first = files.join("0000000000000000.leaves");
+    super::support::figure("bytes a leaf", fs::metadata(&first).unwrap().len() >> 16);
+    assert!(typed(&cluster, "audit search --action create_key", 0).contains("k v1"));
+
+    for node in [1, 2] {
+        let config = &cluster.nodes[node].config;
+        fs::write(config, fs::read_to_string(config).unwrap().replace("2GiB", "1MiB")).unwrap();
+        cluster.kill(node);
+        cluster.restart(node).await;
+    }
+    eventually("it is pruned", async || {
+        client.audit().await.unwrap().minimum == 1 << 16 && !first.exists()
+    })
+    .await;
+    assert!(typed(&cluster, "audit search --action pruned", 0).contains("disk"));
+    typed(&cluster, "audit show 5", 2);
+    typed(&cluster, "audit export --tiles rest", 0);
+    assert!(typed(&cluster, "audit verify rest", 0).contains("leaves 65536 to"));
+}

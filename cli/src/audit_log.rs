@@ -1,0 +1,224 @@
+//! `audit`: reads, exports and verifies the audit log.
+
+mod export;
+mod header;
+mod replay;
+mod verify;
+
+use std::io::Write;
+use std::time::Duration;
+
+use clap::{Args, Subcommand};
+use client::{Client, Request};
+use wire::{AuditEntries, AuditEntry, AuditStatus, Time};
+
+use crate::output::{facts, notice, or_dash, rows, write};
+use crate::page::Page;
+use crate::{Failure, Global, printable};
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Show the size of the log, its last checkpoint and its copies
+    Status,
+    /// Print records as they are made, in JSON lines
+    Tail {
+        /// Begin behind this leaf; default: now
+        #[arg(long, value_name = "LEAF")]
+        after_leaf: Option<u64>,
+    },
+    /// Find records, the newest first
+    Search(Search),
+    /// Show one record
+    Show {
+        /// Its index, as `X-Strongroom-Audit` says
+        leaf: u64,
+        /// Print the proof that it is in the log
+        #[arg(long)]
+        proof: bool,
+    },
+    /// Print what a text, such as an `aad`, looks like in records
+    Tag {
+        /// The text
+        text: String,
+    },
+    /// Write the log into a file or a directory
+    Export(export::Export),
+    /// Check an export, without the cluster
+    Verify(verify::Verify),
+}
+
+#[derive(Args, Debug)]
+pub struct Search {
+    /// The name or the id of a key
+    #[arg(long)]
+    key: Option<String>,
+    /// `token:<id>` or `cluster`
+    #[arg(long)]
+    principal: Option<String>,
+    /// Such as `decrypt` or `disable_key`
+    #[arg(long)]
+    action: Option<String>,
+    /// How the request ended
+    #[arg(long, value_parser = audit::Outcome::WORDS)]
+    outcome: Option<String>,
+    /// All attempts of one request
+    #[arg(long)]
+    operation: Option<String>,
+    /// The `X-Request-Id` of a request
+    #[arg(long)]
+    request_id: Option<String>,
+    /// Not before this time (RFC 3339)
+    #[arg(long, value_name = "TIME")]
+    from: Option<Time>,
+    /// Not after this time
+    #[arg(long, value_name = "TIME")]
+    to: Option<Time>,
+    /// At most so many records
+    #[arg(long, value_name = "NUMBER", default_value = "100")]
+    limit: std::num::NonZeroUsize,
+}
+
+pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+    let client = || global.client();
+    match command {
+        Command::Status => global.show(&client()?.audit().await?, status),
+        Command::Tail { after_leaf } => tail(&client()?, after_leaf).await,
+        Command::Search(search) => global.show(&search.run(&client()?).await?, |found| {
+            let row = |it: &AuditEntry| {
+                [
+                    it.leaf.to_string(),
+                    it.at.to_string(),
+                    it.action.clone(),
+                    keys(it),
+                    ending(it),
+                    it.principal.clone(),
+                ]
+            };
+            rows(
+                ["LEAF", "AT", "ACTION", "KEYS", "OUTCOME", "PRINCIPAL"],
+                found.entries.iter().map(row),
+            )
+            .when_empty("no record fits")
+        }),
+        Command::Show { leaf, proof: true } => {
+            write(printable::lines(&client()?.audit_proof(leaf).await?).as_bytes())
+        }
+        Command::Show { leaf, proof: false } => {
+            global.show(&client()?.audit_entry(leaf).await?, entry)
+        }
+        Command::Tag { text } => {
+            global.show(&client()?.audit_tags(text).await?, |it| it.tags.join("\n"))
+        }
+        Command::Export(export) => export.run(&client()?).await,
+        Command::Verify(verify) => verify.run(global),
+    }
+}
+
+impl Search {
+    async fn run(&self, client: &Client) -> Result<AuditEntries, Failure> {
+        let mut all = AuditEntries { entries: Vec::new(), next_page_token: None };
+        while let left @ 1.. = self.limit.get().saturating_sub(all.entries.len()) {
+            let query = [
+                ("key", self.key.clone()),
+                ("principal", self.principal.clone()),
+                ("action", self.action.clone()),
+                ("outcome", self.outcome.clone()),
+                ("operation", self.operation.clone()),
+                ("request_id", self.request_id.clone()),
+                ("from", self.from.map(|at| at.to_string())),
+                ("to", self.to.map(|at| at.to_string())),
+                ("page_size", Some(left.min(wire::PAGE_SIZE_MAX as usize).to_string())),
+                ("page_token", all.next_page_token.take()),
+            ];
+            let page = client.audit_entries(&query).await?;
+            all.entries.extend(page.entries);
+            all.next_page_token = page.next_page_token;
+            if all.next_page_token.is_none() {
+                return Ok(all);
+            }
+        }
+        notice("older records may fit too: see --limit");
+        Ok(all)
+    }
+}
+
+/// A stream ends after some minutes, or with its node. The next one goes on behind the last whole line.
+async fn tail(client: &Client, after: Option<u64>) -> Result<(), Failure> {
+    let mut last = after.unwrap_or(client.audit().await?.size.saturating_sub(1));
+    loop {
+        let mut stream =
+            client.download(Request::get("/v1/audit/tail").query("after_leaf", last)).await?;
+        let mut unread = Vec::new();
+        while let Ok(Some(piece)) = stream.next().await {
+            unread.extend_from_slice(&piece);
+            let whole = unread.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
+            for line in String::from_utf8_lossy(unread.drain(..whole).as_slice()).lines() {
+                last = serde_json::from_str::<AuditEntry>(line).map_err(Failure::local)?.leaf;
+                match writeln!(std::io::stdout(), "{}", printable::json(line)) {
+                    Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => return Ok(()),
+                    written => written.map_err(Failure::local)?,
+                }
+            }
+        }
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+}
+
+fn status(log: &AuditStatus) -> Page {
+    let lacking = log.nodes.iter().filter(|node| !node.complete).map(|node| {
+        match node.missing.iter().map(|hole| hole.to.saturating_sub(hole.from)).sum() {
+            0_u64 => format!("\nnode {} does not answer", node.id),
+            leaves => format!("\nnode {} lacks {leaves} leaves", node.id),
+        }
+    });
+    facts([
+        ("origin", log.origin.clone()),
+        (
+            "state",
+            log.reason.as_ref().map_or(log.state.clone(), |why| format!("{}: {why}", log.state)),
+        ),
+        ("leaves", format!("{}, kept from {}", log.size, log.minimum)),
+        ("checkpoint", format!("{} at {}", log.checkpoint_size, or_dash(log.checkpoint_at))),
+        ("copies", format!("{} of {}{}", log.copies, log.nodes.len(), lacking.collect::<String>())),
+        ("log key", log.log_key.clone()),
+    ])
+}
+
+fn entry(it: &AuditEntry) -> Page {
+    let all = [
+        ("leaf", it.leaf.to_string()),
+        ("at", it.at.to_string()),
+        ("action", it.action.clone()),
+        ("outcome", ending(it)),
+        ("principal", it.principal.clone()),
+        ("keys", keys(it)),
+        ("aad", it.aad.clone().unwrap_or_default()),
+        ("source", it.source.clone()),
+        ("request id", it.request_id.clone()),
+        ("operation", it.operation.clone()),
+        (
+            "details",
+            it.details
+                .iter()
+                .map(|(name, value)| format!("{name}: {value}"))
+                .collect::<Vec<_>>()
+                .join("\n"),
+        ),
+    ];
+    facts(all.into_iter().filter(|(_, value)| !value.is_empty()))
+}
+
+fn ending(entry: &AuditEntry) -> String {
+    entry
+        .reason
+        .as_ref()
+        .map_or(entry.effective.clone(), |reason| format!("{} ({reason})", entry.effective))
+}
+
+fn keys(entry: &AuditEntry) -> String {
+    let named = |key: &wire::AuditKey| match (key.name.as_ref().unwrap_or(&key.id), key.version) {
+        (name, 0) => name.clone(),
+        (name, version) => format!("{name} v{version}"),
+    };
+    entry.keys.iter().map(named).collect::<Vec<_>>().join(", ")
+}

@@ -1,0 +1,223 @@
+//! `audit export`: the log up to a fresh checkpoint that most members signed.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use audit::proof::Inclusion;
+use audit::{Checkpoint, Leaf, Tile};
+use clap::{ArgGroup, Args, ValueHint};
+use client::Client;
+use indicatif::ProgressBar;
+use wire::{AuditEntry, Bytes64};
+
+use super::header::{BESIDE_TILES, Header};
+use crate::Failure;
+use crate::output::notice;
+use crate::target::Target;
+
+const COLUMNS: &str = "leaf,at,action,outcome,effective,reason,principal,keys,aad,source,request_id,operation,details\r\n";
+
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("form").required(true)))]
+pub struct Export {
+    /// A file of JSON lines, which `audit verify` checks
+    #[arg(long, group = "form", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    jsonl: Option<PathBuf>,
+    /// A file for spreadsheets; it proves nothing
+    #[arg(long, group = "form", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    csv: Option<PathBuf>,
+    /// A new directory in the layout of c2sp.org/tlog-tiles, for `audit verify` and other tools
+    #[arg(long, group = "form", conflicts_with_all = ["from", "to"], value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
+    tiles: Option<PathBuf>,
+    /// The first leaf; default: the oldest that is kept
+    #[arg(long, value_name = "LEAF")]
+    from: Option<u64>,
+    /// The last leaf; default: the newest
+    #[arg(long, value_name = "LEAF")]
+    to: Option<u64>,
+    /// Replace the file if it exists
+    #[arg(long)]
+    force: bool,
+}
+
+impl Export {
+    pub(super) async fn run(self, client: &Client) -> Result<(), Failure> {
+        let header = self.header(client).await?;
+        let progress = ProgressBar::new(header.end - header.from);
+        if let Some(directory) = &self.tiles {
+            tiles(client, &header, directory, &progress).await?;
+        }
+        if let Some(file) = self.jsonl.as_ref().or(self.csv.as_ref()) {
+            self.lines(client, &header, file, &progress).await?;
+        }
+        progress.finish_and_clear();
+        notice(format!(
+            "exported leaves {} to {} of {}",
+            header.from,
+            header.end - 1,
+            header.origin
+        ));
+        Ok(())
+    }
+
+    async fn header(&self, client: &Client) -> Result<Header, Failure> {
+        let strange = || Failure::local("the cluster's checkpoint or proof does not parse");
+        let (checkpoint, log) = (client.cosigned_checkpoint().await?, client.audit().await?);
+        let size = Checkpoint::parse(&checkpoint).ok_or_else(strange)?.size;
+        let (from, end) = (
+            self.from.unwrap_or(log.minimum),
+            self.to.map_or(size, |to| to.saturating_add(1).min(size)),
+        );
+        if !(log.minimum..end).contains(&from) {
+            return Err(Failure::local(format_args!(
+                "there is no such range: the log has {size} leaves, kept from {}",
+                log.minimum
+            )));
+        }
+        let proof = Inclusion::parse(&client.audit_proof(from).await?).ok_or_else(strange)?;
+        let before = Checkpoint::parse(&proof.note)
+            .and_then(|its| proof.frontier(its.size))
+            .ok_or_else(strange)?;
+        Ok(Header {
+            origin: log.origin,
+            log_key: log.log_key,
+            checkpoint,
+            signers: client.audit_signers().await?,
+            from,
+            before: before.hashes().iter().map(|hash| Bytes64(hash.to_vec())).collect(),
+            end,
+            consistency: client.audit_consistency(end, size).await?.hashes,
+        })
+    }
+
+    async fn lines(
+        &self,
+        client: &Client,
+        header: &Header,
+        file: &Path,
+        progress: &ProgressBar,
+    ) -> Result<(), Failure> {
+        let (mut target, mut next) = (Target::open(file, 0o600, self.force)?, header.from);
+        let mut text = if self.csv.is_some() { COLUMNS.to_owned() } else { json(header)? };
+        let mut ahead = Ahead::default();
+        while next < header.end {
+            let mut entries = page(client, next, header.end).await?;
+            for entry in &mut entries {
+                if entry.effective == AuditEntry::UNKNOWN
+                    && !ahead.renounces(client, entry.leaf, header.end).await?
+                {
+                    entry.effective.clone_from(&entry.outcome);
+                }
+                text += &if self.csv.is_some() { row(entry) } else { json(entry)? };
+            }
+            target
+                .write_all(std::mem::take(&mut text).as_bytes())
+                .map_err(|error| Failure::at(file, error))?;
+            next += entries.len() as u64;
+            progress.inc(entries.len() as u64);
+        }
+        target.finish().map_err(|error| Failure::at(file, error))
+    }
+}
+
+/// Reads ahead for the leaf that makes another `unknown`. An export says only what its own leaves prove.
+#[derive(Default)]
+struct Ahead {
+    next: u64,
+    renounced: BTreeSet<u64>,
+}
+
+impl Ahead {
+    async fn renounces(&mut self, client: &Client, leaf: u64, end: u64) -> Result<bool, Failure> {
+        self.next = self.next.max(leaf);
+        while self.next < end && !self.renounced.contains(&leaf) {
+            for entry in page(client, self.next, end).await? {
+                self.renounced
+                    .extend(Leaf::parse(&entry.bytes.0).map_err(Failure::local)?.renounces());
+                self.next += 1;
+            }
+        }
+        Ok(self.renounced.remove(&leaf))
+    }
+}
+
+/// At least one entry, from `next` on.
+async fn page(client: &Client, next: u64, end: u64) -> Result<Vec<AuditEntry>, Failure> {
+    let query = [
+        ("order", Some("oldest".to_owned())),
+        ("after_leaf", next.checked_sub(1).map(|leaf| leaf.to_string())),
+        ("page_size", Some((end - next).min(wire::PAGE_SIZE_MAX.into()).to_string())),
+    ];
+    let entries = client.audit_entries(&query).await?.entries;
+    if entries.first().is_none_or(|first| first.leaf != next) {
+        return Err(Failure::local(format_args!("leaf {next} was pruned meanwhile: export again")));
+    }
+    Ok(entries)
+}
+
+async fn tiles(
+    client: &Client,
+    header: &Header,
+    directory: &Path,
+    progress: &ProgressBar,
+) -> Result<(), Failure> {
+    if !header.from.is_multiple_of(Tile::WIDTH) {
+        return Err(Failure::local(
+            "this log begins in the middle of a tile, as after a restore: use --jsonl",
+        ));
+    }
+    if fs::read_dir(directory).is_ok_and(|mut names| names.next().is_some()) {
+        return Err(Failure::at(directory, "it is not empty"));
+    }
+    let write = |name: &str, bytes: &[u8]| {
+        let path = directory.join(name);
+        let made = path.parent().map_or(Ok(()), fs::create_dir_all);
+        made.and_then(|()| fs::write(&path, bytes)).map_err(|error| Failure::at(&path, error))
+    };
+    for level in Tile::levels(header.end).map(Some).chain([None]) {
+        for tile in Tile::over(level, header.from..header.end) {
+            write(&format!("tile/{tile}"), &client.audit_tile(&tile.to_string()).await?)?;
+            progress.inc(tile.width / 2);
+        }
+    }
+    write(BESIDE_TILES, json(header)?.as_bytes())?;
+    write("checkpoint", header.checkpoint.as_bytes())
+}
+
+fn json(value: &impl serde::Serialize) -> Result<String, Failure> {
+    Ok(serde_json::to_string(value).map_err(Failure::local)? + "\n")
+}
+
+fn row(it: &AuditEntry) -> String {
+    let keys: Vec<_> = it
+        .keys
+        .iter()
+        .map(|key| format!("{}/{}", key.name.as_ref().unwrap_or(&key.id), key.version))
+        .collect();
+    let details: Vec<_> =
+        it.details.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    let (reason, aad) =
+        (it.reason.as_deref().unwrap_or_default(), it.aad.as_deref().unwrap_or_default());
+    let texts = [
+        &*it.action,
+        &it.outcome,
+        &it.effective,
+        reason,
+        &it.principal,
+        &keys.join(" "),
+        aad,
+        &it.source,
+        &it.request_id,
+        &it.operation,
+        &details.join("; "),
+    ];
+    format!("{},{},{}\r\n", it.leaf, it.at, texts.map(cell).join(","))
+}
+
+/// Callers choose their request ids, and a spreadsheet must not take one for a formula.
+fn cell(text: &str) -> String {
+    let guard = if text.starts_with(['=', '+', '-', '@', '\t', '\r']) { "'" } else { "" };
+    format!("\"{guard}{}\"", text.replace('"', "\"\""))
+}

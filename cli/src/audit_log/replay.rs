@@ -1,0 +1,124 @@
+//! Builds the tree again from the leaves of an export. Its errors name the leaf.
+
+use std::collections::BTreeSet;
+
+use audit::proof::is_consistent;
+use audit::{Checkpoint, Frontier, Leaf};
+use serde_json::Value;
+use wire::AuditEntry;
+
+use super::header::{Header, hashes};
+use crate::Failure;
+
+pub(super) struct Replay {
+    tree: Frontier,
+    /// A checkpoint that the verifier has kept from before.
+    earlier: Option<Checkpoint>,
+    /// As the last leaf lists them that lists any.
+    pub(super) members: BTreeSet<u64>,
+    /// Leaves that the export calls `unknown`, and those that its leaves renounce.
+    pub(super) unknown: BTreeSet<u64>,
+    pub(super) renounced: BTreeSet<u64>,
+}
+
+impl Replay {
+    pub(super) fn begin(header: &Header, earlier: Option<Checkpoint>) -> Result<Self, Failure> {
+        let tree = hashes(&header.before).and_then(|hashes| Frontier::new(header.from, hashes));
+        let tree = tree
+            .filter(|_| header.from < header.end)
+            .ok_or_else(|| Failure::local("the range in the header is malformed"))?;
+        if let Some(size) = earlier
+            .as_ref()
+            .map(|it| it.size)
+            .filter(|size| !(header.from..=header.end).contains(size))
+        {
+            let leaf = size.min(header.end);
+            return Err(Failure::local(format_args!(
+                "leaf {leaf} is missing: the export does not reach the given checkpoint of {size} leaves"
+            )));
+        }
+        let (members, unknown, renounced) = Default::default();
+        Ok(Self { tree, earlier, members, unknown, renounced })
+    }
+
+    pub(super) fn fault(&self, why: impl std::fmt::Display) -> Failure {
+        Failure::local(format_args!("leaf {} {why}", self.tree.size()))
+    }
+
+    pub(super) fn line(&mut self, line: &str) -> Result<(), Failure> {
+        let unread = |error: serde_json::Error| self.fault(format_args!("does not parse: {error}"));
+        let (said, fields): (AuditEntry, Value) = (
+            serde_json::from_str(line).map_err(unread)?,
+            serde_json::from_str(line).map_err(unread)?,
+        );
+        if said.leaf != self.tree.size() {
+            return Err(self.fault(format_args!(
+                "is removed or out of order: leaf {} stands in its place",
+                said.leaf
+            )));
+        }
+        let is_unknown = said.effective == AuditEntry::UNKNOWN;
+        let truth =
+            AuditEntry::of(said.leaf, &said.bytes.0, self.parse(&said.bytes.0)?, is_unknown);
+        let truth = serde_json::to_value(truth).map_err(unread)?;
+        let mut names = [&truth, &fields]
+            .into_iter()
+            .filter_map(Value::as_object)
+            .flat_map(serde_json::Map::keys);
+        if let Some(name) = names.find(|name| truth.get(name) != fields.get(name)) {
+            return Err(self.fault(format_args!("is altered: `{name}` contradicts its bytes")));
+        }
+        self.unknown.extend(is_unknown.then_some(said.leaf));
+        self.push(&said.bytes.0)
+    }
+
+    pub(super) fn push(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.compare_earlier()?;
+        let leaf = self.parse(bytes)?;
+        if let Some(members) = leaf.detail("members") {
+            self.members = members.split(',').filter_map(|id| id.parse().ok()).collect();
+        }
+        self.renounced.extend(leaf.renounces());
+        self.tree.push(bytes);
+        Ok(())
+    }
+
+    pub(super) fn finish(&self, header: &Header, checkpoint: &Checkpoint) -> Result<(), Failure> {
+        let (from, end) = (header.from, header.end);
+        if self.tree.size() < end {
+            return Err(self.fault(format_args!(
+                "is missing: the export is cut, and should end with leaf {}",
+                end - 1
+            )));
+        }
+        if self.tree.size() > end {
+            return Err(Failure::local(format_args!("leaf {end} was added: nothing signs it")));
+        }
+        self.compare_earlier()?;
+        let fits = hashes(&header.consistency)
+            .is_some_and(|proof| is_consistent((end, self.tree.root()), checkpoint.tree(), &proof));
+        fits.then_some(()).ok_or_else(|| {
+            Failure::local(format_args!(
+                "a leaf from {from} to {} is altered: they do not hash to the checkpoint",
+                end - 1
+            ))
+        })
+    }
+
+    fn parse(&self, bytes: &[u8]) -> Result<Leaf, Failure> {
+        Leaf::parse(bytes).map_err(|why| self.fault(format_args!("can not be read: {why}")))
+    }
+
+    fn compare_earlier(&self) -> Result<(), Failure> {
+        if self
+            .earlier
+            .as_ref()
+            .is_some_and(|it| it.size == self.tree.size() && it.root != self.tree.root())
+        {
+            return Err(
+                self.fault("follows another history than the given checkpoint: the log has forked")
+            );
+        }
+        Ok(())
+    }
+}

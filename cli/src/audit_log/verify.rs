@@ -1,0 +1,209 @@
+//! `audit verify`: needs the export and public keys, and nothing of the cluster.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Read};
+use std::path::{Path, PathBuf};
+
+use audit::{Checkpoint, Tile, bundle, leaf_hash};
+use clap::{Args, ValueHint};
+use crypto::note::Verifier;
+use serde::Serialize;
+use trust::{Operators, OperatorsLink, Pinned, Signature, Statement};
+use wire::SignedStatement;
+
+use super::header::{BESIDE_TILES, Header};
+use super::replay::Replay;
+use crate::output::{facts, notice};
+use crate::{Failure, Global, operators_pem, progress};
+
+/// Far more than the largest leaf takes as JSON.
+const LINE_MAX: u64 = 4 << 20;
+
+#[derive(Args, Debug)]
+pub struct Verify {
+    /// What `audit export` wrote with --jsonl or --tiles
+    #[arg(value_hint = ValueHint::AnyPath)]
+    path: PathBuf,
+    /// A checkpoint that you kept earlier: the log must have grown from it
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    checkpoint: Option<PathBuf>,
+    /// The log key as you know it; default: what the export says
+    #[arg(long, value_name = "VKEY")]
+    log_key: Option<String>,
+    /// What `cluster operators` printed: most members must have signed, and these operators for them
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    operators: Option<PathBuf>,
+}
+
+#[derive(Serialize)]
+struct Verified {
+    origin: String,
+    from: u64,
+    to: u64,
+    size: u64,
+    signed_by: Vec<String>,
+}
+
+impl Verify {
+    pub(super) fn run(&self, global: &Global) -> Result<(), Failure> {
+        let operators = self
+            .operators
+            .as_deref()
+            .map(|file| read(file, operators_pem::read, "operators' keys"))
+            .transpose()?;
+        let earlier = self
+            .checkpoint
+            .as_deref()
+            .map(|file| read(file, Checkpoint::parse, "checkpoint"))
+            .transpose()?;
+        let (header, mut replay) = if self.path.is_dir() {
+            tiles(&self.path, earlier)?
+        } else {
+            lines(&self.path, earlier)?
+        };
+        let checkpoint =
+            Checkpoint::parse(&header.checkpoint).filter(|it| it.origin == header.origin);
+        let checkpoint = checkpoint
+            .ok_or_else(|| Failure::local("the export has no checkpoint of its origin"))?;
+        replay.finish(&header, &checkpoint)?;
+        let log_key = Verifier::parse(self.log_key.as_ref().unwrap_or(&header.log_key).trim());
+        if !log_key
+            .ok_or_else(|| Failure::local("the log key is not `name+id+key` of Ed25519"))?
+            .has_signed(&header.checkpoint)
+        {
+            return Err(Failure::local("the log key has not signed the checkpoint"));
+        }
+        let mut signed_by = vec!["the log key".to_owned()];
+        if header.end < checkpoint.size {
+            // They may have changed since.
+            replay.members.clear();
+        }
+        match operators {
+            Some(operators) => signed_by.extend(cosigners(&header, &operators, replay.members)?),
+            None if self.log_key.is_none() => notice(
+                "warning: the export names its own key, so anybody could have made it: use --operators or --log-key",
+            ),
+            None => {}
+        }
+        let verified = Verified {
+            origin: header.origin,
+            from: header.from,
+            to: header.end - 1,
+            size: checkpoint.size,
+            signed_by,
+        };
+        global.show(&verified, |it| {
+            let part = if it.to - it.from + 1 < it.size { "only a part" } else { "all" };
+            let leaves = format!("leaves {} to {}: {part} of {}", it.from, it.to, it.size);
+            facts([
+                ("verified", leaves),
+                ("origin", it.origin.clone()),
+                ("signed by", it.signed_by.join(", ")),
+            ])
+        })
+    }
+}
+
+fn read<T>(file: &Path, parse: impl FnOnce(&str) -> Option<T>, what: &str) -> Result<T, Failure> {
+    let text = files::read_text(file).map_err(Failure::unread)?.replace("\r\n", "\n");
+    parse(&format!("{}\n", text.trim()))
+        .ok_or_else(|| Failure::at(file, format_args!("it has no {what}")))
+}
+
+fn lines(path: &Path, earlier: Option<Checkpoint>) -> Result<(Header, Replay), Failure> {
+    let unread = |error| Failure::at(path, error);
+    let file = File::open(path).map_err(unread)?;
+    let mut file = BufReader::new(progress(file.metadata().map_err(unread)?.len()).wrap_read(file));
+    let mut next = || {
+        let mut line = String::new();
+        (&mut file)
+            .take(LINE_MAX)
+            .read_line(&mut line)
+            .map(|bytes| (bytes > 0).then_some(line))
+            .map_err(unread)
+    };
+    let header = serde_json::from_str(next()?.unwrap_or_default().trim_start_matches('\u{feff}'));
+    let header: Header = header
+        .map_err(|_| Failure::at(path, "it does not begin as `audit export --jsonl` writes it"))?;
+    let mut replay = Replay::begin(&header, earlier)?;
+    while let Some(line) = next()? {
+        if !line.trim().is_empty() {
+            replay.line(&line)?;
+        }
+    }
+    match replay.renounced.symmetric_difference(&replay.unknown).find(|leaf| **leaf >= header.from)
+    {
+        Some(leaf) => Err(Failure::local(format_args!(
+            "leaf {leaf} is altered: `effective` contradicts the later leaves"
+        ))),
+        None => Ok((header, replay)),
+    }
+}
+
+fn tiles(directory: &Path, earlier: Option<Checkpoint>) -> Result<(Header, Replay), Failure> {
+    let mut header: Header =
+        read(&directory.join(BESIDE_TILES), |text| serde_json::from_str(text).ok(), "header")?;
+    header.checkpoint =
+        read(&directory.join("checkpoint"), |text| Some(text.to_owned()), "checkpoint")?;
+    let mut replay = Replay::begin(&header, earlier)?;
+    for tile in Tile::over(None, header.from..header.end) {
+        let read = |tile: Tile| {
+            fs::read(directory.join(format!("tile/{tile}")))
+                .map_err(|why| replay.fault(format_args!("is missing: tile/{tile}: {why}")))
+        };
+        let (entries, hashes) = (read(tile)?, read(Tile { level: Some(0), ..tile })?);
+        let (mut leaves, mut hashes) = (bundle::leaves(&entries), hashes.chunks(32));
+        for _ in 0..tile.width {
+            let leaf = leaves.next().filter(|leaf| hashes.next() == Some(&leaf_hash(leaf)));
+            replay.push(leaf.ok_or_else(|| {
+                replay.fault("is altered or removed: it does not have the hash in its tile")
+            })?)?;
+        }
+        if leaves.next().is_some() || !bundle::is_whole(&entries) {
+            return Err(replay.fault(format_args!("was added to tile/{tile}")));
+        }
+    }
+    Ok((header, replay))
+}
+
+/// From the operators' keys to their statements, to the identity keys, to the lines under the checkpoint.
+fn cosigners(
+    header: &Header,
+    operators: &Operators,
+    mut members: BTreeSet<u64>,
+) -> Result<Vec<String>, Failure> {
+    let link = |it: &SignedStatement| OperatorsLink {
+        statement: it.statement.0.clone(),
+        signatures: signatures(it),
+    };
+    let links: Vec<_> = header.signers.operators.iter().map(link).collect();
+    let mut signed = std::collections::BTreeMap::new();
+    for member in &header.signers.members {
+        let said: Statement = trust::decode(&member.statement.0).map_err(Failure::local)?;
+        // The given operators may be those of any time.
+        let pins = (0..=links.len()).map(|known| {
+            Pinned::latest(said.lineage, operators.clone(), &links[..known]).after(&links).0
+        });
+        let pinned = pins.max_by_key(|pinned| pinned.number).expect("the range is not empty");
+        members.insert(said.node.0);
+        if pinned.verify_member(said.node, &member.statement.0, &signatures(member)).is_ok()
+            && Verifier::of_member(&header.origin, said.node.0, &said.identity)
+                .has_signed(&header.checkpoint)
+        {
+            signed.insert(said.identity, said.name);
+        }
+    }
+    if signed.len() <= members.len() / 2 {
+        let (signed, all) = (signed.len(), members.len());
+        return Err(Failure::local(format_args!(
+            "{signed} of {all} members signed the checkpoint and are admitted by these operators: more than half must"
+        )));
+    }
+    Ok(signed.into_values().collect::<BTreeSet<_>>().into_iter().collect())
+}
+
+fn signatures(signed: &SignedStatement) -> Vec<Signature> {
+    let parts = signed.signed_by.iter().filter_map(|one| one.0.split_first_chunk());
+    parts.map(|(by, bytes)| Signature { by: *by, bytes: bytes.to_vec() }).collect()
+}

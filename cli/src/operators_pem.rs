@@ -1,0 +1,31 @@
+//! The operators' public keys as a file: a line with the threshold, then PEM (RFC 8410).
+
+use std::fmt::Write;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use trust::Operators;
+
+/// What the `SubjectPublicKeyInfo` of every Ed25519 key begins with, in base64.
+const ED25519: &str = "MCowBQYDK2VwAyEA";
+const THRESHOLD: &str = "threshold:";
+
+pub(crate) fn write(all: &wire::ClusterOperators) -> String {
+    all.operators.iter().fold(format!("{THRESHOLD} {}\n", all.threshold), |mut text, key| {
+        let key = STANDARD.encode(&key.0);
+        let _ =
+            writeln!(text, "-----BEGIN PUBLIC KEY-----\n{ED25519}{key}\n-----END PUBLIC KEY-----");
+        text
+    })
+}
+
+/// Without a threshold all must sign.
+pub(crate) fn read(text: &str) -> Option<Operators> {
+    let after = |prefix| text.lines().filter_map(move |line| line.trim().strip_prefix(prefix));
+    let keys: Vec<_> = after(ED25519)
+        .map(|key| STANDARD.decode(key).ok()?.try_into().ok())
+        .collect::<Option<_>>()?;
+    let threshold =
+        after(THRESHOLD).next().map_or(keys.len().try_into().ok(), |it| it.trim().parse().ok())?;
+    Some(Operators { keys, threshold }).filter(|operators| operators.check().is_ok())
+}

@@ -1,0 +1,51 @@
+//! The operators' signatures under what no token alone may do.
+
+use serde::{Deserialize, Serialize};
+use terms::{ClusterId, Time};
+use trust::signature::SETTINGS;
+use trust::{Loosening, Pinned, SettingsStatement, attribute};
+
+use crate::Error;
+
+/// The bytes of a [`SettingsStatement`], and 64 bytes for each operator who signed it.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Consent {
+    pub statement: Vec<u8>,
+    pub signatures: Vec<u8>,
+}
+
+impl Consent {
+    pub fn check(
+        consent: Option<&Self>,
+        loosens: &[Loosening],
+        pinned: &Pinned,
+        cluster: ClusterId,
+        now: Time,
+    ) -> Result<(), Error> {
+        let what = match loosens.first() {
+            None => return Ok(()),
+            Some(Loosening::AuditRetention(_)) => "a shorter `audit.retention` needs",
+            Some(_) => "`min_destruction_after` below 24h and `development` need",
+        };
+        let refused = |why: &str| {
+            let threshold = pinned.operators.threshold;
+            Error::NeedsSignatures(format!(
+                "{what} the signatures of {threshold} of the operators: {why}"
+            ))
+        };
+        let unsigned = || refused("`strongroom cluster settings --operator-key FILE` adds them");
+        let Self { statement, signatures } = consent.ok_or_else(unsigned)?;
+        let signatures = attribute(&pinned.operators.keys, SETTINGS, statement, signatures);
+        let signed = pinned
+            .verify_settings(statement, &signatures)
+            .map_err(|why| refused(&why.to_string()))?;
+        if signed.cluster != cluster || signed.allows != loosens {
+            return Err(refused("the statement is about another change or another cluster"));
+        }
+        if !(now..=now.plus(SettingsStatement::VALID_MAX)).contains(&signed.expires_at) {
+            return Err(refused("the statement must expire within the next 24 hours"));
+        }
+        Ok(())
+    }
+}

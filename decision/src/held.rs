@@ -1,0 +1,45 @@
+//! The result of a use that nobody can see yet.
+
+use domain::VersionUse;
+use terms::{KeyId, Version};
+
+use crate::Error;
+
+/// The results of the items of a use, and what its record says of them. Only `Lane::release` opens it.
+#[derive(Debug)]
+pub struct Held<T> {
+    pub(crate) items: Vec<Result<T, Error>>,
+    /// In the order of their first use.
+    pub(crate) versions: Vec<VersionUse>,
+}
+
+impl<T> Held<T> {
+    pub fn for_items(items: usize) -> Self {
+        Self { items: Vec::with_capacity(items), versions: Vec::new() }
+    }
+
+    /// One item, with the version that it was decrypted with and the one that it was encrypted with.
+    pub fn push(
+        &mut self,
+        result: Result<T, Error>,
+        from: Option<(KeyId, Version)>,
+        to: Option<(KeyId, Version)>,
+    ) {
+        for id @ (key, version) in from.filter(|_| from != to).into_iter().chain(to) {
+            let used = match self.versions.iter().position(|used| (used.key, used.version) == id) {
+                Some(at) => &mut self.versions[at],
+                None => self.versions.push_mut(VersionUse {
+                    key,
+                    version,
+                    items: 0,
+                    failed: 0,
+                    messages: 0,
+                }),
+            };
+            used.items += 1;
+            used.failed += u16::from(result.is_err());
+            used.messages += u16::from(result.is_ok() && to == Some(id));
+        }
+        self.items.push(result);
+    }
+}

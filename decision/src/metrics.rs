@@ -1,0 +1,16 @@
+//! What is measured of the records of uses.
+
+use meters::{Counter, Gauge, Histogram, buckets};
+
+meters::metrics! {
+    /// From the proposal of a batch of records to its verdicts. Its count is the number of batches.
+    COMMIT_SECONDS: Histogram = "strongroom_audit_commit_seconds" in buckets::REQUESTS;
+    /// Records in the batches that this node committed.
+    RECORDS: Counter = "strongroom_audit_records_total";
+    /// Batches of records that are proposed and not yet applied.
+    IN_FLIGHT: Gauge = "strongroom_audit_batches_in_flight";
+    /// Records that wait for a batch.
+    PENDING: Gauge = "strongroom_audit_pending_records";
+    /// Uses that were decided again because their key or token changed before the commit.
+    SUPERSEDED: Counter = "strongroom_audit_superseded_total";
+}

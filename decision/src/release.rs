@@ -1,0 +1,322 @@
+//! Takes records through the log, and tells each request the verdict.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use audit::Leaf;
+use domain::{Command, Intent, MAX_JUMP, Principal, ReceiptOf, Uses, Verdict, Verdicts, view};
+use raft_store::Replica;
+use terms::{NodeId, OperationId, Time};
+use tokio::sync::{Notify, Semaphore, SemaphorePermit, oneshot};
+use tokio::time::{Instant, timeout_at};
+
+use crate::batch::{Queue, Record};
+use crate::metrics::{COMMIT_SECONDS, IN_FLIGHT, PENDING, RECORDS};
+use crate::recent::{Fate, Recent};
+use crate::{Error, LogTime, Seams};
+
+/// A leader that is cut off gets no answer from Raft, and must not hold its callers.
+const COMMIT: Duration = Duration::from_secs(2);
+/// A batch waits for its fate however long that takes: until then its operations stay in hand.
+const FLIGHT: Duration = Duration::from_hours(24 * 365);
+/// Places for uses, and the bytes of results that one place is good for: 256 MiB in all.
+const PLACES: usize = 8_192;
+const PLACE_BYTES: usize = 32 << 10;
+/// How long the members' clocks are waited for, and how often.
+const CLOCKS: Duration = Duration::from_millis(500);
+const CLOCKS_AGAIN: Duration = Duration::from_secs(10);
+
+pub(crate) const NOT_LEADER: Error = Error::NotLeader { leader: None };
+
+type Told = Result<(Verdict, u64), Error>;
+
+/// `None` for a note.
+type Waiter = Option<Waiting>;
+
+#[derive(Debug)]
+struct Waiting {
+    operation: OperationId,
+    releases: bool,
+    tell: oneshot::Sender<Told>,
+}
+
+pub(crate) struct Release {
+    replica: Replica,
+    seams: Seams,
+    node: NodeId,
+    pub(crate) log_time: LogTime,
+    pub(crate) recent: Arc<Recent>,
+    queue: Mutex<Queue<Waiter>>,
+    completed: Notify,
+    places: Semaphore,
+    clocks_asked: Mutex<Option<Instant>>,
+}
+
+impl Release {
+    pub(crate) fn new(replica: Replica, seams: Seams, node: NodeId) -> Arc<Self> {
+        let recent = Arc::<Recent>::default();
+        replica.subscribe(recent.clone());
+        let (queue, places) = (Queue::new(0, Instant::now()).into(), Semaphore::new(PLACES));
+        let (log_time, completed, clocks_asked) = Default::default();
+        Arc::new(Self {
+            replica,
+            seams,
+            node,
+            log_time,
+            recent,
+            queue,
+            completed,
+            places,
+            clocks_asked,
+        })
+    }
+
+    /// Taken before the slot is asked, for a result of this size.
+    pub(crate) fn place(&self, bytes: usize) -> Result<SemaphorePermit<'_>, Error> {
+        if !self.replica.has_room_for_uses() {
+            return Err(no_room());
+        }
+        let places = u32::try_from(1 + bytes / PLACE_BYTES).unwrap_or(u32::MAX);
+        self.places.try_acquire_many(places).map_err(|_| too_many())
+    }
+
+    /// Has a record committed in this term, and waits for nothing.
+    pub(crate) fn note(self: &Arc<Self>, term: u64, record: Record) -> Result<(), Error> {
+        if !self.replica.has_room_for_uses() {
+            return Err(no_room());
+        }
+        let mut queue = self.queue_of(term)?;
+        queue.pending.push_back((record, None));
+        self.launch(queue);
+        Ok(())
+    }
+
+    /// Commits a record in this term. Returns the verdict and the index of its leaf.
+    pub(crate) async fn commit(
+        self: &Arc<Self>,
+        term: u64,
+        record: Record,
+        deadline: Instant,
+    ) -> Told {
+        let releases = record.one.intent == Intent::Release;
+        let told = async {
+            let told = self.enqueue(term, record, releases).await?;
+            let mut unread = Unread { release: self, releases, told };
+            (&mut unread.told).await.unwrap_or(Err(Error::OutcomeUnknown))
+        };
+        timeout_at(deadline.min(Instant::now() + COMMIT), told)
+            .await
+            .unwrap_or(Err(Error::OutcomeUnknown))
+    }
+
+    /// An attempt is taken only after the earlier ones of its operation have their verdicts, and never after
+    /// a later one: so one that was given up, and still runs, can not renounce its successor.
+    async fn enqueue(
+        self: &Arc<Self>,
+        term: u64,
+        mut record: Record,
+        releases: bool,
+    ) -> Result<oneshot::Receiver<Told>, Error> {
+        let (operation, attempt) = (record.one.operation, record.one.attribution.attempt);
+        loop {
+            let completed = self.completed.notified();
+            let unchecked = {
+                let mut queue = self.queue_of(term)?;
+                let (in_hand, Fate { attempt: known, released }) =
+                    (queue.in_hand.get(&operation), self.recent.fate(operation));
+                if attempt <= known.max(in_hand.copied().unwrap_or(0)) {
+                    return Err(Error::OutcomeUnknown);
+                }
+                if in_hand.is_none() && record.one.again.unwrap_or(0) >= released {
+                    let (tell, told) = oneshot::channel();
+                    queue.in_hand.insert(operation, attempt);
+                    queue.pending.push_back((record, Some(Waiting { operation, releases, tell })));
+                    self.launch(queue);
+                    return Ok(told);
+                }
+                in_hand.is_none().then_some(released)
+            };
+            match unchecked {
+                Some(earlier) => {
+                    record.one.again = Some(self.of_same_request(earlier, &record).await?);
+                }
+                None => completed.await,
+            }
+        }
+    }
+
+    /// A member must not renounce another caller's leaf by repeating its operation id.
+    async fn of_same_request(
+        &self,
+        earlier: u64,
+        Record { basis, one }: &Record,
+    ) -> Result<u64, Error> {
+        let files = self.replica.audit();
+        let read =
+            tokio::task::spawn_blocking(move || Leaf::parse(&files.leaf(earlier).ok()?).ok());
+        let leaf = read.await.ok().flatten().ok_or(Error::OutcomeUnknown)?;
+        let names = |name: &terms::KeyName| {
+            leaf.keys.iter().any(|key| key.name.is_empty() || key.name == name.as_str())
+        };
+        let is_same = (leaf.stamp.operation, &leaf.request_id)
+            == (one.operation.0, &one.attribution.request_id)
+            && (&leaf.who, leaf.edge) == (&basis.by.who(), one.attribution.edge.0)
+            && leaf.action == one.attribution.action.recorded()
+            && basis.key.as_ref().is_none_or(names);
+        if is_same {
+            Ok(earlier)
+        } else {
+            Err(Error::Internal("two requests have one operation id".into()))
+        }
+    }
+
+    /// The queue of this term, if it has room. What waits of an earlier term was never proposed.
+    fn queue_of(&self, term: u64) -> Result<MutexGuard<'_, Queue<Waiter>>, Error> {
+        let mut queue = self.queue();
+        if queue.term < term {
+            let earlier = std::mem::replace(&mut *queue, Queue::new(term, Instant::now()));
+            for waiting in earlier.pending.into_iter().filter_map(|(_, waiter)| waiter) {
+                drop(waiting.tell.send(Err(NOT_LEADER)));
+            }
+            self.completed.notify_waiters();
+        }
+        if queue.pending.len() >= PLACES {
+            queue.drop_abandoned();
+        }
+        match (queue.term == term, queue.pending.len() < PLACES) {
+            (true, true) => Ok(queue),
+            (true, false) => Err(too_many()),
+            (false, _) => Err(NOT_LEADER),
+        }
+    }
+
+    fn launch(self: &Arc<Self>, mut queue: MutexGuard<'_, Queue<Waiter>>) {
+        queue.drop_abandoned();
+        let (sealed, term) = (queue.seal(Instant::now()), queue.term);
+        PENDING.set(queue.pending.len());
+        IN_FLIGHT.set(queue.in_flight.len());
+        drop(queue);
+        if let Some((batch, waiters)) = sealed {
+            // A task of its own: the request that sealed it may go away.
+            self.replica.runtime().spawn(Arc::clone(self).fly(term, batch, waiters));
+        }
+    }
+
+    /// A batch is proposed once. If it is refused its uses go back to their requests, so that the order of
+    /// attempts is their order in the log.
+    async fn fly(self: Arc<Self>, term: u64, batch: Uses, waiters: Vec<Waiter>) {
+        let began = Instant::now();
+        let verdicts = self.propose(term, Uses { leader: self.node, ..batch }).await;
+        if verdicts.is_ok() {
+            COMMIT_SECONDS.record(began.elapsed());
+            RECORDS.add(waiters.len() as u64);
+        }
+        {
+            let mut queue = self.queue();
+            if queue.term == term {
+                queue.complete(
+                    verdicts.as_ref().ok().map(|verdicts| verdicts.first),
+                    began.elapsed(),
+                );
+                for waiting in waiters.iter().flatten() {
+                    queue.in_hand.remove(&waiting.operation);
+                }
+                self.launch(queue);
+            }
+        }
+        self.completed.notify_waiters();
+        for (at, waiter) in waiters.into_iter().enumerate() {
+            let Some(Waiting { releases, tell, .. }) = waiter else { continue };
+            let told = verdicts.as_ref().map(|it| (it.each[at], it.first + at as u64));
+            if let Err(unread) = tell.send(told.map_err(Error::clone)) {
+                self.lose(releases, &unread);
+            }
+        }
+    }
+
+    async fn propose(&self, term: u64, batch: Uses) -> Result<Verdicts, Error> {
+        let (at, operation, by) = (self.time().await?, self.seams.operation()?, Principal::Cluster);
+        let command = Command {
+            at,
+            operation,
+            by,
+            idempotency: None,
+            change: batch.into(),
+            attribution: None,
+        };
+        let committed =
+            match self.replica.propose_in_term(term, command, Instant::now() + FLIGHT).await {
+                Err(raft_store::ProposeError::StorageFull) => return Err(no_room()),
+                committed => committed?,
+            };
+        Verdicts::read(committed.outcome?.receipt)
+            .map_err(|_| Error::Internal("a batch has no verdicts".into()))
+    }
+
+    /// A time that the log takes: this node's, unless that is far ahead even after a majority was asked.
+    async fn time(&self) -> Result<Time, Error> {
+        let read =
+            || Ok::<_, Error>((self.seams.now(), self.replica.read(|view| view::now(view))?));
+        let (mut now, mut log) = read()?;
+        if now > log.plus(MAX_JUMP) {
+            let until = {
+                let mut asked = self.clocks_asked.lock().unwrap_or_else(PoisonError::into_inner);
+                asked.take_if(|at| at.elapsed() > CLOCKS_AGAIN);
+                *asked.get_or_insert_with(Instant::now) + CLOCKS
+            };
+            if Instant::now() < until && self.log_time.bring_up(until).await.is_ok() {
+                (now, log) = read()?;
+            }
+        }
+        Ok(if now > log.plus(MAX_JUMP) { log } else { now })
+    }
+
+    /// A verdict found nobody: the next batch says so.
+    fn lose(self: &Arc<Self>, releases: bool, told: &Told) {
+        if let (true, Ok((Verdict::Stands, leaf))) = (releases, told) {
+            let mut queue = self.queue();
+            queue.lost.push(*leaf);
+            self.launch(queue);
+        }
+    }
+
+    fn queue(&self) -> MutexGuard<'_, Queue<Waiter>> {
+        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Queue<Waiter> {
+    /// The oldest records give up first. Nothing left their requests, so they need no leaf.
+    fn drop_abandoned(&mut self) {
+        let is_gone = |(_, waiter): &mut (Record, Waiter)| {
+            waiter.as_ref().is_some_and(|it| it.tell.is_closed())
+        };
+        while let Some((record, _)) = self.pending.pop_front_if(is_gone) {
+            self.in_hand.remove(&record.one.operation);
+        }
+    }
+}
+
+/// A verdict that may arrive just as its request goes away.
+struct Unread<'a> {
+    release: &'a Arc<Release>,
+    releases: bool,
+    told: oneshot::Receiver<Told>,
+}
+
+impl Drop for Unread<'_> {
+    fn drop(&mut self) {
+        self.told.close();
+        if let Ok(told) = self.told.try_recv() {
+            self.release.lose(self.releases, &told);
+        }
+    }
+}
+
+fn no_room() -> Error {
+    Error::AuditDegraded("the disks have no room for audit records".into())
+}
+
+fn too_many() -> Error {
+    Error::AuditDegraded("too many uses wait for their audit records".into())
+}

@@ -1,0 +1,64 @@
+//! How a leaf gets into the tree. Its time and its place in the Raft log are set here, so that no proposer
+//! can choose them.
+
+use audit::{Leaf, Stamp};
+use terms::Span;
+
+use super::{place as at, view};
+use crate::machine::{Applying, Broken, Principal, Records};
+use crate::members;
+
+impl<R: Records> Applying<'_, R> {
+    /// Returns the index of the leaf; `None` while there is no log.
+    pub(crate) fn append(&mut self, mut leaf: Leaf) -> Option<u64> {
+        let head = self.head.as_mut()?;
+        // A rejected command has a time, but does not move the clock.
+        head.end.at = head.end.at.max(self.now);
+        leaf.stamp =
+            Stamp { at: head.end.at.0, index: self.revision.0, term: self.term, ..leaf.stamp };
+        let bytes = leaf.into_bytes();
+        head.end.bytes += bytes.len() as u64;
+        head.tree.push_telling(&bytes, |subtree, hash| {
+            if subtree.level >= head.segment_level {
+                self.draft.put(at::audit_subtree(subtree), hash);
+            }
+            if subtree.level == head.segment_level {
+                self.draft.put(at::audit_mark(subtree.index), &head.end);
+            }
+        });
+        self.leaves.push(bytes);
+        Some(head.tree.size() - 1)
+    }
+
+    /// A leaf about something that the cluster did by itself.
+    pub(crate) fn event<'n>(
+        &self,
+        action: &str,
+        details: impl IntoIterator<Item = (&'n str, String)>,
+    ) -> Leaf {
+        Leaf {
+            stamp: Stamp { operation: self.operation.0, ..Stamp::default() },
+            action: action.to_owned(),
+            details: details.into_iter().map(|(name, value)| (name.to_owned(), value)).collect(),
+            ..Leaf::default()
+        }
+    }
+
+    /// A verifier learns from this detail whose signatures to expect.
+    pub(crate) fn members_detail(&self) -> Result<(&'static str, String), Broken> {
+        let members = members::view::present_members(&self.draft)?;
+        let ids: Vec<_> = members.iter().map(|member| member.node.to_string()).collect();
+        Ok(("members", ids.join(",")))
+    }
+
+    /// Notes that a token was shown, at most once a second.
+    pub(crate) fn note_shown(&mut self, by: &Principal) -> Result<(), Broken> {
+        if let Principal::Token(id) = by
+            && view::token_use(&self.draft, *id)?.is_none_or(|at| at.plus(Span(1_000)) <= self.now)
+            && self.draft.get(&crate::at::token(*id))?.is_some()
+        {
+            self.draft.put(at::token_use(*id), &self.now);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,227 @@
+//! The log begins, is signed, is pruned, and goes on in a cluster that succeeds this one.
+
+use audit::{Leaf, Outcome, Who};
+use terms::{Namespace, Retention, Span, Time};
+
+use super::change::{AddAuditKey, AuditChange, BeginAudit, Cosign, PruneAudit, SealHead, Tally};
+use super::state::{
+    AuditHead, AuditLog, AuditSettingsPatch, Cosigned, LogKey, PruneCause, Pruned, SignedHead,
+};
+use super::{place as at, view};
+use crate::machine::records::read;
+use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::members;
+use crate::succession::{Cause, Plan};
+
+/// Between two leaves about the strangers of one node.
+const TALLY_PAUSE: Span = Span(10_000);
+
+impl<R: Records> Applying<'_, R> {
+    pub(crate) fn change_audit(&mut self, change: &AuditChange) -> Result<Receipt, Stop> {
+        match change {
+            AuditChange::BeginAudit(it) => self.begin_audit(it)?,
+            AuditChange::AddAuditKey(it) => self.add_audit_key(it)?,
+            AuditChange::SealHead(it) => self.seal_head(it)?,
+            AuditChange::Cosign(it) => self.cosign(it)?,
+            AuditChange::Tally(it) => self.tally(it)?,
+            AuditChange::PruneAudit(it) => self.prune_audit(it)?,
+        }
+        Ok(Receipt::Done)
+    }
+
+    fn begin_audit(&mut self, begin: &BeginAudit) -> Result<(), Stop> {
+        if self.head.is_some() {
+            return Ok(());
+        }
+        let cluster = self.cluster()?;
+        let log = AuditLog::new(begin.name.clone(), cluster.id, 0);
+        if !audit::is_name(&log.origin()) || !(2..=16).contains(&begin.segment_level) {
+            return Err(
+                Reject::Invalid("no audit log has such a name or such segments".into()).into()
+            );
+        }
+        self.head = Some(AuditHead { segment_level: begin.segment_level, ..AuditHead::default() });
+        let (lineage, format) = (cluster.lineage.to_string(), cluster.format.to_string());
+        let details = [
+            ("origin", log.origin()),
+            ("lineage", lineage),
+            ("format", format),
+            self.members_detail()?,
+        ];
+        self.append(self.event("began", details));
+        self.draft.put(at::audit_log(), &log);
+        Ok(())
+    }
+
+    fn add_audit_key(&mut self, AddAuditKey { key, vkey }: &AddAuditKey) -> Result<(), Stop> {
+        let mut log = self.audit_log()?;
+        if key.namespace != Namespace::system() || (vkey.is_some() && log.log_key.is_some()) {
+            return Err(Reject::WrongState("the audit log needs no such key".into()).into());
+        }
+        self.create_key(key)?;
+        if let Some(vkey) = vkey {
+            self.append(self.event("log_key", [("log_key", vkey.clone())]));
+            log.log_key = Some(LogKey { key: key.id, vkey: vkey.clone() });
+            self.draft.put(at::audit_log(), &log);
+        }
+        Ok(())
+    }
+
+    fn seal_head(&mut self, seal: &SealHead) -> Result<(), Stop> {
+        let mut log = self.audit_log()?;
+        if let Some((signed, line)) = &seal.signed {
+            let unmarked = || Reject::WrongState(format!("size {signed} is not the marked one"));
+            let (size, root) =
+                log.marked.filter(|(size, _)| size == signed).ok_or_else(unmarked)?;
+            log.checkpoint = Some(SignedHead { size, root, line: line.clone(), at: self.now });
+        }
+        if seal.offer {
+            log.offered.clone_from(&log.checkpoint);
+        } else {
+            let tree = &self.audit_head()?.tree;
+            log.marked = Some((tree.size(), tree.root()));
+        }
+        self.draft.put(at::audit_log(), &log);
+        Ok(())
+    }
+
+    fn cosign(&mut self, cosign: &Cosign) -> Result<(), Stop> {
+        let (mut log, size) = (self.audit_log()?, cosign.size);
+        let present = members::view::present_members(&self.draft)?;
+        let mut members = cosign.members.clone();
+        members.retain(|node, _| present.iter().any(|member| member.node == *node));
+        if let Some(head) = log.offered.clone().filter(|head| head.size == size)
+            && members.len() > present.len() / 2
+        {
+            self.draft.put(at::cosigned(), &Cosigned { head, members });
+            if log.pruned.is_some_and(|pruned| pruned.leaf < size) {
+                self.free_files(&mut log)?;
+                self.draft.put(at::audit_log(), &log);
+            }
+        }
+        Ok(())
+    }
+
+    fn tally(&mut self, Tally { node, strangers, callers }: &Tally) -> Result<(), Stop> {
+        let noted = |mut leaf: Leaf, who| {
+            leaf.stamp.outcome = Outcome::Noted;
+            Leaf { who, edge: node.0, ..leaf }
+        };
+        if !strangers.is_empty() {
+            let last = read::<Time>(&self.draft, &at::tallied(*node))?;
+            if last.is_some_and(|last| self.now < last.plus(TALLY_PAUSE)) {
+                return Err(Reject::WrongState("its strangers were counted just now".into()).into());
+            }
+            self.draft.put(at::tallied(*node), &self.now);
+            let counts = strangers.iter().map(|(from, count)| (from.as_str(), count.to_string()));
+            self.append(noted(self.event("strangers", counts), Who::Named("stranger".into())));
+        }
+        for counted in callers {
+            let details =
+                [("count", counted.count.to_string()), ("since", counted.since.0.to_string())];
+            let leaf = Leaf {
+                reason: counted.reason.clone(),
+                ..self.event(counted.action.recorded(), details)
+            };
+            self.append(noted(leaf, counted.by.who()));
+            self.note_shown(&counted.by)?;
+        }
+        Ok(())
+    }
+
+    fn prune_audit(&mut self, &PruneAudit { before, cause }: &PruneAudit) -> Result<(), Stop> {
+        let (mut log, size) = (self.audit_log()?, self.audit_head()?.tree.size());
+        if before > size {
+            return Err(Reject::Invalid(format!(
+                "`before` is {before}, the log has {size} leaves"
+            ))
+            .into());
+        }
+        if before <= log.minimum
+            || view::audit_settings(&self.draft)?.retention == Retention::Forever
+        {
+            return Ok(());
+        }
+        let word = match cause {
+            PruneCause::Age => "age",
+            PruneCause::Disk => "disk",
+        };
+        let details = [
+            ("from", log.minimum.to_string()),
+            ("before", before.to_string()),
+            self.members_detail()?,
+        ];
+        let leaf = Leaf { reason: word.into(), ..self.event("pruned", details) };
+        self.append(leaf);
+        (log.minimum, log.pruned) = (before, Some(Pruned { leaf: size, cause }));
+        if cause == PruneCause::Disk {
+            self.free_files(&mut log)?;
+        }
+        self.draft.put(at::audit_log(), &log);
+        Ok(())
+    }
+
+    fn free_files(&self, log: &mut AuditLog) -> Result<(), Stop> {
+        let level = self.audit_head()?.segment_level;
+        log.kept_from = log.kept_from.max(log.minimum >> level << level);
+        Ok(())
+    }
+
+    pub(crate) fn patch_audit_settings(&mut self, patch: &AuditSettingsPatch) -> Result<(), Stop> {
+        let settings = view::audit_settings(&self.draft)?.patched(patch);
+        for (name, interval, least) in [
+            ("checkpoint_interval", settings.checkpoint_interval, 100),
+            ("cosign_interval", settings.cosign_interval, 1_000),
+        ] {
+            if !(Span(least)..=Span::from_hours(1)).contains(&interval) {
+                return Err(Reject::Invalid(format!(
+                    "`audit.{name}` must be from {least}ms to 1h"
+                ))
+                .into());
+            }
+        }
+        self.draft.put(at::audit_settings(), &settings);
+        Ok(())
+    }
+
+    /// The tree goes on under another origin and another key: the old cluster may have signed more than
+    /// this one has, and may still be signing.
+    pub(crate) fn succeed_audit(&mut self, plan: &Plan) -> Result<(), Stop> {
+        let Some(mut head) = view::audit_head(&self.draft)? else { return Ok(()) };
+        let (old, size) = (self.audit_log()?, head.tree.size());
+        let new = AuditLog::new(
+            old.name.clone(),
+            plan.cluster,
+            plan.audit_from.min(size).max(old.minimum),
+        );
+        let signed = |head: &SignedHead| {
+            format!("{}\n{}", old.checkpoint_of(head.size, head.root), head.line)
+        };
+        let details = [
+            ("origin", new.origin()),
+            ("minimum", new.minimum.to_string()),
+            self.members_detail()?,
+            ("from_origin", old.origin()),
+            ("from_index", plan.index.to_string()),
+            ("from_term", plan.term.to_string()),
+            ("from_size", size.to_string()),
+            ("from_root", hex::encode(head.tree.root())),
+            ("from_log_key", old.log_key.as_ref().map(|key| key.vkey.clone()).unwrap_or_default()),
+            ("from_checkpoint", old.checkpoint.as_ref().map(signed).unwrap_or_default()),
+        ];
+        let reason = if plan.cause == Cause::Restored { "restored" } else { "recovered" };
+        head.owed =
+            Some(Box::new(Leaf { reason: reason.into(), ..self.event("succeeded", details) }));
+        if let Some(LogKey { key, .. }) = old.log_key {
+            self.destroy_key(key)?;
+        }
+        self.draft.remove(at::cosigned());
+        self.draft.put(at::audit_head(), &head);
+        self.draft.put(at::audit_log(), &new);
+        Ok(())
+    }
+
+    fn audit_log(&self) -> Result<AuditLog, Stop> {
+        Ok(view::audit_log(&self.draft)?.ok_or_else(Reject::no_audit_log)?)
+    }
+}

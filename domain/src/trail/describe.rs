@@ -1,0 +1,237 @@
+//! The leaf of a change.
+//!
+//! Every replica must write the same bytes, whichever release it runs. So nothing here uses `Debug` or a
+//! message for people, and a golden file holds the leaves of a whole life.
+
+use audit::{KeyUse, Leaf, Outcome};
+use terms::{KeyName, Label, Namespace, Retention, Span, Version};
+
+use crate::access::{self, AccessChange};
+use crate::cluster::{ClusterChange, KekPolicyPatch, PatchSafeguards, SettingsPatch};
+use crate::joins::JoinChange;
+use crate::keys::{self, KeyChange};
+use crate::kits::KitChange;
+use crate::machine::{Applying, Broken, Change, Command, Principal, Receipt, Records, role_bits};
+use crate::members::Standing;
+
+type Details = Vec<(&'static str, Option<String>)>;
+
+impl<R: Records> Applying<'_, R> {
+    pub(crate) fn append_change(
+        &mut self,
+        command: &Command,
+        outcome: Outcome,
+        result: Result<&Receipt, &str>,
+    ) -> Result<Option<u64>, Broken> {
+        if self.head.is_none() {
+            return Ok(None);
+        }
+        let mut details = of_change(&command.change);
+        details.extend(result.map(of_receipt).unwrap_or_default());
+        let members =
+            matches!(result, Ok(Receipt::Member(_))).then(|| self.members_detail()).transpose()?;
+        let details = details.into_iter().filter_map(|(name, value)| Some((name, value?)));
+        let mut leaf = Leaf {
+            reason: result.err().unwrap_or_default().to_owned(),
+            who: command.by.who(),
+            ..self.event(&snake_case(command.change.name()), details.chain(members))
+        };
+        leaf.stamp.outcome = outcome;
+        if let Some(attribution) = &command.attribution {
+            attribution.fill(&mut leaf);
+        }
+        if let Principal::Token(id) = command.by {
+            leaf.roles =
+                access::view::token(&self.draft, id)?.map_or(0, |token| role_bits(&token.roles));
+        }
+        if let Change::Key(change) = &command.change {
+            let (namespace, name, version) = target(change);
+            leaf.namespace = namespace.to_string();
+            leaf.keys.push(self.key_named(namespace, name, version)?);
+        }
+        self.note_shown(&command.by)?;
+        Ok(self.append(leaf))
+    }
+
+    /// A key as a leaf names it; with its primary version where none is given.
+    pub(crate) fn key_named(
+        &self,
+        namespace: &Namespace,
+        name: &str,
+        version: Option<Version>,
+    ) -> Result<KeyUse, Broken> {
+        let key = keys::view::key(&self.draft, namespace, name)?;
+        let version =
+            version.or(key.as_ref().map(|key| key.primary)).map_or(0, |version| version.0);
+        Ok(KeyUse {
+            id: key.map(|key| key.id.0),
+            name: name.to_owned(),
+            version,
+            ..KeyUse::default()
+        })
+    }
+}
+
+impl Change {
+    /// The caller's texts in it that stand in its leaf as tags, with their names.
+    pub fn sensitive(&self) -> Vec<(String, &str)> {
+        let label = |name: &Label| format!("label {}", name.as_str());
+        let mut texts = Vec::new();
+        if let Self::Key(KeyChange::CreateKey(it)) = self {
+            texts.push(("description".into(), it.description.as_str()));
+            texts.extend(it.labels.iter().map(|(name, value)| (label(name), value.as_str())));
+        } else if let Self::Key(KeyChange::UpdateKey(it)) = self {
+            texts.extend(it.patch.description.as_deref().map(|text| ("description".into(), text)));
+            let set = it.patch.labels.iter();
+            texts.extend(
+                set.filter_map(|(name, value)| Some((label(name), value.as_ref()?.as_str()))),
+            );
+        } else if let Self::Access(AccessChange::CreateToken(it)) = self {
+            texts.push(("name".into(), &it.name));
+        }
+        texts.retain(|(_, text)| !text.is_empty());
+        texts
+    }
+}
+
+fn target(change: &KeyChange) -> (&Namespace, &KeyName, Option<Version>) {
+    let (target, version) = match change {
+        KeyChange::CreateKey(it) => return (&it.namespace, &it.name, None),
+        KeyChange::UpdateKey(it) => (&it.target, None),
+        KeyChange::RotateKey(it) => (&it.target, None),
+        KeyChange::EnableKey(it) => (&it.target, None),
+        KeyChange::DisableKey(it) => (&it.target, None),
+        KeyChange::ScheduleKeyDestruction(it) => (&it.target, None),
+        KeyChange::CancelKeyDestruction(it) => (&it.target, None),
+        KeyChange::EnableVersion(it) => (&it.target, Some(it.version)),
+        KeyChange::DisableVersion(it) => (&it.target, Some(it.version)),
+        KeyChange::ScheduleVersionDestruction(it) => (&it.target, Some(it.version)),
+        KeyChange::CancelVersionDestruction(it) => (&it.target, Some(it.version)),
+    };
+    (&target.namespace, &target.name, version)
+}
+
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "for the others the action and the receipt say it all"
+)]
+fn of_change(change: &Change) -> Details {
+    match change {
+        Change::Key(KeyChange::CreateKey(it)) => vec![
+            ("algorithm", text(it.algorithm)),
+            ("protection", text(it.traits.protection)),
+            ("exportable", text(it.traits.exportable)),
+        ],
+        Change::Key(KeyChange::UpdateKey(it)) => vec![
+            ("deletion_protection", it.patch.deletion_protection.and_then(text)),
+            ("rotation_period", span(it.patch.rotation_period.map(Option::unwrap_or_default))),
+        ],
+        Change::Key(KeyChange::ScheduleKeyDestruction(it)) => vec![("after", span(it.after))],
+        Change::Key(KeyChange::ScheduleVersionDestruction(it)) => vec![("after", span(it.after))],
+        Change::Access(AccessChange::RevokeToken(it)) => vec![("token", text(it.id))],
+        Change::Access(AccessChange::CreateToken(it)) => {
+            vec![("roles", list(&it.roles)), ("ttl", span(it.ttl))]
+        }
+        Change::Join(JoinChange::RevokeJoinToken(it)) => vec![("join_token", text(it.id))],
+        Change::Join(JoinChange::GrantJoins(it)) => vec![("join_token", text(it.token))],
+        Change::Kit(KitChange::DropKit(it)) => vec![("kit", text(it.id))],
+        Change::Cluster(change) => of_cluster(change),
+        _ => Vec::new(),
+    }
+}
+
+fn of_cluster(change: &ClusterChange) -> Details {
+    let settings = |it: &SettingsPatch, kek: &KekPolicyPatch| {
+        vec![
+            ("min_destruction_after", span(it.min_destruction_after)),
+            ("idempotency_window", span(it.idempotency_window)),
+            ("kek_rotation_period", span(kek.rotation_period)),
+            ("kek_wraps_max", kek.wraps_max.and_then(text)),
+            ("rewrap_rate", kek.rewrap_rate.and_then(text)),
+        ]
+    };
+    let safeguards = |it: &PatchSafeguards| {
+        let names = ("certificate_names", it.safeguards.certificate_names.as_ref().and_then(list));
+        [
+            settings(&it.settings, &it.kek),
+            vec![names, ("development", it.safeguards.development.and_then(text))],
+        ]
+        .concat()
+    };
+    let retention = |retention| match retention {
+        Retention::For(time) => span(Some(time)),
+        Retention::Disk => text("disk"),
+        Retention::Forever => text("forever"),
+    };
+    match change {
+        ClusterChange::Initialise(_) | ClusterChange::Tick(_) => Vec::new(),
+        ClusterChange::SwitchFormat(it) => vec![("format", text(it.to))],
+        ClusterChange::BeginCertificateNames(it) => vec![("certificate_names", list(&it.0.listed))],
+        ClusterChange::PatchSettings(it) => settings(&it.0, &KekPolicyPatch::default()),
+        ClusterChange::PatchKekPolicy(it) => settings(&it.settings, &it.kek),
+        ClusterChange::PatchSafeguards(it) => safeguards(it),
+        ClusterChange::PatchAuditSettings(it) => {
+            let reads =
+                it.audit.counts_reads.map(|counts| if counts { "counted" } else { "noted" });
+            let audit = vec![
+                ("audit.reads", reads.and_then(text)),
+                ("audit.retention", it.audit.retention.and_then(retention)),
+                ("audit.checkpoint_interval", span(it.audit.checkpoint_interval)),
+                ("audit.cosign_interval", span(it.audit.cosign_interval)),
+            ];
+            [safeguards(&it.others), audit].concat()
+        }
+    }
+}
+
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "the others say nothing that the change does not"
+)]
+fn of_receipt(receipt: &Receipt) -> Details {
+    match receipt {
+        Receipt::Token(token) => vec![("token", text(token.id))],
+        Receipt::JoinToken(token) => vec![("join_token", text(token.id))],
+        Receipt::Join(join) => vec![("node", text(join.node))],
+        Receipt::Epoch(epoch) => vec![("epoch", text(epoch.epoch))],
+        Receipt::Member(member) => {
+            let standing = match member.standing {
+                Standing::Admitted => "admitted",
+                Standing::Cordoned => "cordoned",
+                Standing::Removed => "removed",
+            };
+            vec![
+                ("node", text(member.node)),
+                ("name", text(&member.name)),
+                ("standing", text(standing)),
+            ]
+        }
+        _ => Vec::new(),
+    }
+}
+
+#[expect(clippy::unnecessary_wraps, reason = "it stands among details that may be absent")]
+fn text(value: impl std::fmt::Display) -> Option<String> {
+    Some(format!("{value}"))
+}
+
+fn span(span: Option<Span>) -> Option<String> {
+    span.map(
+        |Span(ms)| if ms % 1_000 == 0 { format!("{}s", ms / 1_000) } else { format!("{ms}ms") },
+    )
+}
+
+fn list(items: impl IntoIterator<Item: ToString>) -> Option<String> {
+    text(items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(","))
+}
+
+fn snake_case(name: &str) -> String {
+    let mut snake = String::new();
+    for letter in name.chars() {
+        if letter.is_ascii_uppercase() && !snake.is_empty() {
+            snake.push('_');
+        }
+        snake.push(letter.to_ascii_lowercase());
+    }
+    snake
+}

@@ -1,0 +1,38 @@
+//! The keys of records about the audit log.
+
+use audit::Subtree;
+use terms::{NodeId, TokenId};
+
+use crate::machine::tables::{self, key_of};
+
+pub(crate) fn audit_head() -> Vec<u8> {
+    vec![tables::AUDIT_HEAD]
+}
+
+pub(crate) fn audit_log() -> Vec<u8> {
+    vec![tables::AUDIT_LOG]
+}
+
+pub(crate) fn cosigned() -> Vec<u8> {
+    vec![tables::COSIGNED]
+}
+
+pub(crate) fn audit_settings() -> Vec<u8> {
+    vec![tables::AUDIT_SETTINGS]
+}
+
+pub(crate) fn audit_subtree(subtree: Subtree) -> Vec<u8> {
+    key_of(tables::AUDIT_SUBTREE, &[&subtree.level.to_be_bytes(), &subtree.index.to_be_bytes()])
+}
+
+pub(crate) fn audit_mark(segment: u64) -> Vec<u8> {
+    key_of(tables::AUDIT_MARK, &[&segment.to_be_bytes()])
+}
+
+pub(crate) fn token_use(id: TokenId) -> Vec<u8> {
+    key_of(tables::TOKEN_USE, &[&id.0])
+}
+
+pub(crate) fn tallied(node: NodeId) -> Vec<u8> {
+    key_of(tables::TALLIED, &[&node.0.to_be_bytes()])
+}

@@ -1,0 +1,201 @@
+//! A verdict for each basis, then a leaf for each use.
+
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
+
+use audit::{KeyUse, Leaf, Outcome, Stamp};
+use terms::{KeyId, Span, Version};
+
+use super::anchor::Anchor;
+use super::change::{Basis, Intent, Use, UseChange, Uses, Verdict, Verdicts, VersionUse};
+use super::view::{self, Usage};
+use crate::keys;
+use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop, role_bits};
+
+/// What depends on the time of a decision is off by this much at most.
+const AGE_MAX: Span = Span(5_000);
+
+/// No algorithm has a lower limit, so below it the key need not be read.
+const MESSAGES_SAFE: u64 = 1 << 32;
+
+type Counts = BTreeMap<(KeyId, Version), Usage>;
+
+/// A basis, compared with the state.
+struct Judged<'a> {
+    basis: &'a Basis,
+    /// The kind of what has changed since.
+    moved: Option<&'static str>,
+    keys: BTreeMap<KeyId, (&'a str, u64)>,
+    versions: BTreeMap<(KeyId, Version), u64>,
+}
+
+impl<R: Records> Applying<'_, R> {
+    pub(crate) fn change_uses(
+        &mut self,
+        UseChange::Uses(batch): &UseChange,
+    ) -> Result<Receipt, Stop> {
+        self.account_for_answers(batch)?;
+        let judged: Vec<_> =
+            batch.bases.iter().map(|basis| self.judge(basis)).collect::<Result<_, _>>()?;
+        let first = self.audit_head()?.tree.size();
+        let (mut counts, mut each) = (Counts::new(), Vec::with_capacity(batch.uses.len()));
+        for (one, index) in batch.uses.iter().zip(first..) {
+            let judged = judged
+                .get(one.basis)
+                .ok_or_else(|| Reject::Invalid("a use has no basis".into()))?;
+            let too_old = |at: terms::Time| (at.plus(AGE_MAX) < self.now).then_some("age");
+            let moved = one.decided_at.and_then(|at| judged.moved.or(too_old(at)));
+            let (verdict, outcome, reason) = match (moved, &one.intent) {
+                (Some(what), _) => (Verdict::Superseded, Outcome::Superseded, what),
+                (None, Intent::Release) if self.count(&mut counts, one, index)? => {
+                    (Verdict::Stands, Outcome::Released, "")
+                }
+                (None, Intent::Release) => {
+                    (Verdict::LimitReached, Outcome::Failed, "limit_reached")
+                }
+                (None, Intent::Fail(code)) => (Verdict::Stands, Outcome::Failed, code.as_str()),
+                (None, Intent::Deny(code)) => (Verdict::Stands, Outcome::Denied, code.as_str()),
+                (None, Intent::Reject(code)) => (Verdict::Stands, Outcome::Rejected, code.as_str()),
+                (None, Intent::Confirm) => (Verdict::Stands, Outcome::Done, ""),
+                (None, Intent::Note(code)) => (Verdict::Stands, Outcome::Noted, code.as_str()),
+            };
+            self.append(self.leaf_of(one, judged, outcome, reason)?);
+            each.push(verdict);
+        }
+        for ((key, version), usage) in counts {
+            self.draft.put(view::place(key, version), &usage);
+        }
+        for by in batch.bases.iter().map(|basis| &basis.by).collect::<BTreeSet<_>>() {
+            self.note_shown(by)?;
+        }
+        Ok(Receipt::Verdicts(Verdicts { first, each }))
+    }
+
+    /// Tells auditors which results did not, or may not, have reached their callers.
+    fn account_for_answers(&mut self, batch: &Uses) -> Result<(), Stop> {
+        let head = self.head.as_mut().ok_or_else(Reject::no_audit_log)?;
+        let (unsure, size) = (head.answered, head.tree.size());
+        let before = std::mem::replace(&mut head.term, self.term);
+        head.answered =
+            if before == self.term { unsure.max(batch.answered).min(size) } else { size };
+        if before != self.term && before != 0 {
+            let details = [("unsure_from", unsure.to_string()), ("unsure_to", size.to_string())];
+            self.append(Leaf { edge: batch.leader.0, ..self.event("term_began", details) });
+        }
+        if !batch.lost.is_empty() {
+            self.append(Leaf { lost: batch.lost.clone(), ..self.event("answers_lost", []) });
+        }
+        Ok(())
+    }
+
+    fn judge<'b>(&self, basis: &'b Basis) -> Result<Judged<'b>, Broken> {
+        let moved = basis.valid_until.is_some_and(|end| end <= self.now).then_some("expired");
+        let mut judged = Judged { basis, moved, keys: BTreeMap::new(), versions: BTreeMap::new() };
+        for anchor in &basis.anchors {
+            if judged.moved.is_none() && !anchor.holds(&self.draft)? {
+                judged.moved = Some(anchor.what());
+            }
+            match anchor {
+                Anchor::Key { id, name, revision, .. } => {
+                    judged.keys.extend([(*id, (name.as_str(), revision.0))]);
+                }
+                Anchor::Version { key, version, revision } => {
+                    judged.versions.extend([((*key, *version), revision.0)]);
+                }
+                Anchor::Token(_) | Anchor::Absent(_) => {}
+            }
+        }
+        Ok(judged)
+    }
+
+    /// Counts a request whole, or not at all if a version would pass its limit.
+    fn count(&self, counts: &mut Counts, one: &Use, leaf: u64) -> Result<bool, Broken> {
+        for &VersionUse { key, version, messages, .. } in &one.versions {
+            let usage = match counts.entry((key, version)) {
+                Entry::Occupied(known) => *known.get(),
+                Entry::Vacant(place) => *place.insert(view::usage(&self.draft, key, version)?),
+            };
+            let total = usage.messages.saturating_add(messages.into());
+            if total > MESSAGES_SAFE
+                && keys::view::key_by_id(&self.draft, key)?
+                    .is_some_and(|key| total > key.algorithm.messages_max())
+            {
+                return Ok(false);
+            }
+        }
+        for used in &one.versions {
+            let usage = counts.entry((used.key, used.version)).or_default();
+            *usage = Usage {
+                messages: usage.messages.saturating_add(used.messages.into()),
+                last: Some((self.now, leaf)),
+            };
+        }
+        Ok(true)
+    }
+
+    fn leaf_of(
+        &self,
+        one: &Use,
+        judged: &Judged<'_>,
+        outcome: Outcome,
+        reason: &str,
+    ) -> Result<Leaf, Broken> {
+        let basis = judged.basis;
+        let mut leaf = Leaf {
+            stamp: Stamp { operation: one.operation.0, outcome, ..Stamp::default() },
+            reason: reason.to_owned(),
+            who: basis.by.who(),
+            roles: role_bits(&basis.roles),
+            namespace: basis.namespace.as_str().to_owned(),
+            keys: judged.keys_of(one, outcome),
+            rests_on: basis.anchors.iter().filter_map(Anchor::listed).collect(),
+            aad: one.aad,
+            age: one.decided_at.map_or(0, |at| self.now.0.saturating_sub(at.0)),
+            again: one.again,
+            ..Leaf::default()
+        };
+        if let Some(name) = basis.key.as_ref().filter(|_| leaf.keys.is_empty()) {
+            leaf.keys.push(self.key_named(&basis.namespace, name, Some(Version(0)))?);
+        }
+        one.attribution.fill(&mut leaf);
+        Ok(leaf)
+    }
+}
+
+impl Judged<'_> {
+    /// The versions that were used. Where none was, those that were looked at, or their keys. A `released`
+    /// leaf thus never names a key that refused its items.
+    fn keys_of(&self, one: &Use, outcome: Outcome) -> Vec<KeyUse> {
+        let named = |key: KeyId, version: Version, items, failed| {
+            let (name, revision) = self.keys.get(&key).copied().unwrap_or_default();
+            let version_revision = self.versions.get(&(key, version)).copied().unwrap_or(0);
+            KeyUse {
+                id: Some(key.0),
+                name: name.to_owned(),
+                version: version.0,
+                items,
+                failed,
+                revision,
+                version_revision,
+            }
+        };
+        if outcome == Outcome::Released || !one.versions.is_empty() {
+            return one
+                .versions
+                .iter()
+                .map(|it| named(it.key, it.version, it.items, it.failed))
+                .collect();
+        }
+        let has_version = |key: KeyId| {
+            self.versions.range((key, Version(0))..=(key, Version(u32::MAX))).next().is_some()
+        };
+        let whole =
+            self.keys.keys().filter(|key| !has_version(**key)).map(|key| (*key, Version(0)));
+        self.versions
+            .keys()
+            .copied()
+            .chain(whole)
+            .map(|(key, version)| named(key, version, 0, 0))
+            .collect()
+    }
+}

@@ -1,0 +1,136 @@
+//! The leader signs the head with the log key. Each member signs the root that its own replica computed with
+//! the identity key in its slot, so the leader alone can not show a history that the others did not apply.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use crypto::note::{LogSigner, Verifier};
+use decision::Error;
+use domain::{AuditLog, Cosign, SealHead, view};
+use terms::NodeId;
+use tokio::time::Instant;
+use trust::Statement;
+
+use crate::ledger::{Ledger, soon};
+use crate::messages::{Message, Reply};
+
+/// However many wait for signatures, the slots are not asked more often.
+const COSIGN_PAUSE: Duration = Duration::from_secs(1);
+
+/// What a leader remembers from one look to the next.
+#[derive(Default)]
+pub(crate) struct Sealing {
+    signer: Option<LogSigner>,
+    at: Option<Instant>,
+}
+
+impl Ledger {
+    pub(crate) async fn seal(&self, sealing: &mut Sealing) -> Result<(), Error> {
+        if !self.lane.is_leader() {
+            *sealing = Sealing::default();
+            return Ok(());
+        }
+        let (log, head) = self.log()?;
+        let interval = Duration::from_millis(
+            self.read(|view| view::audit_settings(view))?.checkpoint_interval.0,
+        );
+        let is_due = self.shared.wants_checkpoint.swap(false, Ordering::Relaxed)
+            || sealing.at.is_none_or(|at| at.elapsed() >= interval);
+        if !is_due || log.checkpoint.as_ref().is_some_and(|last| last.size == head.tree.size()) {
+            return Ok(());
+        }
+        self.unwrapper.check()?;
+        sealing.at = Some(Instant::now());
+        if sealing.signer.is_none() {
+            sealing.signer = Some(self.open_log_key(&log).await?);
+        }
+        self.lane.change_cluster(SealHead { signed: None, offer: false }, soon()).await?;
+        let signed = self.log()?.0.marked.zip(sealing.signer.as_ref());
+        let signed = signed
+            .map(|((size, root), signer)| (size, signer.sign(&log.checkpoint_of(size, root))));
+        self.lane.change_cluster(SealHead { signed, offer: false }, soon()).await
+    }
+
+    pub(crate) async fn gather_cosignatures(&self, last: &mut Instant) -> Result<(), Error> {
+        let (settings, cosigned) =
+            self.read(|view| Ok((view::audit_settings(view)?, view::cosigned(view)?)))?;
+        let is_wanted = cosigned.is_none() || self.shared.wants_cosigned.load(Ordering::Relaxed);
+        let pause = if is_wanted {
+            COSIGN_PAUSE
+        } else {
+            Duration::from_millis(settings.cosign_interval.0)
+        };
+        let has_grown =
+            self.log()?.0.checkpoint.map(|it| it.size) > cosigned.map(|it| it.head.size);
+        if !self.lane.is_leader() || !has_grown || last.elapsed() < pause {
+            return Ok(());
+        }
+        *last = Instant::now();
+        self.shared.wants_cosigned.store(false, Ordering::Relaxed);
+        self.lane.change_cluster(SealHead { signed: None, offer: true }, soon()).await?;
+        let (log, index) = (self.log()?.0, self.lane.replica().status().applied_index);
+        let (size, text) = offered(&log)?;
+        let mut replies = self.ask_others(&Message::Cosign { index }).await?;
+        replies.push((self.lane.node_id(), self.cosign(index).await.ok()));
+        let mut members = BTreeMap::new();
+        for (node, reply) in replies {
+            if let Some(Reply::Signature(signature)) = reply
+                && self.verifier(&log, node).is_some_and(|key| key.verifies(&text, &signature))
+            {
+                members.insert(node, signature);
+            }
+        }
+        self.lane.change_cluster(Cosign { size, members }, soon()).await
+    }
+
+    /// Whoever asks chooses nothing of what is signed.
+    pub(crate) async fn cosign(&self, index: u64) -> Result<Reply, Error> {
+        self.lane.replica().applied(index, soon()).await?;
+        self.unwrapper.check()?;
+        let (_, text) = offered(&self.log()?.0)?;
+        self.unwrapper
+            .slot()
+            .sign(text.into_bytes())
+            .await
+            .map(Reply::Signature)
+            .map_err(wrapping::unserved)
+    }
+
+    pub(crate) fn hurry(&self, cosigned: bool) {
+        self.shared.wants_checkpoint.store(true, Ordering::Relaxed);
+        self.shared.wants_cosigned.fetch_or(cosigned, Ordering::Relaxed);
+    }
+
+    /// The newest signed note, and its size.
+    pub(crate) fn note(&self, cosigned: bool) -> Result<Option<(u64, String)>, Error> {
+        let (log, _) = self.log()?;
+        let found = if cosigned {
+            self.read(|view| view::cosigned(view))?.map(|it| (it.head, it.members))
+        } else {
+            log.checkpoint.clone().map(|head| (head, BTreeMap::new()))
+        };
+        Ok(found.map(|(head, members)| {
+            let mut note = format!("{}\n{}", log.checkpoint_of(head.size, head.root), head.line);
+            note.extend(
+                members.iter().filter_map(|(node, signature)| {
+                    Some(self.verifier(&log, *node)?.line(signature))
+                }),
+            );
+            (head.size, note)
+        }))
+    }
+
+    fn verifier(&self, log: &AuditLog, node: NodeId) -> Option<Verifier> {
+        let member = self.read(|view| view::member(view, node)).ok()??;
+        let statement: Statement = trust::decode(&member.statement).ok()?;
+        Some(Verifier::of_member(&log.origin(), node.0, &statement.identity))
+    }
+}
+
+/// The origin is checked because the identity key signs TLS handshakes too, and a snapshot may say anything.
+fn offered(log: &AuditLog) -> Result<(u64, String), Error> {
+    let head = log.offered.as_ref().filter(|_| audit::is_name(&log.origin()));
+    let head = head.ok_or_else(|| Error::WrongState("no checkpoint is offered".into()))?;
+    Ok((head.size, log.checkpoint_of(head.size, head.root).to_string()))
+}

@@ -1,0 +1,98 @@
+//! The two keys of the audit log, wrapped in `_system` like any other: one signs, one makes tags.
+
+use std::sync::Arc;
+
+use audit::Tag;
+use crypto::SecretBytes;
+use crypto::note::LogSigner;
+use crypto::tag::TagKey;
+use decision::{Error, Tagger, active_epoch};
+use domain::{AddAuditKey, AuditLog, CreateKey, Key, Traits, view};
+use terms::{Algorithm, KeyId, KeyName, Namespace, Version};
+use wrapping::Bound;
+
+use crate::ledger::{Ledger, soon};
+
+const TAG_KEY: &str = "audit-hmac";
+
+struct Tags(Version, TagKey);
+
+impl Tagger for Tags {
+    fn tag(&self, text: &[u8]) -> Tag {
+        Tag::Hmac(self.0.0, self.1.tag(text))
+    }
+}
+
+impl Ledger {
+    /// Followers open it too, so that the first uses after a failover have tags. Returns whether it is open.
+    pub(crate) async fn open_tag_key(&self) -> Result<bool, Error> {
+        let find = || self.read(|view| view::key(view, &Namespace::system(), TAG_KEY));
+        if self.lane.is_leader() && find()?.is_none() {
+            let (key, _) = self.make_key(TAG_KEY, Algorithm::HmacSha256).await?;
+            self.lane.change_cluster(AddAuditKey { key, vkey: None }, soon()).await?;
+        }
+        let Some(key) = find()? else { return Ok(false) };
+        let secret = self.open_key(&key).await?;
+        self.lane.tag_with(Arc::new(Tags(key.primary, TagKey::new(&secret))));
+        Ok(true)
+    }
+
+    /// Makes the key where this origin has none yet.
+    pub(crate) async fn open_log_key(&self, log: &AuditLog) -> Result<LogSigner, Error> {
+        if let Some(log_key) = &log.log_key {
+            let key = self.read(|view| view::key_by_id(view, log_key.key))?.ok_or_else(gone)?;
+            return LogSigner::new(&self.open_key(&key).await?).ok_or_else(gone);
+        }
+        let (key, bound) =
+            self.make_key(&format!("audit-log-{}", log.cluster), Algorithm::Ed25519).await?;
+        let signer =
+            LogSigner::new(&self.unwrapper.unwrap(&bound, &key.wrapped).await?).ok_or_else(gone)?;
+        self.lane
+            .change_cluster(AddAuditKey { key, vkey: Some(signer.vkey(&log.origin())) }, soon())
+            .await?;
+        Ok(signer)
+    }
+
+    async fn open_key(&self, key: &Key) -> Result<SecretBytes, Error> {
+        self.unwrapper.check()?;
+        let held = self.read(|view| view::version(view, key.id, key.primary))?.ok_or_else(gone)?;
+        let bound = Bound::of(self.lane.lineage(), key, key.primary);
+        self.unwrapper.unwrap(&bound, held.state.wrapped().ok_or_else(gone)?).await
+    }
+
+    async fn make_key(
+        &self,
+        name: &str,
+        algorithm: Algorithm,
+    ) -> Result<(CreateKey, Bound), Error> {
+        let (id, purpose, traits) =
+            (KeyId(self.lane.seams().id()?), algorithm.purpose(), Traits::default());
+        let bound = Bound {
+            lineage: self.lane.lineage(),
+            key: id,
+            version: Version::FIRST,
+            algorithm,
+            purpose,
+            traits,
+        };
+        let epoch = self.lane.replica().read(|view| active_epoch(view))?;
+        let key = CreateKey {
+            wrapped: self.unwrapper.make(&epoch, &bound).await?,
+            namespace: Namespace::system(),
+            name: KeyName::new(name).expect("the names above fit the rule"),
+            id,
+            algorithm,
+            purpose,
+            description: String::new(),
+            labels: [].into(),
+            rotation_period: None,
+            traits,
+            deletion_protection: true,
+        };
+        Ok((key, bound))
+    }
+}
+
+fn gone() -> Error {
+    Error::Internal("a key of the audit log is gone".into())
+}

@@ -1,0 +1,143 @@
+//! What the parts of the service share.
+
+use std::fmt;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use decision::{Error, Lane};
+use domain::{AuditHead, AuditLog, Broken, Reject, view};
+use futures_util::future::join_all;
+use peers::Peers;
+use raft_store::{Addresses, AuditFiles, Unheld, View};
+use terms::NodeId;
+use tokio::time::Instant;
+use wrapping::Unwrapper;
+
+use crate::messages::{LEDGER_PREFIX, Message, Reply};
+use crate::summary::Summary;
+
+/// For an answer of another member, and for a commit.
+pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+
+/// The way to the other members.
+#[derive(Clone)]
+pub struct Members {
+    pub peers: Peers,
+    pub addresses: Arc<dyn Addresses>,
+}
+
+/// Clones are the same service.
+#[derive(Clone, Debug)]
+pub struct Ledger {
+    pub(crate) lane: Lane,
+    pub(crate) unwrapper: Unwrapper,
+    members: Members,
+    /// Of leaves on this node's disk.
+    pub(crate) bytes_max: u64,
+    pub(crate) shared: Arc<Shared>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Shared {
+    pub(crate) wants_checkpoint: AtomicBool,
+    pub(crate) wants_cosigned: AtomicBool,
+    /// This node has no room for the leaves below this.
+    pub(crate) floor: AtomicU64,
+    /// It has removed the leaves below this for lack of room. That needs a record even if there is room again.
+    pub(crate) dropped: AtomicU64,
+    /// Why the log is degraded.
+    pub(crate) trouble: Mutex<Option<&'static str>>,
+    /// Of the newest segment, as far as it was read.
+    pub(crate) newest: Mutex<Summary>,
+    /// When each member last sent counts.
+    pub(crate) tallied: Mutex<std::collections::BTreeMap<NodeId, Instant>>,
+}
+
+impl Ledger {
+    pub fn new(lane: Lane, unwrapper: Unwrapper, members: Members, bytes_max: Option<u64>) -> Self {
+        Self {
+            lane,
+            unwrapper,
+            members,
+            bytes_max: bytes_max.unwrap_or(u64::MAX),
+            shared: Arc::default(),
+        }
+    }
+
+    pub(crate) fn read<T>(
+        &self,
+        look: impl FnOnce(&View<'_>) -> Result<T, Broken>,
+    ) -> Result<T, Error> {
+        Ok(self.lane.replica().read(look)?)
+    }
+
+    pub(crate) fn log(&self) -> Result<(AuditLog, AuditHead), Error> {
+        let found = self.read(|view| Ok(view::audit_log(view)?.zip(view::audit_head(view)?)))?;
+        Ok(found.ok_or_else(Reject::no_audit_log)?)
+    }
+
+    /// On a thread that may wait for the disk.
+    pub(crate) async fn with_files<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&AuditFiles) -> Result<T, Unheld> + Send + 'static,
+    ) -> Result<T, Error> {
+        let files = self.lane.replica().audit();
+        let done = tokio::task::spawn_blocking(move || {
+            work(&files).map_err(|why| match why {
+                Unheld::Missing(leaf) if leaf < files.kept().start => {
+                    Error::NotFound(format!("the pruned leaf {leaf}"))
+                }
+                Unheld::Missing(_) | Unheld::Foreign(_) | Unheld::Io(_) => {
+                    Error::Internal(why.to_string())
+                }
+            })
+        });
+        done.await.map_err(|_| Error::ShuttingDown)?
+    }
+
+    pub(crate) fn others(&self) -> Result<Vec<NodeId>, Error> {
+        let members = self.read(|view| view::present_members(view))?;
+        Ok(members
+            .iter()
+            .map(|member| member.node)
+            .filter(|node| *node != self.lane.node_id())
+            .collect())
+    }
+
+    /// `None` whatever went wrong: everything here is tried again.
+    pub(crate) async fn ask(&self, node: NodeId, message: &Message) -> Option<Reply> {
+        let address = self.members.addresses.peer_address(node)?;
+        let request = [vec![LEDGER_PREFIX], trust::encode(message)].concat();
+        let until = Instant::now()
+            + if let Message::Leaves(_) = message { 10 * PATIENCE } else { PATIENCE };
+        let reply = self
+            .members
+            .peers
+            .call(node.0, &address, peers::Lane::Forward, request.into(), until)
+            .await;
+        trust::decode(&reply.ok()?).ok()
+    }
+
+    pub(crate) async fn ask_others(
+        &self,
+        message: &Message,
+    ) -> Result<Vec<(NodeId, Option<Reply>)>, Error> {
+        let ask = |node| async move { (node, self.ask(node, message).await) };
+        Ok(join_all(self.others()?.into_iter().map(ask)).await)
+    }
+}
+
+impl fmt::Debug for Members {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Members(..)")
+    }
+}
+
+pub(crate) fn soon() -> Instant {
+    Instant::now() + PATIENCE
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,24 @@
+//! Tiles and proofs, computed from the leaves and from the hashes in the state.
+
+use std::ops::Range;
+
+use audit::{Hash, Tile, leaf_hash, proof};
+use raft_store::{AuditFiles, Unheld};
+
+pub(crate) fn hashes(files: &AuditFiles, path: Vec<Range<u64>>) -> Result<Vec<Hash>, Unheld> {
+    path.into_iter()
+        .map(|leaves| proof::root_of(leaves, |subtree| files.hash_of(subtree)))
+        .collect()
+}
+
+pub(crate) fn tile(files: &AuditFiles, tile: Tile) -> Result<Vec<u8>, Unheld> {
+    let stretches = files.stretches(tile.leaves());
+    let parts: Result<Vec<Vec<u8>>, Unheld> = match tile.level {
+        None => stretches.map(|stretch| Ok(stretch?.bundle)).collect(),
+        Some(0) => stretches
+            .map(|stretch| Ok(stretch?.leaves().flat_map(|(_, leaf)| leaf_hash(leaf)).collect()))
+            .collect(),
+        Some(_) => tile.subtrees().map(|subtree| Ok(files.hash_of(subtree)?.to_vec())).collect(),
+    };
+    Ok(parts?.concat())
+}

@@ -1,0 +1,184 @@
+//! What an auditor can ask of any node.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use audit::proof::{Inclusion, consistency_path, inclusion_path};
+use audit::{Tag, Tile};
+use decision::{Error, Invocation, ReadAudit};
+use domain::view;
+use terms::Namespace;
+use tokio::time::{Instant, sleep};
+use wire::{
+    AuditConsistency, AuditCopy, AuditRange, AuditSigners, AuditStatus, Bytes64, SignedStatement,
+};
+
+use crate::ledger::{Ledger, lock};
+use crate::messages::Message;
+use crate::proofs;
+use crate::search::{Found, Search};
+
+/// For a checkpoint.
+const WAIT: Duration = Duration::from_secs(4);
+const LOOK: Duration = Duration::from_millis(50);
+
+/// The audit log, for a caller who may read it.
+#[derive(Debug)]
+pub struct Reader {
+    ledger: Ledger,
+    invocation: Invocation,
+}
+
+impl Ledger {
+    /// This node has just caught up with the leader.
+    pub fn reader(&self, invocation: Invocation) -> Result<Reader, Error> {
+        self.lane.admit_here::<ReadAudit>(&invocation)?.spend();
+        Ok(Reader { ledger: self.clone(), invocation })
+    }
+}
+
+impl Reader {
+    /// For one who reads on and on: whether the token is still good, and this node would know if it were not.
+    pub fn may_go_on(&self) -> bool {
+        let lane = &self.ledger.lane;
+        lane.replica().was_led_within(WAIT)
+            && lane.admit_here::<ReadAudit>(&self.invocation).is_ok()
+    }
+
+    pub fn size(&self) -> Result<u64, Error> {
+        Ok(self.ledger.log()?.1.tree.size())
+    }
+
+    pub async fn status(&self) -> Result<AuditStatus, Error> {
+        let (log, head) = self.ledger.log()?;
+        let copies = self.ledger.reports().await?.into_iter().map(|(node, report)| {
+            let holes = report.iter().flat_map(|report| &report.missing);
+            let missing: Vec<_> =
+                holes.map(|hole| AuditRange { from: hole.start, to: hole.end }).collect();
+            AuditCopy { id: node.0, complete: report.is_some() && missing.is_empty(), missing }
+        });
+        let (nodes, trouble) = (copies.collect::<Vec<_>>(), *lock(&self.ledger.shared.trouble));
+        let state = match (self.ledger.lane.replica().has_room_for_uses(), trouble) {
+            (false, _) => "failing",
+            (true, Some(_)) => "degraded",
+            (true, None) => "ok",
+        };
+        Ok(AuditStatus {
+            origin: log.origin(),
+            size: head.tree.size(),
+            minimum: log.minimum,
+            checkpoint_size: log.checkpoint.as_ref().map_or(0, |it| it.size),
+            checkpoint_at: log.checkpoint.map(|it| wire::Time(it.at.0)),
+            log_key: log.log_key.map(|key| key.vkey).unwrap_or_default(),
+            state: state.into(),
+            reason: trouble.map(Into::into),
+            copies: nodes.iter().filter(|node| node.complete).count() as u64,
+            nodes,
+        })
+    }
+
+    pub async fn search(&self, mut search: Search) -> Result<Found, Error> {
+        let ((log, head), shared) = (self.ledger.log()?, Arc::clone(&self.ledger.shared));
+        search.leaves =
+            search.leaves.start.max(log.minimum)..search.leaves.end.min(head.tree.size());
+        // A leaf of many keys has no names.
+        for name in search.keys.clone() {
+            let key = self.ledger.read(|view| view::key(view, &Namespace::default(), &name))?;
+            search.keys.extend(key.map(|key| key.id.to_string()));
+        }
+        self.ledger.with_files(move |files| search.run(files, &shared.newest)).await
+    }
+
+    /// The newest checkpoint and its size, if it has at least so many leaves.
+    pub async fn checkpoint(
+        &self,
+        least: u64,
+        cosigned: bool,
+        wait: bool,
+    ) -> Result<Option<(u64, String)>, Error> {
+        let (ledger, give_up) = (&self.ledger, Instant::now() + WAIT);
+        loop {
+            let note = ledger.note(cosigned)?.filter(|(size, _)| *size >= least);
+            if note.is_some() || !wait || Instant::now() >= give_up {
+                return Ok(note);
+            }
+            let cosigned = cosigned && ledger.note(false)?.is_some_and(|(size, _)| size >= least);
+            match ledger.lane.leader().filter(|leader| *leader != ledger.lane.node_id()) {
+                Some(leader) => drop(ledger.ask(leader, &Message::Hurry { cosigned }).await),
+                None => ledger.hurry(cosigned),
+            }
+            sleep(LOOK).await;
+        }
+    }
+
+    /// `None` while no checkpoint has the leaf.
+    pub async fn inclusion(&self, leaf: u64, wait: bool) -> Result<Option<Inclusion>, Error> {
+        self.check_served(leaf)?;
+        let Some((size, note)) = self.checkpoint(leaf + 1, false, wait).await? else {
+            return Ok(None);
+        };
+        let hashes = self
+            .ledger
+            .with_files(move |files| proofs::hashes(files, inclusion_path(leaf, size)))
+            .await?;
+        Ok(Some(Inclusion { leaf, hashes, note }))
+    }
+
+    pub async fn consistency(&self, from: u64, to: u64) -> Result<AuditConsistency, Error> {
+        let size = self.size()?;
+        if from > to || to > size {
+            return Err(Error::Invalid(format!(
+                "`from` is at most `to`, and `to` at most the size, which is {size}"
+            )));
+        }
+        let hashes = self
+            .ledger
+            .with_files(move |files| proofs::hashes(files, consistency_path(from, to)))
+            .await?;
+        Ok(AuditConsistency {
+            from,
+            to,
+            hashes: hashes.iter().map(|hash| Bytes64(hash.to_vec())).collect(),
+        })
+    }
+
+    pub async fn tile(&self, tile: Tile) -> Result<Vec<u8>, Error> {
+        // A partial tile is needed for the leaves to its right.
+        let whole = Tile { width: Tile::WIDTH, ..tile }.leaves().end.min(self.size()?);
+        self.check_served(tile.leaves().end.max(whole) - 1)?;
+        self.ledger.with_files(move |files| proofs::tile(files, tile)).await
+    }
+
+    pub fn tags(&self, text: &str) -> Result<Vec<String>, Error> {
+        match self.ledger.lane.tag(text.as_bytes()) {
+            Tag::Untagged => Err(Error::HsmUnavailable),
+            tag @ Tag::Hmac(..) => Ok(vec![tag.to_string()]),
+        }
+    }
+
+    pub fn signers(&self) -> Result<AuditSigners, Error> {
+        let signed = |statement, signatures: Vec<trust::Signature>| SignedStatement {
+            statement: Bytes64(statement),
+            signed_by: signatures
+                .iter()
+                .map(|it| Bytes64([&it.by[..], &it.bytes].concat()))
+                .collect(),
+        };
+        let (members, links) = self
+            .ledger
+            .read(|view| Ok((view::present_members(view)?, view::operators_links(view)?)))?;
+        Ok(AuditSigners {
+            members: members.into_iter().map(|it| signed(it.statement, it.signatures)).collect(),
+            operators: links.into_iter().map(|it| signed(it.statement, it.signatures)).collect(),
+        })
+    }
+
+    fn check_served(&self, leaf: u64) -> Result<(), Error> {
+        let (log, head) = self.ledger.log()?;
+        if (log.minimum..head.tree.size()).contains(&leaf) {
+            Ok(())
+        } else {
+            Err(Error::NotFound(format!("leaf {leaf}")))
+        }
+    }
+}

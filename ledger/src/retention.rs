@@ -1,0 +1,157 @@
+//! The oldest segments go when they are too old, or when the disk has no room for them.
+
+use std::ops::Range;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use decision::Error;
+use domain::{AuditMark, PruneAudit, PruneCause, view};
+use raft_store::AuditRoom;
+use terms::{Retention, Span};
+use tokio::time::Instant;
+
+use crate::ledger::{Ledger, lock, soon};
+use crate::metrics::{CHECKPOINT_SIZE, SIZE, STATE};
+
+/// For so long a node waits for the record of a prune before it makes room by itself. A minority with small
+/// disks gets no record, and a full cluster can commit none.
+const RECORD: Duration = Duration::from_secs(5);
+const UNSIGNED_MAX: Duration = Duration::from_mins(1);
+const YOUNG: Span = Span::from_hours(90 * 24);
+
+/// What a node remembers from one look to the next.
+#[derive(Default)]
+pub(crate) struct Watching {
+    short_since: Option<Instant>,
+    /// The size of the last checkpoint, and since when leaves wait behind it.
+    unsigned: Option<(u64, Instant)>,
+}
+
+/// The log may take half of the disk, and leaves twice the reserve free.
+fn allowed(held: u64, room: AuditRoom) -> u64 {
+    (room.total / 2).min(held.saturating_add(room.free).saturating_sub(2 * room.reserve))
+}
+
+/// The first of the range for which `goes` does not hold, or its end.
+fn first_kept(Range { mut start, mut end }: Range<u64>, goes: impl Fn(u64) -> bool) -> u64 {
+    while start < end {
+        let middle = start.midpoint(end);
+        if goes(middle) { start = middle + 1 } else { end = middle }
+    }
+    start
+}
+
+impl Ledger {
+    /// Where the log stood before the segment with this number.
+    fn mark_before(&self, segment: u64) -> AuditMark {
+        segment
+            .checked_sub(1)
+            .and_then(|last| self.read(|view| view::audit_mark(view, last)).ok()?)
+            .unwrap_or_default()
+    }
+
+    /// Removes what is pruned, and finds how much this node has room for. Returns what a person should know.
+    pub(crate) async fn watch_room(
+        &self,
+        watching: &mut Watching,
+    ) -> Result<Option<&'static str>, Error> {
+        let ((log, head), replica) = (self.log()?, self.lane.replica().clone());
+        let (level, size) = (head.segment_level, head.tree.size());
+        let is_overdue = watching.short_since.is_some_and(|since| since.elapsed() > RECORD);
+        let below = log.kept_from.max(if is_overdue {
+            self.shared.floor.load(Ordering::Relaxed)
+        } else {
+            0
+        });
+        let measured = self.with_files(move |files| {
+            files.remove_below(below)?;
+            Ok((files.oldest().unwrap_or(size), replica.audit_room()?))
+        });
+        let (oldest, room) = measured.await?;
+        self.shared.dropped.fetch_max(below, Ordering::Relaxed);
+        self.shared.dropped.fetch_min(oldest, Ordering::Relaxed);
+        let bytes_from = |segment| head.end.bytes.saturating_sub(self.mark_before(segment).bytes);
+        let held = bytes_from(oldest >> level);
+        let allowed = allowed(held, room).min(self.bytes_max);
+        let floor = match self.read(|view| view::audit_settings(view))?.retention {
+            Retention::Forever => 0,
+            Retention::Disk | Retention::For(_) => {
+                first_kept(0..(size >> level).saturating_sub(1), |it| bytes_from(it) > allowed)
+                    << level
+            }
+        };
+        self.shared.floor.store(floor, Ordering::Relaxed);
+        watching.short_since =
+            (floor > oldest).then(|| watching.short_since.unwrap_or_else(Instant::now));
+
+        let signed = log.checkpoint.map_or(0, |it| it.size);
+        watching.unsigned = watching
+            .unsigned
+            .filter(|(last, _)| *last == signed)
+            .or((signed < size).then(|| (signed, Instant::now())));
+        let has_lost_young = log.pruned.is_some_and(|it| it.cause == PruneCause::Disk)
+            && self.mark_before(log.minimum >> level).at.plus(YOUNG) > head.end.at;
+        let is_failing = !self.lane.replica().has_room_for_uses();
+        let troubles = [
+            (is_failing, "the disks have no room for records: uses of keys are refused"),
+            (room.free < 2 * room.reserve, "less than twice the reserve is free"),
+            (has_lost_young, "leaves younger than 90 days were pruned for lack of room"),
+            (
+                watching.unsigned.is_some_and(|(_, since)| since.elapsed() > UNSIGNED_MAX),
+                "no checkpoint was signed for a minute",
+            ),
+        ];
+        let trouble = troubles.into_iter().find_map(|(is, what)| is.then_some(what));
+        *lock(&self.shared.trouble) = trouble;
+        SIZE.set(size);
+        CHECKPOINT_SIZE.set(signed);
+        STATE.set(u64::from(trouble.is_some()) + u64::from(is_failing));
+        Ok(trouble.or((held > allowed / 2)
+            .then_some("the log has taken more than half of the room that it may take")))
+    }
+
+    pub(crate) async fn prune(&self) -> Result<(), Error> {
+        let (log, head) = self.log()?;
+        let (level, retention) =
+            (head.segment_level, self.read(|view| view::audit_settings(view))?.retention);
+        let last = (head.tree.size() >> level).saturating_sub(1);
+        if !self.lane.is_leader() || retention == Retention::Forever || last << level <= log.minimum
+        {
+            return Ok(());
+        }
+        // What a majority has no room for: the word of one member prunes nothing.
+        let mut floors: Vec<_> = self
+            .reports()
+            .await?
+            .into_iter()
+            .map(|(_, report)| report.map_or(0, |it| it.floor))
+            .collect();
+        floors.sort_unstable();
+        let for_room = (floors[(floors.len() - 1) / 2] >> level).min(last);
+        // It may have changed while the members were asked.
+        let retention = self.read(|view| view::audit_settings(view))?.retention;
+        let is_old = |segment| matches!(retention, Retention::For(age) if self.mark_before(segment + 1).at.plus(age) < head.end.at);
+        for (segment, cause) in
+            [(first_kept(0..last, is_old), PruneCause::Age), (for_room, PruneCause::Disk)]
+        {
+            if segment << level > log.minimum {
+                self.lane
+                    .change_cluster(PruneAudit { before: segment << level, cause }, soon())
+                    .await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_log_takes_half_of_the_disk_and_leaves_twice_the_reserve() {
+        let allowed = |(held, free)| allowed(held, AuditRoom { free, total: 1_000, reserve: 50 });
+        assert_eq!([(0, 900), (600, 300), (200, 70), (10, 40)].map(allowed), [500, 500, 170, 0]);
+        assert_eq!([0, 3, 99].map(|kept| first_kept(0..7, |it| it < kept)), [0, 3, 7]);
+    }
+}

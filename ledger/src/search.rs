@@ -1,0 +1,164 @@
+//! Finds leaves, a bounded page at a time.
+
+use std::collections::BTreeSet;
+use std::ops::{Range, RangeInclusive};
+use std::sync::Mutex;
+
+use audit::{Leaf, Stamp};
+use raft_store::{AuditFiles, Unheld};
+use wire::AuditEntry;
+
+use crate::summary::Summary;
+
+/// A page ends after so many leaves were looked at, or so many bytes found.
+const LOOKED_AT_MAX: u64 = 200_000;
+const BYTES_MAX: usize = 1 << 20;
+/// Reading a sidecar counts as so many leaves.
+const SIDECAR_COST: u64 = 100;
+
+/// Leaves that have all that is given.
+#[derive(Clone, Debug)]
+pub struct Search {
+    pub leaves: Range<u64>,
+    pub newest_first: bool,
+    pub limit: usize,
+    pub times: RangeInclusive<u64>,
+    /// Names and ids, any of which is enough.
+    pub keys: Vec<String>,
+    pub principal: Option<String>,
+    pub action: Option<String>,
+    pub outcome: Option<String>,
+    pub operation: Option<String>,
+    pub request_id: Option<String>,
+}
+
+#[derive(Debug)]
+pub struct Found {
+    pub entries: Vec<AuditEntry>,
+    /// What was not looked at yet.
+    pub rest: Range<u64>,
+}
+
+impl Search {
+    /// All of these, oldest first.
+    pub fn all(leaves: Range<u64>, limit: usize) -> Self {
+        let (keys, principal, action, outcome, operation, request_id) = Default::default();
+        Self {
+            leaves,
+            newest_first: false,
+            limit,
+            times: 0..=u64::MAX,
+            keys,
+            principal,
+            action,
+            outcome,
+            operation,
+            request_id,
+        }
+    }
+
+    pub(crate) fn run(&self, files: &AuditFiles, newest: &Mutex<Summary>) -> Result<Found, Unheld> {
+        let mut found = Found { entries: Vec::new(), rest: self.leaves.clone() };
+        let (mut looked_at, mut bytes) = (0, 0);
+        while let Some(next) =
+            self.take(&mut found.rest.clone()).filter(|_| looked_at < LOOKED_AT_MAX)
+        {
+            let segment = files.segment_of(next);
+            let part = segment.start.max(found.rest.start)..segment.end.min(found.rest.end);
+            looked_at += SIDECAR_COST;
+            if Summary::of(files, next, newest).is_ok_and(|summary| !self.may_be_in(&summary)) {
+                self.pass(&mut found.rest, &part);
+                continue;
+            }
+            let (renounced, mut stretches) =
+                (renounced(files, part.start, newest)?, files.stretches(part));
+            while let Some(stretch) = self.take(&mut stretches).transpose()? {
+                let mut leaves = stretch.leaves().collect::<Vec<_>>().into_iter();
+                while let Some((index, encoded)) = self.take(&mut leaves) {
+                    self.pass(&mut found.rest, &(index..index + 1));
+                    looked_at += 1;
+                    let leaf = Leaf::parse(encoded).map_err(|_| Unheld::Foreign(index))?;
+                    if self.matches(&leaf) {
+                        bytes += encoded.len();
+                        found.entries.push(AuditEntry::of(
+                            index,
+                            encoded,
+                            leaf,
+                            renounced.contains(&index),
+                        ));
+                    }
+                    if found.entries.len() >= self.limit || bytes >= BYTES_MAX {
+                        return Ok(found);
+                    }
+                }
+            }
+        }
+        Ok(found)
+    }
+
+    fn take<I: DoubleEndedIterator>(&self, from: &mut I) -> Option<I::Item> {
+        if self.newest_first { from.next_back() } else { from.next() }
+    }
+
+    fn pass(&self, rest: &mut Range<u64>, seen: &Range<u64>) {
+        if self.newest_first { rest.end = seen.start } else { rest.start = seen.end }
+    }
+
+    fn may_be_in(&self, summary: &Summary) -> bool {
+        *self.times.start() <= summary.times.1
+            && summary.times.0 <= *self.times.end()
+            && [&self.principal, &self.action, &self.outcome]
+                .into_iter()
+                .flatten()
+                .all(|word| summary.may_have(word))
+            && (self.keys.is_empty() || self.keys.iter().any(|key| summary.may_have(key)))
+    }
+
+    fn matches(&self, leaf: &Leaf) -> bool {
+        let is_wanted = |key: &audit::KeyUse| {
+            self.keys.contains(&key.name)
+                || key.id.is_some_and(|id| self.keys.contains(&hex::encode(id)))
+        };
+        self.times.contains(&leaf.stamp.at)
+            && self.action.as_ref().is_none_or(|it| *it == leaf.action)
+            && self.outcome.as_ref().is_none_or(|it| it == leaf.stamp.outcome.as_str())
+            && self.request_id.as_ref().is_none_or(|it| *it == leaf.request_id)
+            && self.principal.as_ref().is_none_or(|it| *it == leaf.who.to_string())
+            && self.operation.as_ref().is_none_or(|it| *it == hex::encode(leaf.stamp.operation))
+            && (self.keys.is_empty() || leaf.keys.iter().any(is_wanted))
+    }
+}
+
+/// What is renounced of the segment with this leaf. That happens within the window of its operation.
+fn renounced(
+    files: &AuditFiles,
+    leaf: u64,
+    newest: &Mutex<Summary>,
+) -> Result<BTreeSet<u64>, Unheld> {
+    let (mut all, mut next, mut ahead, size) = (BTreeSet::new(), leaf, 0, files.kept().end);
+    while next < size && ahead <= 2 * Stamp::WINDOW {
+        let end = files.segment_of(next).end.min(size);
+        match Summary::of(files, next, newest) {
+            Ok(summary) => {
+                ahead += if next == leaf { 0 } else { summary.length };
+                all.extend(summary.renounced);
+            }
+            // A hole must not hide the leaves around it.
+            Err(Unheld::Missing(_)) => {
+                for hole in files.holes(next..end).into_iter().chain(std::iter::once(end..end)) {
+                    for stretch in files.stretches(next..hole.start) {
+                        for leaf in
+                            stretch?.leaves().filter_map(|(_, bytes)| Leaf::parse(bytes).ok())
+                        {
+                            all.extend(leaf.renounces());
+                        }
+                    }
+                    next = hole.end;
+                }
+            }
+            Err(error) => return Err(error),
+        }
+        next = end;
+    }
+    Ok(all)
+}

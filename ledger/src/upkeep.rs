@@ -1,0 +1,130 @@
+//! What a node does for the audit log by itself, and for the other members.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use decision::Error;
+use domain::Tally;
+use peers::{BoxFuture, Refusal};
+use terms::NodeId;
+use tokio::time::{Instant, sleep};
+
+use crate::checkpoints::Sealing;
+use crate::ledger::{Ledger, soon};
+use crate::messages::{Message, Reply};
+use crate::retention::Watching;
+use crate::summary::Summary;
+use crate::tally::Unsent;
+
+const OFTEN: Duration = Duration::from_millis(100);
+const SELDOM: Duration = Duration::from_secs(1);
+
+type Warn = Box<dyn Fn(Option<&str>) + Send + Sync>;
+
+impl Ledger {
+    /// Runs until it is dropped. `warn` is told each second what a person should know, if anything.
+    pub fn keep(self, warn: Warn) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            while !(self.lane.is_audited()
+                || (self.lane.is_leader() && self.lane.has_log(soon()).await == Ok(true)))
+            {
+                sleep(OFTEN).await;
+            }
+            let tags = async {
+                while self.open_tag_key().await != Ok(true) {
+                    sleep(OFTEN).await;
+                }
+            };
+            let checkpoints = async {
+                let mut sealing = Sealing::default();
+                loop {
+                    rest(self.seal(&mut sealing).await, OFTEN).await;
+                }
+            };
+            let cosignatures = async {
+                let mut last = Instant::now();
+                loop {
+                    rest(self.gather_cosignatures(&mut last).await, OFTEN).await;
+                }
+            };
+            let copies = async {
+                loop {
+                    sleep(if self.back_fill().await == Ok(false) { 2 * OFTEN } else { 2 * SELDOM })
+                        .await;
+                }
+            };
+            let room = async {
+                let mut watching = Watching::default();
+                loop {
+                    rest(self.watch_room(&mut watching).await.map(&warn), Duration::ZERO).await;
+                    rest(self.prune().await, SELDOM).await;
+                }
+            };
+            let counts = async {
+                let mut unsent = Unsent::default();
+                loop {
+                    rest(self.send_counts(&mut unsent).await, SELDOM).await;
+                }
+            };
+            tokio::join!(tags, checkpoints, cosignatures, copies, room, counts, self.summarise());
+        })
+    }
+
+    /// Makes sidecars ahead of the searches that need them.
+    async fn summarise(&self) {
+        let mut next = 0;
+        loop {
+            let shared = Arc::clone(&self.shared);
+            let made = self.with_files(move |files| {
+                let (kept, segment) =
+                    (files.kept(), files.segment_of(next.max(files.kept().start)));
+                if segment.end <= kept.end {
+                    // That of a segment with holes is left to the first search.
+                    drop(Summary::of(files, segment.end - 1, &shared.newest));
+                }
+                Ok(Some(segment.end).filter(|end| *end <= kept.end))
+            });
+            let made = made.await.ok().flatten();
+            next = made.unwrap_or(next);
+            sleep(if made.is_some() { OFTEN } else { SELDOM }).await;
+        }
+    }
+
+    /// Answers what follows [`crate::LEDGER_PREFIX`].
+    pub fn answer<'a>(
+        &'a self,
+        from: NodeId,
+        request: &'a [u8],
+    ) -> BoxFuture<'a, Result<Vec<u8>, Refusal>> {
+        Box::pin(async move {
+            let reply = match trust::decode(request)
+                .map_err(|why| Refusal::Invalid(why.to_string()))?
+            {
+                Message::Report => self.report().await.map(Reply::Report),
+                Message::Leaves(range) => self.part(range).await,
+                Message::Cosign { index } if self.lane.leader() == Some(from) => {
+                    self.cosign(index).await
+                }
+                Message::Cosign { .. } => Err(Error::Forbidden),
+                Message::Hurry { cosigned } => {
+                    self.hurry(cosigned);
+                    Ok(Reply::Done)
+                }
+                Message::Tally { strangers, callers } => {
+                    self.tally(Tally { node: from, strangers, callers }).await.map(|()| Reply::Done)
+                }
+            };
+            reply
+                .map(|reply| trust::encode(&reply))
+                .map_err(|why| Refusal::Unavailable(why.to_string()))
+        })
+    }
+}
+
+/// What fails for long shows in the status of the log.
+async fn rest(step: Result<(), Error>, pause: Duration) {
+    if let Err(error) = step {
+        tracing::debug!(%error, "a step for the audit log is tried again");
+    }
+    sleep(pause).await;
+}

@@ -1,0 +1,103 @@
+//! A stretch in a file. A segment's file is frames in any order, with gaps between them.
+//!
+//! ```text
+//! magic 8 | first leaf 8 | end 8 | bytes of the body 8 | root before 32 | root after 32 | CRC-32C 4
+//! body: the hashes of the tree before | the leaves, as an entry bundle of tlog-tiles
+//! ```
+
+use std::io;
+
+use audit::{Frontier, Hash, bundle};
+use wal::DataFile;
+
+use super::stretch::Stretch;
+
+/// No text can contain it: it is not UTF-8.
+const MAGIC: &[u8; 8] = b"\xffSRAUD\xfe\x01";
+const HEADER_BYTES: usize = 100;
+/// Read at once in search of the next frame.
+const SEARCHED_BYTES: usize = 64 << 10;
+pub(super) const BODY_MAX: usize = 1 << 20;
+
+/// The header of a frame, and its place.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) struct Frame {
+    pub(super) first: u64,
+    pub(super) end: u64,
+    pub(super) before: Hash,
+    pub(super) after: Hash,
+    offset: u64,
+    body_bytes: usize,
+}
+
+impl Frame {
+    pub(super) fn write(
+        file: &dyn DataFile,
+        offset: u64,
+        stretch: &Stretch,
+        after: Hash,
+    ) -> io::Result<Self> {
+        let (hashes, before) = (stretch.before.hashes().as_flattened(), stretch.before.root());
+        let (first, end, body_bytes) =
+            (stretch.first, stretch.end(), hashes.len() + stretch.bundle.len());
+        let numbers = [first, end, body_bytes as u64].map(u64::to_be_bytes);
+        let header = [MAGIC, numbers.as_flattened(), &before, &after].concat();
+        let sum = crc32c::crc32c(&header).to_be_bytes();
+        file.write_all_at(&[&header[..], &sum, hashes, &stretch.bundle].concat(), offset)?;
+        Ok(Self { first, end, before, after, offset, body_bytes })
+    }
+
+    /// All frames whose headers are whole.
+    pub(super) fn scan(file: &dyn DataFile) -> io::Result<Vec<Self>> {
+        let (size, mut offset, mut frames) = (file.size()?, 0, Vec::new());
+        while offset + HEADER_BYTES as u64 <= size {
+            let mut header = [0; HEADER_BYTES];
+            file.read_exact_at(&mut header, offset)?;
+            if let Some(frame) = Self::parse(&header, offset).filter(|frame| frame.behind() <= size)
+            {
+                offset = frame.behind();
+                frames.push(frame);
+                continue;
+            }
+            let left = usize::try_from(size - offset - 1).unwrap_or(usize::MAX);
+            let mut ahead = vec![0; left.min(SEARCHED_BYTES)];
+            file.read_exact_at(&mut ahead, offset + 1)?;
+            let next = ahead.windows(MAGIC.len()).position(|bytes| bytes == MAGIC);
+            offset += 1 + next.unwrap_or(ahead.len() - MAGIC.len()) as u64;
+        }
+        Ok(frames)
+    }
+
+    fn parse(header: &[u8], offset: u64) -> Option<Self> {
+        let (summed, sum) = header.split_last_chunk()?;
+        let (numbers, roots) = summed.strip_prefix(MAGIC)?.split_at(24);
+        let (&[first, end, bytes], &[before, after]) = (numbers.as_chunks().0, roots.as_chunks().0)
+        else {
+            return None;
+        };
+        let [first, end, bytes] = [first, end, bytes].map(u64::from_be_bytes);
+        let body_bytes = usize::try_from(bytes).ok().filter(|bytes| *bytes <= BODY_MAX)?;
+        let is_whole = crc32c::crc32c(summed) == u32::from_be_bytes(*sum) && first < end;
+        is_whole.then_some(Self { first, end, before, after, offset, body_bytes })
+    }
+
+    /// `None` if it can not be read, or does not hash to what the header says.
+    pub(super) fn read(&self, file: &dyn DataFile, segment: u64) -> Option<Stretch> {
+        let mut body = vec![0; self.body_bytes];
+        file.read_exact_at(&mut body, self.offset + HEADER_BYTES as u64).ok()?;
+        let size = self.first.checked_sub(segment)?;
+        let (hashes, leaves) = body.split_at_checked(32 * size.count_ones() as usize)?;
+        let before = Frontier::new(size, hashes.as_chunks().0.to_vec())?;
+        let stretch = Stretch { first: self.first, before, bundle: leaves.to_vec() };
+        let roots = (stretch.before.root(), stretch.tree_before(self.end).root());
+        (bundle::is_whole(leaves)
+            && stretch.end() == self.end
+            && roots == (self.before, self.after))
+            .then_some(stretch)
+    }
+
+    /// The offset of what follows it.
+    pub(super) fn behind(&self) -> u64 {
+        self.offset + (HEADER_BYTES + self.body_bytes) as u64
+    }
+}

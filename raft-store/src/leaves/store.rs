@@ -1,0 +1,204 @@
+//! The tail and the segments as one.
+
+use std::io;
+use std::ops::Range;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use audit::{Hash, Subtree, bundle};
+use domain::{AuditHead, Records, view};
+
+use super::frame::BODY_MAX;
+use super::segments::Segments;
+use super::stretch::Stretch;
+use super::tail::Tail;
+use crate::config::Config;
+
+/// Between two attempts to write to a full disk.
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Why leaves are not served, or not taken.
+#[derive(Debug, thiserror::Error)]
+pub enum Unheld {
+    #[error("this node does not have leaf {0} of the audit log")]
+    Missing(u64),
+    #[error("the leaves from {0} on do not hash to this node's audit log")]
+    Foreign(u64),
+    #[error("the audit files: {0}")]
+    Io(#[from] io::Error),
+}
+
+/// Looks up the hashes that the state has: those of segments, and above.
+pub(crate) type Roots<'a> = &'a dyn Fn(Subtree) -> Option<Hash>;
+
+pub(crate) fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
+pub(crate) fn root_in(records: &impl Records, subtree: Subtree) -> Option<Hash> {
+    view::audit_subtree(records, subtree).ok().flatten()
+}
+
+#[derive(Debug)]
+pub(crate) struct LeafStore {
+    /// Locked before `tail`, and never while the records are.
+    segments: Mutex<Segments>,
+    tail: Mutex<Tail>,
+    is_closing: AtomicBool,
+}
+
+impl LeafStore {
+    pub(crate) fn open(config: &Config, records: &impl Records) -> io::Result<Self> {
+        let head = view::audit_head(records).map_err(io::Error::other)?;
+        let tail = Tail::behind(&head.unwrap_or_default());
+        let trusted = |first: u64| {
+            let segment = Subtree { level: tail.level, index: first >> tail.level };
+            let end = segment.leaves().end;
+            Some(if end <= tail.size {
+                (end, root_in(records, segment)?)
+            } else {
+                (tail.size, tail.tree.root())
+            })
+        };
+        let (files, shape) = (Arc::clone(&config.files), (1 << tail.level, tail.size));
+        let segments = Segments::open(files, config.audit_dir(), shape, trusted)?;
+        Ok(Self { segments: segments.into(), tail: tail.into(), is_closing: false.into() })
+    }
+
+    /// Returns the index of the first, and the bytes that were appended since the start, before and after.
+    pub(crate) fn append(&self, level: u32, leaves: &[Vec<u8>]) -> (u64, Range<u64>) {
+        let mut tail = self.tail();
+        let (first, before) = (tail.size, tail.bytes);
+        tail.level = level;
+        for leaf in leaves {
+            tail.push(leaf);
+        }
+        (first, before..tail.bytes)
+    }
+
+    /// Goes on behind the head of a snapshot. What lies between is a hole.
+    pub(crate) fn resume(&self, head: &AuditHead) {
+        let mut segments = self.segments();
+        *self.tail() = Tail::behind(head);
+        segments.unload();
+    }
+
+    /// Moves the closed stretches from memory to the files.
+    pub(crate) fn write(&self) -> io::Result<()> {
+        let closed = self.tail().closed.len();
+        for _ in 0..closed {
+            let mut segments = self.segments();
+            let Some((stretch, after)) = self.tail().closed.front().cloned() else { break };
+            segments.write(&stretch, after)?;
+            self.tail().closed.pop_front();
+        }
+        Ok(())
+    }
+
+    /// Makes all leaves durable. On a full disk it waits for room: the state must not get ahead of them, and
+    /// the node must not end.
+    pub(crate) fn sync(&self) -> io::Result<()> {
+        self.tail().close();
+        loop {
+            match self.write().and_then(|()| self.segments().sync()) {
+                Err(error) if is_full(&error) && !self.is_closing.load(Ordering::Relaxed) => {
+                    std::thread::sleep(RETRY_INTERVAL);
+                }
+                synced => return synced,
+            }
+        }
+    }
+
+    /// From now on nobody waits for room.
+    pub(crate) fn close(&self) {
+        self.is_closing.store(true, Ordering::Relaxed);
+    }
+
+    /// The verified stretch that has this leaf.
+    pub(crate) fn stretch(&self, leaf: u64, roots: Roots<'_>) -> Result<Stretch, Unheld> {
+        let recent = self.tail().with(leaf);
+        let stored = || {
+            let root = roots(self.segment_of(leaf));
+            self.segments().read(leaf, root)?.ok_or(Unheld::Missing(leaf))
+        };
+        recent.map_or_else(stored, Ok)
+    }
+
+    /// Keeps leaves from elsewhere, if they lead to a hash that is trusted here.
+    pub(crate) fn fill(&self, stretch: &Stretch, roots: Roots<'_>) -> Result<(), Unheld> {
+        let (first, end) = (stretch.first, stretch.end());
+        let (size, newest) = {
+            let tail = self.tail();
+            (tail.size, tail.tree.root())
+        };
+        let segment = self.segment_of(first.min(size));
+        let is_well_formed = (first.saturating_add(1)..=size.min(segment.leaves().end))
+            .contains(&end)
+            && stretch.before.size() == first - segment.leaves().start
+            && stretch.bundle.len() <= BODY_MAX / 2
+            && bundle::is_whole(&stretch.bundle);
+        if !is_well_formed {
+            return Err(Unheld::Foreign(first));
+        }
+        let trusted = if end == segment.leaves().end {
+            roots(segment).ok_or(Unheld::Missing(end))?
+        } else if end == size {
+            newest
+        } else {
+            self.stretch(end, roots)?.tree_before(end).root()
+        };
+        if stretch.tree_before(end).root() != trusted {
+            return Err(Unheld::Foreign(first));
+        }
+        Ok(self.segments().write(stretch, trusted)?)
+    }
+
+    /// Makes durable what is in the files.
+    pub(crate) fn sync_files(&self) -> io::Result<()> {
+        self.segments().sync()
+    }
+
+    pub(crate) fn holes(&self, range: Range<u64>) -> Vec<Range<u64>> {
+        let segments = self.segments();
+        let end = self.tail().first().min(range.end);
+        segments.holes(range.start..end)
+    }
+
+    /// The first leaf of the oldest segment that has a file.
+    pub(crate) fn oldest(&self) -> Option<u64> {
+        self.segments().oldest()
+    }
+
+    pub(crate) fn remove_below(&self, leaf: u64) -> io::Result<()> {
+        self.segments().remove_below(leaf)
+    }
+
+    pub(crate) fn unload(&self) {
+        self.segments().unload();
+    }
+
+    pub(crate) fn sidecar(&self, segment: u64, root: &Hash) -> Option<Vec<u8>> {
+        self.segments().sidecar(segment, root)
+    }
+
+    pub(crate) fn keep_sidecar(&self, segment: u64, root: &Hash, bytes: &[u8]) -> io::Result<()> {
+        self.segments().keep_sidecar(segment, root, bytes)
+    }
+
+    pub(crate) fn segment_of(&self, leaf: u64) -> Subtree {
+        let level = self.tail().level;
+        Subtree { level, index: leaf >> level }
+    }
+
+    fn segments(&self) -> MutexGuard<'_, Segments> {
+        let mut segments = self.segments.lock().unwrap_or_else(PoisonError::into_inner);
+        // It is known only from the first leaf on, and `apply` must not wait for this lock.
+        segments.width = 1 << self.tail().level;
+        segments
+    }
+
+    fn tail(&self) -> MutexGuard<'_, Tail> {
+        self.tail.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

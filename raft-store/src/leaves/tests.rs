@@ -1,0 +1,145 @@
+//! The audit files against the leaves that `apply` made: after a cut, after damage, and filled from a liar.
+
+use std::collections::BTreeMap;
+use std::fs;
+
+use domain::{BeginAudit, Command, SwitchFormat};
+use terms::{ClusterId, Lineage, NodeId};
+
+use super::{LeafStore, Stretch, Unheld, root_in};
+use crate::Config;
+use crate::tests::commands;
+
+const LEVEL: u32 = 4;
+
+type Map = BTreeMap<Vec<u8>, Vec<u8>>;
+
+struct Scene {
+    config: Config,
+    records: Map,
+    leaves: Vec<Vec<u8>>,
+    _dir: tempfile::TempDir,
+}
+
+impl Scene {
+    /// With no files yet. Logs of different names differ from their first leaf on.
+    fn new(name: &str, size: usize) -> Self {
+        let first = commands::initialise();
+        let switch = || SwitchFormat { to: domain::AUDIT_FORMAT }.into();
+        let begin = [
+            first.change.clone(),
+            switch(),
+            BeginAudit { name: name.into(), segment_level: LEVEL }.into(),
+        ];
+        let (mut records, mut leaves) = (Map::new(), Vec::new());
+        for (index, change) in (1..).zip(begin.into_iter().chain((1..size).map(|_| switch()))) {
+            let command = Command { change, by: domain::Principal::Cluster, ..first.clone() };
+            let (effects, _) = domain::apply(&records, (1, index), &command).unwrap();
+            records.extend(effects.changes.into_iter().map(|(name, value)| (name, value.unwrap())));
+            leaves.extend(effects.leaves);
+        }
+        assert_eq!(leaves.len(), size);
+        let dir = tempfile::tempdir().unwrap();
+        Self {
+            config: Config::new(dir.path(), NodeId(1), ClusterId([1; 16]), Lineage([1; 16])),
+            records,
+            leaves,
+            _dir: dir,
+        }
+    }
+
+    fn write(&self, leaves: &[Vec<u8>]) -> LeafStore {
+        let store = LeafStore::open(&self.config, &Map::new()).unwrap();
+        store.append(LEVEL, leaves);
+        store.sync().unwrap();
+        store
+    }
+
+    fn open(&self) -> LeafStore {
+        LeafStore::open(&self.config, &self.records).unwrap()
+    }
+
+    fn stretch(&self, store: &LeafStore, leaf: u64) -> Result<Stretch, Unheld> {
+        store.stretch(leaf, &|subtree| root_in(&self.records, subtree))
+    }
+
+    fn fill(&self, store: &LeafStore, stretch: &Stretch) -> Result<(), Unheld> {
+        store.fill(stretch, &|subtree| root_in(&self.records, subtree))
+    }
+
+    /// Each leaf is served right, or is shown as a hole.
+    fn missing(&self, store: &LeafStore) -> Vec<u64> {
+        let mut missing = Vec::new();
+        for (index, leaf) in (0..).zip(&self.leaves) {
+            match self.stretch(store, index) {
+                Ok(stretch) => {
+                    assert!(stretch.leaves().any(|it| it == (index, leaf)), "leaf {index}");
+                }
+                Err(_) => missing.push(index),
+            }
+        }
+        assert_eq!(store.holes(0..u64::MAX).into_iter().flatten().collect::<Vec<_>>(), missing);
+        missing
+    }
+}
+
+#[test]
+fn files_that_are_ahead_of_the_state_go_on_from_its_size() {
+    let whole = Scene::new("a", 38);
+    for size in 1..38 {
+        let earlier = Scene::new("a", size);
+        earlier.write(&whole.leaves);
+        let store = earlier.open();
+        assert!(earlier.missing(&store).is_empty(), "cut to {size}");
+        assert_eq!(store.append(LEVEL, &whole.leaves[size..]).0, size as u64);
+        store.sync().unwrap();
+        assert!(
+            whole.missing(&LeafStore::open(&earlier.config, &whole.records).unwrap()).is_empty(),
+            "cut to {size}"
+        );
+    }
+}
+
+#[test]
+fn a_changed_byte_costs_one_stretch_until_a_peer_repairs_it() {
+    let (scene, peer) = (Scene::new("a", 26), Scene::new("a", 26));
+    let of_peer = peer.write(&peer.leaves);
+    for name in ["0000000000000000.leaves", "0000000000000010.piece"] {
+        let whole = fs::read(peer.config.audit_dir().join(name)).unwrap();
+        for at in (0..whole.len()).step_by(13) {
+            scene.write(&scene.leaves);
+            let mut damaged = whole.clone();
+            damaged[at] ^= 1;
+            fs::write(scene.config.audit_dir().join(name), damaged).unwrap();
+            let store = scene.open();
+            let missing = scene.missing(&store);
+            assert!((1..=4).contains(&missing.len()), "{name} at {at}: {missing:?}");
+            scene.fill(&store, &peer.stretch(&of_peer, missing[0]).unwrap()).unwrap();
+            store.sync().unwrap();
+            assert!(scene.missing(&scene.open()).is_empty(), "{name} at {at}");
+        }
+    }
+}
+
+#[test]
+fn another_history_is_taken_neither_from_a_peer_nor_from_the_disk() {
+    let (joiner, peer, liar) = (Scene::new("a", 26), Scene::new("a", 26), Scene::new("b", 26));
+    let (store, of_peer, of_liar) =
+        (joiner.open(), peer.write(&peer.leaves), liar.write(&liar.leaves));
+    while let Some(last) = joiner.missing(&store).pop() {
+        let good = peer.stretch(&of_peer, last).unwrap();
+        let mut changed = good.clone();
+        changed.bundle[9] ^= 1;
+        let lies = [
+            changed,
+            liar.stretch(&of_liar, last).unwrap(),
+            Stretch { first: u64::MAX, ..good.clone() },
+        ];
+        for lie in lies.iter().filter(|lie| **lie != good) {
+            assert!(matches!(joiner.fill(&store, lie), Err(Unheld::Foreign(_))), "{lie:?}");
+        }
+        joiner.fill(&store, &good).unwrap();
+    }
+    joiner.write(&liar.leaves);
+    assert_eq!(joiner.missing(&joiner.open()), (0..16).collect::<Vec<_>>());
+}
