@@ -8,7 +8,7 @@ use audit::{Hash, Subtree};
 use domain::{Records, view};
 
 use crate::config::Config;
-use crate::leaves::{LeafStore, Stretch, Unheld, root_in};
+use crate::leaves::{LeafStore, Stretch, Surplus, Unheld, root_in};
 use crate::state::Store;
 
 /// Do not call it while a view is held: it reads the records.
@@ -158,7 +158,7 @@ pub fn seed_leaves(
 ) -> Result<(), Unheld> {
     let mut end =
         view::audit_head(records).map_err(io::Error::other)?.map_or(0, |head| head.tree.size());
-    let store = LeafStore::open(config, records)?;
+    let store = LeafStore::open(config, records, Surplus::Cut)?;
     let kept = source.kept().start..end;
     while end > kept.start && config.space.free_bytes(&config.audit_dir())? > config.reserve_bytes {
         let first = source.segment_of(end - 1).start;

@@ -33,7 +33,7 @@ use crate::digest::SetKey;
 use crate::error::OpenError;
 use crate::fatal::Fatal;
 use crate::files::{make_dir, read};
-use crate::leaves::LeafStore;
+use crate::leaves::{LeafStore, Surplus};
 use crate::metrics::{WAL_SYNC_SECONDS, WAL_SYNCS};
 use crate::snapshots::{Origin, SnapshotDirectory};
 use crate::state::{Generations, Loaded, Store, Unreadable, View};
@@ -179,8 +179,11 @@ fn open_store(
     // Make the state durable before the log relies on it.
     let synced = generations.sync(loaded.number, &loaded.tree);
     synced.map_err(OpenError::io(generations.path(loaded.number)))?;
-    let leaves =
-        LeafStore::open(config, &View::of(&loaded)).map_err(OpenError::io(config.audit_dir()))?;
+    // openraft installs such a snapshot at its start.
+    let is_behind = snapshots.newest().is_some_and(|file| file.index() > loaded.note.index());
+    let surplus = if is_behind { Surplus::Kept } else { Surplus::Cut };
+    let leaves = LeafStore::open(config, &View::of(&loaded), surplus)
+        .map_err(OpenError::io(config.audit_dir()))?;
     let store = Store::new(generations, loaded, leaves, fatal.clone());
     let store = store.map_err(OpenError::io(&config.dir))?;
     snapshots.set_base(store.base());

@@ -21,6 +21,7 @@ mod tail;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use segments::Surplus;
 pub use store::Unheld;
 pub(crate) use store::{LeafStore, is_full, root_in};
 pub use stretch::Stretch;

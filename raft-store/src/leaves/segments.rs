@@ -24,10 +24,19 @@ const LOADED_MAX: usize = 32;
 /// A write after a sync begins in a new block, so that it can not tear what is durable.
 const BLOCK_BYTES: u64 = 4_096;
 
+/// What becomes of leaves in the files that the state does not know of.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Surplus {
+    /// The log tells them again.
+    Cut,
+    /// A newer snapshot is about to replace the state, and nothing would tell them again.
+    Kept,
+}
+
 #[derive(Debug)]
 pub(super) struct Segments {
-    files: Arc<dyn Files>,
-    dir: PathBuf,
+    pub(super) files: Arc<dyn Files>,
+    pub(super) dir: PathBuf,
     /// Leaves in a segment.
     pub(super) width: u64,
     /// Their frames are read when they are needed.
@@ -39,11 +48,12 @@ pub(super) struct Segments {
 }
 
 impl Segments {
-    /// Cuts the files to `size` leaves. `trusted` gives the end of a segment and its root there.
+    /// Takes the first `size` leaves. `trusted` gives the end of a segment and its root there.
     pub(super) fn open(
         files: Arc<dyn Files>,
         dir: PathBuf,
         (width, size): (u64, u64),
+        surplus: Surplus,
         trusted: impl Fn(u64) -> Option<(u64, Hash)>,
     ) -> io::Result<Self> {
         let mut names = match files.list(&dir) {
@@ -61,18 +71,19 @@ impl Segments {
                 continue;
             };
             match kind {
+                _ if first >= size && surplus == Surplus::Kept => {}
                 WHOLE | PIECE | SIDECAR if first >= size => {
                     all.files.remove(&all.path(first, kind))?;
                 }
                 WHOLE if first + width <= size => drop(all.whole.insert(first, None)),
                 WHOLE => {
                     all.files.rename(&all.path(first, WHOLE), &all.path(first, PIECE))?;
-                    all.load_piece(first, trusted(first))?;
+                    all.load_piece(first, surplus, trusted(first))?;
                 }
                 PIECE if all.whole.contains_key(&first) => {
                     all.files.remove(&all.path(first, kind))?;
                 }
-                PIECE => all.load_piece(first, trusted(first))?,
+                PIECE => all.load_piece(first, surplus, trusted(first))?,
                 _ => {}
             }
         }
@@ -80,7 +91,12 @@ impl Segments {
     }
 
     /// A piece may not have been synced, so all of it is verified.
-    fn load_piece(&mut self, segment: u64, mut trusted: Option<(u64, Hash)>) -> io::Result<()> {
+    fn load_piece(
+        &mut self,
+        segment: u64,
+        surplus: Surplus,
+        mut trusted: Option<(u64, Hash)>,
+    ) -> io::Result<()> {
         let file = self.files.open(&self.path(segment, PIECE))?;
         let (size, root) = trusted.unwrap_or_default();
         let (mut frames, mut used) = (Frames::default(), 0);
@@ -100,7 +116,7 @@ impl Segments {
         }
         frames.link(trusted);
         // With holes, what follows may be all that is left of them.
-        if frames.holes(segment..size).is_empty() {
+        if surplus == Surplus::Cut && frames.holes(segment..size).is_empty() {
             file.give_back(used)?;
         }
         self.pieces.insert(segment, frames);

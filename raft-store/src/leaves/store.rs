@@ -2,15 +2,17 @@
 
 use std::io;
 use std::ops::Range;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use audit::{Hash, Subtree, bundle};
-use domain::{AuditHead, Records, view};
+use domain::{Records, view};
+use wal::Files;
 
 use super::frame::BODY_MAX;
-use super::segments::Segments;
+use super::segments::{Segments, Surplus};
 use super::stretch::Stretch;
 use super::tail::Tail;
 use crate::config::Config;
@@ -49,20 +51,13 @@ pub(crate) struct LeafStore {
 }
 
 impl LeafStore {
-    pub(crate) fn open(config: &Config, records: &impl Records) -> io::Result<Self> {
-        let head = view::audit_head(records).map_err(io::Error::other)?;
-        let tail = Tail::behind(&head.unwrap_or_default());
-        let trusted = |first: u64| {
-            let segment = Subtree { level: tail.level, index: first >> tail.level };
-            let end = segment.leaves().end;
-            Some(if end <= tail.size {
-                (end, root_in(records, segment)?)
-            } else {
-                (tail.size, tail.tree.root())
-            })
-        };
-        let (files, shape) = (Arc::clone(&config.files), (1 << tail.level, tail.size));
-        let segments = Segments::open(files, config.audit_dir(), shape, trusted)?;
+    pub(crate) fn open(
+        config: &Config,
+        records: &impl Records,
+        surplus: Surplus,
+    ) -> io::Result<Self> {
+        let (segments, tail) =
+            load(Arc::clone(&config.files), config.audit_dir(), records, surplus)?;
         Ok(Self { segments: segments.into(), tail: tail.into(), is_closing: false.into() })
     }
 
@@ -78,10 +73,12 @@ impl LeafStore {
     }
 
     /// Goes on behind the head of a snapshot. What lies between is a hole.
-    pub(crate) fn resume(&self, head: &AuditHead) {
+    pub(crate) fn resume(&self, records: &impl Records) -> io::Result<()> {
+        self.sync()?;
         let mut segments = self.segments();
-        *self.tail() = Tail::behind(head);
-        segments.unload();
+        (*segments, *self.tail()) =
+            load(Arc::clone(&segments.files), segments.dir.clone(), records, Surplus::Cut)?;
+        Ok(())
     }
 
     /// Moves the closed stretches from memory to the files.
@@ -201,4 +198,24 @@ impl LeafStore {
     fn tail(&self) -> MutexGuard<'_, Tail> {
         self.tail.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn load(
+    files: Arc<dyn Files>,
+    dir: PathBuf,
+    records: &impl Records,
+    surplus: Surplus,
+) -> io::Result<(Segments, Tail)> {
+    let head = view::audit_head(records).map_err(io::Error::other)?;
+    let tail = Tail::behind(&head.unwrap_or_default());
+    let trusted = |first: u64| {
+        let segment = Subtree { level: tail.level, index: first >> tail.level };
+        let end = segment.leaves().end;
+        Some(if end <= tail.size {
+            (end, root_in(records, segment)?)
+        } else {
+            (tail.size, tail.tree.root())
+        })
+    };
+    Ok((Segments::open(files, dir, (1 << tail.level, tail.size), surplus, trusted)?, tail))
 }

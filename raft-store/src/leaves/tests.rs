@@ -6,7 +6,7 @@ use std::fs;
 use domain::{BeginAudit, Command, SwitchFormat};
 use terms::{ClusterId, Lineage, NodeId};
 
-use super::{LeafStore, Stretch, Unheld, root_in};
+use super::{LeafStore, Stretch, Surplus, Unheld, root_in};
 use crate::Config;
 use crate::tests::commands;
 
@@ -49,14 +49,14 @@ impl Scene {
     }
 
     fn write(&self, leaves: &[Vec<u8>]) -> LeafStore {
-        let store = LeafStore::open(&self.config, &Map::new()).unwrap();
+        let store = LeafStore::open(&self.config, &Map::new(), Surplus::Cut).unwrap();
         store.append(LEVEL, leaves);
         store.sync().unwrap();
         store
     }
 
     fn open(&self) -> LeafStore {
-        LeafStore::open(&self.config, &self.records).unwrap()
+        LeafStore::open(&self.config, &self.records, Surplus::Cut).unwrap()
     }
 
     fn stretch(&self, store: &LeafStore, leaf: u64) -> Result<Stretch, Unheld> {
@@ -94,7 +94,9 @@ fn files_that_are_ahead_of_the_state_go_on_from_its_size() {
         assert_eq!(store.append(LEVEL, &whole.leaves[size..]).0, size as u64);
         store.sync().unwrap();
         assert!(
-            whole.missing(&LeafStore::open(&earlier.config, &whole.records).unwrap()).is_empty(),
+            whole
+                .missing(&LeafStore::open(&earlier.config, &whole.records, Surplus::Cut).unwrap())
+                .is_empty(),
             "cut to {size}"
         );
     }

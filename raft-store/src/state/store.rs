@@ -249,9 +249,7 @@ impl Store {
     pub(crate) fn replace(&self, loaded: Loaded) -> io::Result<()> {
         let (number, index) = (loaded.number, loaded.note.index());
         let mut named = self.named();
-        let head = domain::view::audit_head(&View::of(&loaded)).map_err(io::Error::other)?;
-        self.leaves.sync()?;
-        self.leaves.resume(&head.unwrap_or_default());
+        self.leaves.resume(&View::of(&loaded))?;
         let mut inner = self.inner_mut();
         self.generations.switch(&loaded.current())?;
         let before = std::mem::replace(&mut *named, number);

@@ -59,7 +59,8 @@ impl Rig {
             terms::Lineage([0; 16]),
         );
         let leaves =
-            crate::leaves::LeafStore::open(&config, &BTreeMap::new()).expect("there are none");
+            crate::leaves::LeafStore::open(&config, &BTreeMap::new(), crate::leaves::Surplus::Cut)
+                .expect("there are none");
         let store = Store::new(generations, loaded, leaves, Fatal::new()).expect("a store");
         snapshots.set_base(store.base());
         Self { store, snapshots, index }
