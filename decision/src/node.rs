@@ -14,7 +14,8 @@ pub struct NodeInfo {
     pub version: String,
     /// The newest format of the state that this node reads.
     pub format_max: u16,
-    pub audit: AuditShape,
+    /// `None` only in the build that measures what the audit log costs.
+    pub audit: Option<AuditShape>,
 }
 
 /// What the audit log is like, if this node is the one to begin it.

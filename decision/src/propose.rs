@@ -112,6 +112,9 @@ impl Lane {
         if self.is_audited() {
             return Ok(true);
         }
+        let Some(crate::AuditShape { name, segment_level }) = self.node().audit.clone() else {
+            return Ok(false);
+        };
         if self
             .replica()
             .read(|view| view::cluster(view))?
@@ -119,7 +122,6 @@ impl Lane {
         {
             return Ok(false);
         }
-        let crate::AuditShape { name, segment_level } = self.node().audit.clone();
         match Box::pin(self.change_cluster(BeginAudit { name, segment_level }, until)).await {
             // Of the caller's own request nothing has happened.
             Err(Error::OutcomeUnknown) => Err(Error::NotLeader { leader: None }),

@@ -112,7 +112,7 @@ pub(super) async fn assemble(
         Replica::create(config, peers.clone(), roster.clone()).await.unwrap()
     };
     let info = NodeInfo {
-        audit: decision::AuditShape::default(),
+        audit: Some(decision::AuditShape::default()),
         id,
         name: me.name.clone(),
         api_address: me.api_address.clone(),

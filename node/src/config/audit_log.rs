@@ -7,9 +7,16 @@ use decision::AuditShape;
 use super::reader::{Reader, Section};
 use super::values::{bytes, path};
 
+/// Uses follow a barrier and leave no record.
+pub(super) const UNAUDITED: bool = cfg!(feature = "bench-unaudited");
+const _: () = assert!(
+    !UNAUDITED || option_env!("STRONGROOM_NOT_FOR_RELEASE").is_some(),
+    "the feature `bench-unaudited` is for `cargo xtask prove audit-cost` alone"
+);
+
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Audit {
-    pub(crate) shape: AuditShape,
+    pub(crate) shape: Option<AuditShape>,
     /// On a disk of its own.
     pub(crate) dir: Option<PathBuf>,
     pub(crate) size_max: Option<u64>,
@@ -36,5 +43,5 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Audit
         name: name.unwrap_or(usual.name),
         segment_level: level.unwrap_or(usual.segment_level),
     };
-    Audit { shape, dir, size_max }
+    Audit { shape: (!UNAUDITED).then_some(shape), dir, size_max }
 }
