@@ -287,3 +287,19 @@ def test_health_is_asked_of_one_node_once(authority: trustme.CA, ca: str, connec
         assert (len(well.seen), len(sick.seen)) == (0, 1)
         with pytest.raises(problems.ConfigurationError):
             client.health("elsewhere")
+
+
+@pytest.mark.parametrize(("header", "receipt"), [("0", 0), ("12", 12), (None, None), ("-1", None), ("9" * 21, None)])
+def test_the_receipt_is_the_header(
+    authority: trustme.CA, ca: str, connect: Connect, header: str | None, receipt: int | None
+) -> None:
+    headers = {} if header is None else {"X-Strongroom-Audit": header}
+    good = (200, {"ciphertext": "AA==", "key": "a", "version": 1}, headers)
+    with running(authority, good, refusal("too_large", 413, **headers)) as node:
+        client = connect(node.address, cacert=ca)
+        result = client.encrypt("a", b"x")
+        assert result == Ciphertext(b"\0", "a", 1)
+        with pytest.raises(problems.TooLarge) as raised:
+            client.encrypt("a", b"x")
+        (item,) = client.encrypt_batch("a", [b"x"])
+        assert result.receipt == raised.value.receipt == item.receipt == receipt

@@ -27,6 +27,19 @@ def name(cluster: Any) -> str:
     return name
 
 
+def test_uses_and_refusals_have_receipts(cluster: Any, name: str) -> None:
+    made = cluster.encrypt(name, b"x")
+    opened = cluster.decrypt_any(made.ciphertext)
+    good, bad = cluster.decrypt_batch(name, [made.ciphertext, Decrypt(made.ciphertext, b"other")])
+    data_key = cluster.data_key(name)
+    sealed = cluster.data_key_sealed(name, recipient=X25519PrivateKey.generate().public_key().public_bytes_raw())
+    with pytest.raises(problems.CryptographicFailure) as raised:
+        cluster.decrypt(name, made.ciphertext, aad=b"other")
+    assert made.receipt < opened.receipt < good.receipt < data_key.receipt < sealed.receipt < raised.value.receipt
+    assert isinstance(bad, Problem)
+    assert bad.receipt == good.receipt
+
+
 def test_the_life_of_a_key(cluster: Any) -> None:
     name = f"life-{uuid.uuid4().hex}"
     made = cluster.keys.create(

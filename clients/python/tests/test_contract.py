@@ -13,6 +13,7 @@ ROOT = Path(__file__).parents[3]
 RENAMED = {"Cluster": "ClusterStatus", "Node": "NodeStatus", "HsmSlot": "NodeHsm"}
 NOT_HERE = {"recipient"}
 """In a class of its own."""
+IN_HEADERS = {"receipt"}
 
 
 def test_every_problem_code_has_its_exception() -> None:
@@ -56,7 +57,7 @@ def test_answers_have_the_documented_fields(cluster: Any) -> None:
             f"{model.__name__} lacks {schema['properties'].keys() - known}"
         )
         for field, (_, is_required) in _hints(model).items():
-            assert f'"{field}"' in documented, f"{model.__name__}.{field}"
+            assert f'"{field}"' in documented or field in IN_HEADERS, f"{model.__name__}.{field}"
             assert field in required or not is_required, f"{model.__name__}.{field} may be missing"
             compared += 1
     assert compared >= 90

@@ -5,12 +5,14 @@ import re
 import secrets
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from dataclasses import dataclass, field
-from typing import Any, Self
+from dataclasses import dataclass, field, replace
+from typing import Any, Self, TypeVar, cast
 from urllib.parse import quote, urlencode
 
 from ._encoding import TakesBytes, encode
 from .problems import ConfigurationError, Problem, StrongroomError, UnexpectedAnswer
+
+T = TypeVar("T")
 
 IDEMPOTENCY_KEY_MAX = 255
 UNAUTHENTICATED = 401
@@ -117,12 +119,16 @@ class Answer:
     content: bytes = field(default=b"", repr=False)
     retry_after: float | None = None
     request_id: str = ""
+    receipt: int | None = None
 
     @classmethod
     def of(cls, status: int, headers: Mapping[str, str], content: bytes) -> Self:
         """What is needed of an HTTP response."""
         after = headers.get("Retry-After", "")
-        return cls(status, content, float(after) if after.isdecimal() else None, headers.get("X-Request-Id", ""))
+        retry_after = float(after) if after.isdecimal() else None
+        leaf = headers.get("X-Strongroom-Audit", "")
+        receipt = int(leaf) if re.fullmatch("[0-9]{1,20}", leaf) else None
+        return cls(status, content, retry_after, headers.get("X-Request-Id", ""), receipt)
 
     def problem(self) -> dict[str, Any] | None:
         """The RFC 9457 document, when the answer is one."""
@@ -150,7 +156,7 @@ class Answer:
     def document(self) -> Any:
         """The JSON of a success. Raises the problem otherwise."""
         if problem := self.problem():
-            raise Problem.of(problem)
+            raise with_receipt(Problem.of(problem), self.receipt)
         if not self.is_success():
             raise UnexpectedAnswer(f"status {self.status} without a problem")
         return self.json()
@@ -163,6 +169,15 @@ class Answer:
             pass
         # Raised here, so that the error does not refer to the text, which may contain a plaintext.
         raise UnexpectedAnswer("the answer is not JSON")
+
+
+def with_receipt(result: T, receipt: int | None) -> T:
+    """A result or a problem with the receipt of its answer, if it has a place for one."""
+    if isinstance(result, Problem):
+        result.receipt = receipt
+    elif hasattr(result, "receipt"):
+        result = replace(cast("Any", result), receipt=receipt)
+    return result
 
 
 def with_query(path: str, query: Mapping[str, str] | None) -> str:

@@ -127,6 +127,8 @@ class Ciphertext:
     ciphertext: bytes
     key: str
     version: int
+    receipt: int | None = field(default=None, compare=False)
+    """The leaf of the audit log that records this use."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -136,6 +138,8 @@ class Plaintext:
     plaintext: bytes = field(repr=False)
     key: str
     version: int
+    receipt: int | None = field(default=None, compare=False)
+    """The leaf of the audit log that records this use."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -147,6 +151,8 @@ class DataKey:
     version: int
     plaintext: bytes | None = field(default=None, repr=False)
     """`None` after `wrapped_only`."""
+    receipt: int | None = field(default=None, compare=False)
+    """The leaf of the audit log that records this use."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -86,6 +86,9 @@ class Problem(StrongroomError):
     code: str = ""
     """Stable, for programs."""
 
+    receipt: int | None = None
+    """The leaf of the audit log that records the refusal, if the answer named one."""
+
     _classes: ClassVar[dict[str, type["Problem"]]] = {}
 
     def __init__(self, document: Mapping[str, Any]) -> None:

@@ -39,6 +39,8 @@ class Sealed:
     version: int
     ciphertext: bytes
     """Of a data key only: keep it beside the data. `decrypt` opens it."""
+    receipt: int | None = field(default=None, compare=False)
+    """The leaf of the audit log that records this use."""
 
     @classmethod
     def of(cls, answer: SealedAnswer, request_id: str, aad: bytes) -> Self:

@@ -5,7 +5,7 @@ from typing import Any, TypeVar
 
 from .._batch import BODY_MAX, is_of_items, items_of, problem_of, results_of, split
 from .._encoding import decode, only_bytes
-from .._request import DataKeyRequest, Random, Request, consistency, key_path, with_query
+from .._request import DataKeyRequest, Random, Request, consistency, key_path, with_query, with_receipt
 from ..models import (
     Ciphertext,
     Cluster,
@@ -147,12 +147,14 @@ class AsyncClient(AsyncCaller):
         request = Request.batch(path, part)
         try:
             with request.named_in_errors():
-                return results_of(kind, (await self._send(request)).document(), len(part), first)
+                answer = await self._send(request)
+                found = results_of(kind, answer.document(), len(part), first)
+                return [with_receipt(result, answer.receipt) for result in found]
         except Problem as problem:
             if not is_of_items(problem, len(part)):
                 raise
             if len(part) == 1:
-                return [problem_of(problem.args[0], first)]
+                return [with_receipt(problem_of(problem.args[0], first), problem.receipt)]
         # The cluster named the problem of the first item only.
         results: list[T | Problem] = []
         for item in part:
@@ -163,4 +165,5 @@ class AsyncClient(AsyncCaller):
         request = Request.use(path, body)
         with request.named_in_errors():
             answer = await self._send(request)
-            return Sealed.of(decode(SealedAnswer, answer.document()), answer.request_id, aad)
+            sealed = Sealed.of(decode(SealedAnswer, answer.document()), answer.request_id, aad)
+            return with_receipt(sealed, answer.receipt)

@@ -14,7 +14,7 @@ import httpx
 from .. import _blocking
 from .._encoding import decode
 from .._failure import Failure, Happened, judge
-from .._request import Answer, DryRun, Request
+from .._request import Answer, DryRun, Request, with_receipt
 from .._search import Attempt, Done, Limits, Outcome, Pause, search
 from .._settings import Settings
 from ..problems import ConfigurationError, Unreachable
@@ -84,7 +84,8 @@ class Caller:
     def _ask(self, request: Request, kind: type[T]) -> T:
         """The answer as `kind`. Whatever is wrong with it, the error has the idempotency key."""
         with request.named_in_errors():
-            return decode(kind, (self._send(request)).document())
+            answer = self._send(request)
+            return with_receipt(decode(kind, answer.document()), answer.receipt)
 
     def _change(self, request: Request, kind: type[T]) -> T | None:
         """The same for a change. A dry run has no answer."""
