@@ -2,7 +2,7 @@
 #
 #   strongroom   the default: on Debian, with its shell
 #   softhsm      the same with a software HSM behind PKCS#11, for trying
-#   lean         the program, the C and C++ libraries, and nothing else
+#   lean         the program, the C and C++ libraries, the CA certificates, and nothing else
 #
 # The bases are arguments, so that a mirror or a locally made base serves where the public ones can not be had.
 ARG BUILD_BASE=rust:1.95-bookworm
@@ -35,6 +35,10 @@ RUN find . -name '*.rs' -exec touch {} + \
     && mkdir --parents /out/usr/local/share/sbom \
     && auditable2cdx target/release/strongroom > /out/usr/local/share/sbom/strongroom.cdx.json \
     && install --directory --mode=0700 /state/strongroom
+# The authorities by which audit sinks and witnesses are verified. A locally made base may have none.
+RUN for file in /etc/ssl/certs/ca-certificates.crt /usr/share/doc/ca-certificates/copyright; do \
+        [ ! -f "$file" ] || install -D --mode=0644 "$file" "/out$file" || exit; \
+    done
 
 FROM ${RUN_BASE} AS program
 COPY --from=build /out/ /
