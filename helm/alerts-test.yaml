@@ -35,6 +35,12 @@ tests:
       - {series: 'strongroom_kek_damaged_versions{job="kms",instance="n1"}', values: "0+0x60"}
       - {series: 'process_open_fds{job="kms",instance="n1"}', values: "300+0x60"}
       - {series: 'process_max_fds{job="kms",instance="n1"}', values: "65536+0x60"}
+      - {series: 'strongroom_audit_state{job="kms",instance="n1"}', values: "0+0x30 1+0x2 0+0x28"}
+      - {series: 'strongroom_audit_missing_leaves{job="kms",instance="n1"}', values: "0+0x30 9000+0x2 0+0x28"}
+      - {series: 'strongroom_audit_sinks_failing{job="kms",instance="n1"}', values: "0+0x30 1+0x2 0+0x28"}
+      - {series: 'strongroom_audit_sink_lag_leaves{job="kms",instance="n1",sink="siem"}', values: "900+0x30 200000+0x2 900+0x28"}
+      - {series: 'strongroom_audit_sink_missed_leaves_total{job="kms",instance="n1"}', values: "7+0x30 0+0x30"}
+      - {series: 'strongroom_audit_witnesses_failing{job="kms",instance="n1"}', values: "0+0x30 1+0x2 0+0x28"}
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 33m, exp_samples: []}
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 60m, exp_samples: []}
@@ -166,3 +172,37 @@ tests:
           - {labels: 'ALERTS{alertname="StrongroomScrubOverdue",alertstate="firing",instance="n1",job="kms",severity="warning"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomBackupOverdue",alertstate="firing",job="kms",severity="critical"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomCertificateExpires",alertstate="firing",instance="n1",job="kms",severity="critical"}', value: 1}
+
+  - name: the audit log has no room on one node, and gaps on another
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_audit_state{job="kms",instance="n1"}', values: "2+0x40"}
+      - {series: 'strongroom_audit_state{job="kms",instance="n2"}', values: "1+0x40"}
+      - {series: 'strongroom_audit_missing_leaves{job="kms",instance="n2"}', values: "256+0x40"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomAuditFailing",alertstate="firing",instance="n1",job="kms",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomAuditDegraded",alertstate="firing",instance="n2",job="kms",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomAuditLeavesMissing",alertstate="firing",instance="n2",job="kms",severity="warning"}', value: 1}
+
+  - name: a sink and a witness stay down while the leader changes
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_audit_sinks_failing{job="kms",instance="n1"}', values: "1+0x35 0+0x4"}
+      - {series: 'strongroom_audit_sinks_failing{job="kms",instance="n2"}', values: "0+0x35 1+0x4"}
+      - {series: 'strongroom_audit_witnesses_failing{job="kms",instance="n1"}', values: "1+0x35 0+0x4"}
+      - {series: 'strongroom_audit_witnesses_failing{job="kms",instance="n2"}', values: "0+0x35 1+0x4"}
+      - {series: 'strongroom_audit_sink_lag_leaves{job="kms",instance="n1",sink="siem"}', values: "0+10000x40"}
+      - {series: 'strongroom_audit_sink_lag_leaves{job="kms",instance="n2",sink="siem"}', values: "0+10000x40"}
+      - {series: 'strongroom_audit_sink_lag_leaves{job="kms",instance="n1",sink="file"}', values: "20+0x40"}
+      - {series: 'strongroom_audit_sink_missed_leaves_total{job="kms",instance="n1"}', values: "0+0x30 65536+0x9"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomAuditSinkFailing",alertstate="firing",job="kms",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomAuditSinkBehind",alertstate="firing",sink="siem",job="kms",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomAuditSinkMissedLeaves",alertstate="firing",job="kms",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomAuditWitnessFailing",alertstate="firing",job="kms",severity="warning"}', value: 1}

@@ -201,3 +201,65 @@ groups:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
           description: Raise the limit (`LimitNOFILE`, `ulimit -n`), or find callers that open too many connections.
           runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/deploy.md
+
+      - alert: StrongroomAuditFailing
+        expr: strongroom_audit_state == 2
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The audit log cannot be written on {{ $labels.instance }}. Uses of keys are refused.
+          description: Free space, or enlarge the disks. `strongroom audit status` shows the cause.
+          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#the-audit-log-is-degraded-or-failing
+
+      - alert: StrongroomAuditDegraded
+        expr: strongroom_audit_state == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The audit log is degraded on {{ $labels.instance }}.
+          description: It lacks room, a recent checkpoint or witnesses. `strongroom audit status` shows the cause.
+          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#the-audit-log-is-degraded-or-failing
+
+      - alert: StrongroomAuditLeavesMissing
+        expr: strongroom_audit_missing_leaves > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} lacks {{ $value }} leaves of the audit log."
+          description: It fetches them from other nodes. Start those that are down, and keep their data.
+          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#the-audit-log-is-degraded-or-failing
+
+      - alert: StrongroomAuditSinkFailing
+        expr: max by (namespace, job) (strongroom_audit_sinks_failing) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Deliveries to {{ $value }} audit sinks fail.
+          description: "`strongroom audit sinks list` shows which."
+          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#an-audit-sink-or-witness-fails
+
+      - alert: StrongroomAuditSinkBehind
+        expr: max by (namespace, job, sink) (strongroom_audit_sink_lag_leaves) > 100000
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: The audit sink {{ $labels.sink }} is {{ $value | humanize }} leaves behind.
+          description: Its receiver is down or too slow. See `strongroom audit sinks list`.
+          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#an-audit-sink-or-witness-fails
+
+      - alert: StrongroomAuditSinkMissedLeaves
+        expr: sum by (namespace, job) (increase(strongroom_audit_sink_missed_leaves_total[1h])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: An audit sink will never get some leaves.
+          description: Its receiver has a gap. See `strongroom audit sinks list`, and keep the exports and backups of that time.
+          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#an-audit-sink-or-witness-fails
+
+      - alert: StrongroomAuditWitnessFailing
+        expr: max by (namespace, job) (strongroom_audit_witnesses_failing) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} witnesses do not cosign the audit log."
+          description: "`strongroom audit witnesses list` shows which."
+          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#an-audit-sink-or-witness-fails
