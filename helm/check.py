@@ -31,8 +31,8 @@ FIRST_CHART = pathlib.Path(__file__).resolve().parent / "released" / "strongroom
 CONFIGURATION = CHART.parent.parent / "docs" / "configuration.md"
 # `strongroom init` hands out the first token; pods log to stderr, and keep their names when they move.
 UNUSED = {"bootstrap.token_file", "log.file", "peers.moved"}
-# A pod has one volume, whose size limits the audit log.
-UNUSED |= {"audit.dir", "audit.size_max", "audit.name", "audit.segment_leaves"}
+# A pod has one volume, and the usual segments fit it.
+UNUSED |= {"audit.dir", "audit.segment_leaves"}
 
 
 def main() -> int:
@@ -209,6 +209,8 @@ def of_restarts() -> Iterator[str]:
     with changed_chart("Chart.yaml", yaml.safe_dump(about | {"version": "99.0.0"})) as later:
         if pods(render({})) != pods(render({}, chart=pathlib.Path(later))):
             yield "a release of the chart restarts all nodes"
+    if any(key.startswith("audit.") for key in laws.keys(render({}).objects)):
+        yield "empty values of `audit` change the configuration"
     if pods(render({})) == pods(render({"log": {"level": "debug"}})):
         yield "a changed configuration reaches no node"
 

@@ -216,9 +216,23 @@ INSTALLATIONS: dict[str, Installation] = {
         {
             "backup": {
                 "interval": "1d",
+                "audit": False,
                 "recipients": [RECIPIENT, "AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8="],
                 "volume": {"persistentVolumeClaim": {"claimName": "kms-backups"}},
             }
+        }
+    ),
+    "audit sinks, and witnesses behind a proxy": Installation(
+        {
+            "audit": {
+                "name": "kms.example/audit",
+                "sizeMax": "2GiB",
+                "files": "/var/log/strongroom",
+                "hosts": ["siem.example:6514", "witness.example", "[2001:db8::10]:4318"],
+                "witnessProxy": "proxy.example:3128",
+            },
+            "extraVolumes": [{"name": "audit-files", "emptyDir": {}}],
+            "extraVolumeMounts": [{"name": "audit-files", "mountPath": "/var/log/strongroom"}],
         }
     ),
     "scraped by Prometheus": Installation(
@@ -287,6 +301,12 @@ REFUSED: dict[str, tuple[Values, str]] = {
         {"backup": {"interval": "1h", "recipients": ["AGE-SECRET-KEY-1"], "volume": {"emptyDir": {}}}},
         "recipients",
     ),
+    "an archive without backups": ({"backup": {"audit": True}}, "interval"),
+    "a URL for a host": ({"audit": {"hosts": ["https://siem.example"]}}, "hosts"),
+    "a proxy without its port": ({"audit": {"witnessProxy": "proxy.example"}}, "witnessProxy"),
+    "a size in the units of Kubernetes": ({"audit": {"sizeMax": "2Gi"}}, "sizeMax"),
+    "an origin with a plus": ({"audit": {"name": "a+b"}}, "name"),
+    "file sinks in a relative folder": ({"audit": {"files": "audit"}}, "files"),
     "a level that does not exist": ({"log": {"level": "info,wal=loud"}}, "level"),
     "a name that no certificate can have": ({"api": {"names": ["https://kms"]}}, "names"),
     "an address with a piece too many": ({"api": {"names": ["1:2:3:4:5:6:7:8:9"]}}, "names"),

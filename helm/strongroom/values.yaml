@@ -96,8 +96,22 @@ cache: {}
 storage: {}
 
 # Scheduled backups: `interval`, `recipients` (public keys), `keep`, and `volume`, where they go: a volume
-# source that every pod can write to, such as `nfs` or `persistentVolumeClaim`.
+# source that every pod can write to, such as `nfs` or `persistentVolumeClaim`. They also archive
+# the audit log there, and no node ever deletes that archive; `audit: false` leaves it out.
 backup: {}
+
+# The audit log. Empty ones are left to the node.
+audit:
+  # The first part of the log's origin. It counts only when the log begins.
+  name: ""
+  # A limit for the log in each volume, such as 2GiB. It takes half of the volume at most.
+  sizeMax: ""
+  # The folder for file sinks: a path of extraVolumeMounts. Empty: in the node's own volume.
+  files: ""
+  # Where nodes may connect for sinks and witnesses, each as `host` or `host:port`. Empty: anywhere.
+  hosts: []
+  # `host:port` of an HTTP CONNECT proxy, through which witnesses are reached.
+  witnessProxy: ""
 
 log:
   format: json

@@ -97,6 +97,15 @@ folder = "/var/backups/strongroom"
 {{ $key }} = {{ toJson $value }}
 {{- end }}
 {{- end }}
+{{- if .audit | default dict | values | compact }}
+
+[audit]
+{{- range $key, $value := .audit }}
+{{- if $value }}
+{{ snakecase $key }} = {{ toJson $value }}
+{{- end }}
+{{- end }}
+{{- end }}
 
 [log]
 format = {{ .log.format | toJson }}
