@@ -10,26 +10,29 @@ use serde::{Deserialize, Serialize};
 
 const FORMAT: u8 = 1;
 
-/// The bits of [`Leaf::roles`], from the lowest.
+/// The bits of [`LeafOf::roles`], from the lowest.
 pub const ROLES: [&str; 4] = ["officer", "user", "auditor", "operator"];
 
 /// A leaf with more keys names them by id alone.
 const NAMED_MAX: usize = 64;
 
-/// Texts that do not apply are empty, numbers 0.
+pub type Leaf = LeafOf<String>;
+pub type KeyUse = KeyUseOf<String>;
+
+/// Texts that do not apply are empty, numbers 0. They are borrowed where every use of a key passes.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Leaf {
+pub struct LeafOf<T> {
     pub stamp: Stamp,
-    pub reason: String,
-    pub action: String,
+    pub reason: T,
+    pub action: T,
     pub who: Who,
     pub roles: u8,
-    pub namespace: String,
-    pub keys: Vec<KeyUse>,
+    pub namespace: T,
+    pub keys: Vec<KeyUseOf<T>>,
     /// What the decision rested on besides the token in `who` and the revisions in `keys`.
     pub rests_on: Vec<Anchor>,
-    pub policies: Vec<String>,
-    pub request_id: String,
+    pub policies: Vec<T>,
+    pub request_id: T,
     /// The node that received the request.
     pub edge: u64,
     pub source: Option<IpAddr>,
@@ -40,7 +43,7 @@ pub struct Leaf {
     pub again: Option<u64>,
     /// `released` leaves whose callers were gone.
     pub lost: Vec<u64>,
-    pub details: Vec<(String, String)>,
+    pub details: Vec<(T, T)>,
 }
 
 /// The beginning of a leaf, which can be read without the rest.
@@ -80,10 +83,10 @@ pub enum Who {
 }
 
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-pub struct KeyUse {
+pub struct KeyUseOf<T> {
     /// `None` where no key has the name.
     pub id: Option<[u8; 16]>,
-    pub name: String,
+    pub name: T,
     pub version: u32,
     pub items: u16,
     pub failed: u16,
@@ -115,7 +118,12 @@ pub enum NoLeaf {
     Malformed,
 }
 
-impl Leaf {
+/// A `String` or a `&str`.
+pub trait Text<'a>: AsRef<str> + Default + Deserialize<'a> + From<&'a str> + Serialize {}
+impl Text<'_> for String {}
+impl<'a> Text<'a> for &'a str {}
+
+impl<'a, T: Text<'a>> LeafOf<T> {
     /// A bundle has two bytes for the length.
     pub const BYTES_MAX: usize = u16::MAX as usize;
 
@@ -124,7 +132,7 @@ impl Leaf {
     pub fn into_bytes(mut self) -> Vec<u8> {
         if self.keys.len() > NAMED_MAX {
             for key in &mut self.keys {
-                (key.name, key.revision, key.version_revision) = (String::new(), 0, 0);
+                (key.name, key.revision, key.version_revision) = (T::default(), 0, 0);
             }
         }
         self.rests_on.truncate(NAMED_MAX / 2);
@@ -138,7 +146,7 @@ impl Leaf {
             .into_bytes()
     }
 
-    pub fn parse(bytes: &[u8]) -> Result<Self, NoLeaf> {
+    pub fn parse(bytes: &'a [u8]) -> Result<Self, NoLeaf> {
         match postcard::take_from_bytes(body(bytes)?) {
             Ok((leaf, [])) => Ok(leaf),
             Ok(_) | Err(_) => Err(NoLeaf::Malformed),
@@ -146,12 +154,15 @@ impl Leaf {
     }
 
     /// The earlier leaves that count as `unknown` because of this one.
-    pub fn renounces(&self) -> impl Iterator<Item = u64> {
+    pub fn renounces(&self) -> impl Iterator<Item = u64> + use<'_, T> {
         self.again.iter().chain(&self.lost).copied()
     }
 
     pub fn detail(&self, name: &str) -> Option<&str> {
-        self.details.iter().find(|(found, _)| found == name).map(|(_, value)| value.as_str())
+        self.details
+            .iter()
+            .find(|(found, _)| found.as_ref() == name)
+            .map(|(_, value)| value.as_ref())
     }
 }
 

@@ -16,6 +16,8 @@ mod tile;
 mod tree;
 
 pub use checkpoint::{Checkpoint, is_name};
-pub use leaf::{Anchor, KeyUse, Leaf, NoLeaf, Outcome, ROLES, Stamp, Tag, Who};
+pub use leaf::{
+    Anchor, KeyUse, KeyUseOf, Leaf, LeafOf, NoLeaf, Outcome, ROLES, Stamp, Tag, Text, Who,
+};
 pub use tile::Tile;
 pub use tree::{Frontier, Hash, Subtree, leaf_hash, node_hash};

@@ -1,7 +1,8 @@
-//! Group commit without a timer: which records go into the next batch, and when.
+//! Group commit: which records go into the next batch, and when.
 //!
-//! It is asked at each arrival and each completion. An idle leader proposes a record at once and alone; the
-//! batches of a busy one grow by themselves.
+//! It is asked at each arrival and each completion. An idle leader proposes a record at once and alone. A busy
+//! one lets the callers that it has just answered catch up, because a batch costs as much as ten requests
+//! (docs/adr/0032).
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
@@ -16,6 +17,9 @@ const LOST_MAX: usize = 256;
 const IN_FLIGHT_MAX: usize = 4;
 /// Between two batches that are in flight together.
 const SPACING: Duration = Duration::from_micros(500);
+const BUSY_SPACING: Duration = Duration::from_millis(10);
+const BUSY_CALLERS: usize = 16;
+const GATHERED_MAX: usize = 96;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
@@ -37,22 +41,46 @@ pub(crate) struct Queue<W> {
     applied: u64,
     sealed_at: Instant,
     round: Duration,
+    /// The next batch waits for so many records, until then at most.
+    gathering: Option<(usize, Instant)>,
+    gathered_in_vain: bool,
+    is_busy: bool,
 }
 
 impl<W> Queue<W> {
     pub(crate) fn new(term: u64, now: Instant) -> Self {
-        let (pending, in_hand, lost, in_flight, round) = Default::default();
-        Self { term, pending, in_hand, lost, in_flight, applied: 0, sealed_at: now, round }
+        let (pending, in_hand, lost, in_flight, round, gathering) = Default::default();
+        Self {
+            term,
+            pending,
+            in_hand,
+            lost,
+            in_flight,
+            applied: 0,
+            sealed_at: now,
+            round,
+            gathering,
+            gathered_in_vain: false,
+            is_busy: false,
+        }
     }
 
     pub(crate) fn seal(&mut self, now: Instant) -> Option<(Uses, Vec<W>)> {
-        let is_spaced = now.duration_since(self.sealed_at) >= SPACING.max(self.round / 4);
-        let has_place =
-            self.in_flight.is_empty() || (self.in_flight.len() < IN_FLIGHT_MAX && is_spaced);
+        let spacing = if self.is_busy { BUSY_SPACING } else { SPACING };
+        let is_spaced = now.duration_since(self.sealed_at) >= spacing.max(self.round / 4);
+        let has_place = match self.in_flight.len() {
+            0 => self
+                .gathering
+                .is_none_or(|(count, until)| self.pending.len() >= count || now >= until),
+            IN_FLIGHT_MAX.. => false,
+            _ => is_spaced || self.pending.len() >= USES_MAX,
+        };
         if !has_place || (self.pending.is_empty() && self.lost.is_empty()) {
             return None;
         }
         self.sealed_at = now;
+        self.gathered_in_vain =
+            self.gathering.take().is_some_and(|(count, _)| self.pending.len() < count);
         self.in_flight.push_back(self.applied);
         let lost = self.lost.drain(..self.lost.len().min(LOST_MAX)).collect();
         let mut batch = Uses { answered: self.in_flight[0], lost, ..Uses::default() };
@@ -79,6 +107,17 @@ impl<W> Queue<W> {
         self.in_flight.pop_front();
         self.applied = self.applied.max(first.unwrap_or(0));
         self.round = round;
+    }
+
+    /// After a completion, at which so many callers waited. Returns when to ask again if they do not come back.
+    pub(crate) fn gather(&mut self, callers: usize, now: Instant) -> Option<Instant> {
+        self.is_busy = callers >= BUSY_CALLERS;
+        // Requests that do not depend on answers pile up in a wait, and would be the reason for the next.
+        let is_worth_it = !std::mem::take(&mut self.gathered_in_vain) && self.is_busy;
+        let count = callers.min(GATHERED_MAX);
+        self.gathering = (is_worth_it && self.in_flight.is_empty() && self.pending.len() < count)
+            .then(|| (count, now + BUSY_SPACING.min(self.round * 10)));
+        self.gathering.map(|(_, until)| until)
     }
 }
 
@@ -150,9 +189,33 @@ mod tests {
         assert_eq!(seal(&mut queue, 0), Some((1, 1)));
         queue.pending.extend((0..USES_MAX).map(|_| record(Vec::new())));
         queue.pending.extend((0..9).map(|n| record(vec![Anchor::Absent(vec![n; BYTES_MAX / 2])])));
-        let sealed = [0, 1, 2, 3, 4].map(|steps| seal(&mut queue, steps));
-        assert_eq!(sealed, [None, Some((USES_MAX, 1)), Some((2, 2)), Some((2, 2)), None]);
+        let sealed = [0, 0, 1, 3, 4].map(|steps| seal(&mut queue, steps));
+        assert_eq!(sealed, [Some((USES_MAX, 1)), None, Some((2, 2)), Some((2, 2)), None]);
         queue.complete(Some(7), SPACING * 40);
         assert_eq!([12, 13].map(|steps| seal(&mut queue, steps)), [None, Some((2, 2))]);
+    }
+
+    #[test]
+    fn only_a_busy_leader_gathers_and_not_again_after_it_was_in_vain() {
+        let (mut queue, mut now) = (Queue::new(1, Instant::now()), Instant::now());
+        for (callers, come, waits) in [
+            (1, 1, false),
+            (15, 1, false),
+            (64, 64, false),
+            (500, GATHERED_MAX, false),
+            (64, 63, true),
+            (64, 1, false),
+            (16, 1, true),
+        ] {
+            queue.complete(Some(1), BUSY_SPACING);
+            let until = queue.gather(callers, now);
+            queue.pending.extend((0..come).map(|_| record(Vec::new())));
+            if waits {
+                assert!(queue.seal(now).is_none());
+                now += BUSY_SPACING;
+                assert_eq!(until, Some(now));
+            }
+            assert_eq!(queue.seal(now).unwrap().1.len(), come);
+        }
     }
 }

@@ -28,10 +28,12 @@ pub(crate) struct Recent(Mutex<Window>);
 
 #[derive(Debug)]
 struct Window {
-    /// By the first half of their ids. Whoever finds one compares the leaf.
+    /// What each leaf says of its operation, oldest first, with the reading of `clock` then. An operation is
+    /// known by the first half of its id: whoever finds one compares the leaf.
+    order: VecDeque<(u64, Fate, u64)>,
+    /// Of so many of those. Only a leader asks, so followers build none.
+    indexed: usize,
     fates: HashMap<u64, Fate>,
-    /// The operations by their first leaf, oldest first, each with the reading of `clock` then.
-    order: VecDeque<(u64, u64)>,
     /// Milliseconds as [`Stamp::step`] counts them, and the time of the last leaf.
     clock: (u64, u64),
     /// Since when leaves of the window may be missing: after a start, and after a snapshot.
@@ -40,14 +42,23 @@ struct Window {
 
 impl Default for Recent {
     fn default() -> Self {
-        let (fates, order, clock) = Default::default();
-        Self(Mutex::new(Window { fates, order, clock, gap: Some(Instant::now()) }))
+        let (order, indexed, fates, clock) = Default::default();
+        Self(Mutex::new(Window { order, indexed, fates, clock, gap: Some(Instant::now()) }))
     }
 }
 
 impl Recent {
     pub(crate) fn fate(&self, operation: OperationId) -> Fate {
-        self.window().fates.get(&half(operation.0)).copied().unwrap_or_default()
+        let Window { order, indexed, fates, .. } = &mut *self.window();
+        for (operation, told, _) in order.range(*indexed..) {
+            let fate = fates.entry(*operation).or_default();
+            *fate = Fate {
+                attempt: fate.attempt.max(told.attempt),
+                released: fate.released.max(told.released),
+            };
+        }
+        *indexed = order.len();
+        fates.get(&half(operation.0)).copied().unwrap_or_default()
     }
 
     /// After the length of the window nobody repeats an operation of the gap any more.
@@ -106,21 +117,20 @@ impl Window {
     fn note(&mut self, index: u64, stamp: &Stamp) {
         let is_released = stamp.outcome == Outcome::Released;
         if is_released || (stamp.attempt > 1 && stamp.outcome != Outcome::Superseded) {
-            let operation = half(stamp.operation);
-            let fate = self.fates.entry(operation).or_insert_with(|| {
-                self.order.push_back((operation, self.clock.0));
-                Fate::default()
-            });
-            fate.attempt = fate.attempt.max(stamp.attempt);
-            fate.released = fate.released.max(if is_released { index } else { 0 });
+            let fate =
+                Fate { attempt: stamp.attempt, released: if is_released { index } else { 0 } };
+            self.order.push_back((half(stamp.operation), fate, self.clock.0));
         }
     }
 
     fn forget(&mut self) {
-        while let Some((operation, _)) =
-            self.order.pop_front_if(|(_, at)| *at + Stamp::WINDOW < self.clock.0)
+        while let Some((operation, ..)) =
+            self.order.pop_front_if(|(.., at)| *at + Stamp::WINDOW < self.clock.0)
         {
-            self.fates.remove(&operation);
+            if self.indexed > 0 {
+                self.indexed -= 1;
+                self.fates.remove(&operation);
+            }
         }
         if self.order.capacity() > 8 * self.order.len().max(1_024) {
             self.order.shrink_to_fit();

@@ -8,7 +8,7 @@ use domain::{Command, Intent, MAX_JUMP, Principal, ReceiptOf, Uses, Verdict, Ver
 use raft_store::Replica;
 use terms::{NodeId, OperationId, Time};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, oneshot};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::batch::{Queue, Record};
 use crate::metrics::{COMMIT_SECONDS, IN_FLIGHT, PENDING, RECORDS};
@@ -211,6 +211,7 @@ impl Release {
             COMMIT_SECONDS.record(began.elapsed());
             RECORDS.add(waiters.len() as u64);
         }
+        let mut gathers_until = None;
         {
             let mut queue = self.queue();
             if queue.term == term {
@@ -218,6 +219,8 @@ impl Release {
                     verdicts.as_ref().ok().map(|verdicts| verdicts.first),
                     began.elapsed(),
                 );
+                let callers = queue.in_hand.len();
+                gathers_until = queue.gather(callers, Instant::now());
                 for waiting in waiters.iter().flatten() {
                     queue.in_hand.remove(&waiting.operation);
                 }
@@ -231,6 +234,10 @@ impl Release {
             if let Err(unread) = tell.send(told.map_err(Error::clone)) {
                 self.lose(releases, &unread);
             }
+        }
+        if let Some(until) = gathers_until {
+            sleep_until(until).await;
+            self.launch(self.queue());
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
-use audit::{Leaf, Stamp};
+use audit::{LeafOf, Stamp, Who};
 use raft_store::{AuditFiles, Unheld};
 use serde::{Deserialize, Serialize};
 
@@ -49,21 +49,21 @@ impl Summary {
     fn read(&mut self, files: &AuditFiles, end: u64) -> Result<(), Unheld> {
         for stretch in files.stretches(self.leaves.end..end) {
             for (index, bytes) in stretch?.leaves() {
-                let leaf = Leaf::parse(bytes).map_err(|_| Unheld::Foreign(index))?;
+                let leaf = LeafOf::<&str>::parse(bytes).map_err(|_| Unheld::Foreign(index))?;
                 let at = leaf.stamp.at;
                 let (first, last) = if self.leaves.is_empty() { (at, at) } else { self.times };
                 self.length += Stamp::step(last, at);
                 (self.times, self.leaves.end) = ((first, at), index + 1);
                 self.renounced.extend(leaf.renounces());
-                self.words.extend(
-                    [&*leaf.who.to_string(), &leaf.action, leaf.stamp.outcome.as_str()].map(hash),
-                );
+                let who = if let Who::Token(id) = leaf.who {
+                    hash_of_id("token:", id)
+                } else {
+                    hash(&leaf.who.to_string())
+                };
+                self.words.extend([who, hash(leaf.action), hash(leaf.stamp.outcome.as_str())]);
                 for key in &leaf.keys {
                     self.words.extend(
-                        key.id
-                            .map(|id| hash(&hex::encode(id)))
-                            .into_iter()
-                            .chain([hash(&key.name)]),
+                        key.id.map(|id| hash_of_id("", id)).into_iter().chain([hash(key.name)]),
                     );
                 }
             }
@@ -78,5 +78,16 @@ impl Summary {
 
 /// FNV-1a. A collision only has a segment read in vain.
 fn hash(word: &str) -> u32 {
-    word.bytes().fold(0x811c_9dc5, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193))
+    word.bytes().fold(0x811c_9dc5, mix)
+}
+
+/// That of the id as a search spells it.
+fn hash_of_id(prefix: &str, id: [u8; 16]) -> u32 {
+    let mut digits = [0; 32];
+    hex::encode_to_slice(id, &mut digits).expect("there are two digits for each byte");
+    digits.into_iter().fold(hash(prefix), mix)
+}
+
+fn mix(hash: u32, byte: u8) -> u32 {
+    (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
 }

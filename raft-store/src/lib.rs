@@ -48,6 +48,7 @@ mod messages;
 mod metrics;
 mod network;
 mod note;
+mod piggyback;
 mod promises;
 mod raft;
 mod readiness;

@@ -10,11 +10,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
+use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AnyError, OptionalSend};
 use peers::{CallError, Lane, Pace, Peers, Refusal};
@@ -33,6 +34,7 @@ use crate::files::Stream;
 use crate::files::in_background;
 use crate::messages::{Message, SnapshotHeader};
 use crate::metrics::{FENCED_MEMBERS, SNAPSHOT_SENDS};
+use crate::piggyback;
 use crate::promises::Promises;
 use crate::snapshots::{Built, SnapshotDirectory, SnapshotFile};
 use crate::successor::Successor;
@@ -229,6 +231,20 @@ impl RaftNetworkV2<TypeConfig> for Connection {
             (AppendEntriesResponse::Conflict, _) => {}
         }
         Ok(answer)
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, CallResult<BoxStream<'s, CallResult<StreamAppendResult<TypeConfig>>>>>
+    where
+        S: futures_util::Stream<Item = AppendEntriesRequest<TypeConfig>>
+            + OptionalSend
+            + Unpin
+            + 'static,
+    {
+        stream_append_sequential(self, Box::pin(piggyback::commits(input)), option)
     }
 
     async fn vote(

@@ -45,9 +45,9 @@ impl Survivor {
             decide(&store, entries, config.format_max).map_err(io::Error::other)
         };
         let decided = read().map_err(OpenError::io(&config.dir))?;
-        if let Some((level, leaves)) = &decided.leaves {
+        if let Some((head, leaves)) = &decided.leaves {
             // In memory only.
-            store.leaves().append(*level, leaves);
+            store.leaves().append(head, leaves);
         }
         let known: Option<LogId> =
             log.state().committed.and_then(|committed| decode(&committed).ok());

@@ -263,9 +263,13 @@ impl Log {
             return done(Err(error));
         }
         let operation = decide(&mut state, done);
+        // The marker is written with the next batch anyway.
+        let is_work = !matches!(operation, Operation::Committed(_));
         state.queue.push_back(operation);
         drop(state);
-        self.0.shared.wake();
+        if is_work {
+            self.0.shared.wake();
+        }
     }
 
     fn holds(&self, index: u64, id: u64) -> bool {

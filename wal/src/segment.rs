@@ -20,6 +20,8 @@ const PAGE: u64 = 4096;
 /// After a failure, for example on a full disk, wait this long before preparing a spare again.
 const TRY_AGAIN: Duration = Duration::from_secs(1);
 const CHUNK_BYTES_MAX: u64 = 1 << 20;
+/// Linux caches one write as one folio, and walks all its blocks for each later write and sync in it.
+const ZEROS_BYTES_MAX: u64 = 64 << 10;
 
 #[derive(Debug)]
 pub(crate) struct Segment {
@@ -189,7 +191,7 @@ impl SegmentPool {
 }
 
 fn write_zeros(file: &dyn DataFile, from: u64, upto: u64) -> io::Result<()> {
-    let zeros = vec![0; usize::try_from((upto - from).min(CHUNK_BYTES_MAX)).expect("a MiB fits")];
+    let zeros = vec![0; usize::try_from((upto - from).min(ZEROS_BYTES_MAX)).expect("a MiB fits")];
     let mut at = from;
     while at < upto {
         let count = usize::try_from((upto - at).min(zeros.len() as u64)).expect("a MiB fits");

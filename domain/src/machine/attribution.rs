@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use audit::Leaf;
+use audit::{LeafOf, Text};
 use serde::{Deserialize, Serialize};
 use terms::{Action, NodeId, TokenRole};
 
@@ -20,11 +20,13 @@ pub struct Attribution {
 }
 
 impl Attribution {
-    pub(crate) fn fill(&self, leaf: &mut Leaf) {
-        self.action.recorded().clone_into(&mut leaf.action);
-        leaf.request_id.clone_from(&self.request_id);
+    pub(crate) fn fill<'t>(&'t self, leaf: &mut LeafOf<impl Text<'t>>) {
+        (leaf.action, leaf.request_id) =
+            (self.action.recorded().into(), self.request_id.as_str().into());
         (leaf.stamp.attempt, leaf.edge, leaf.source) = (self.attempt, self.edge.0, self.source);
-        leaf.details.extend_from_slice(&self.details);
+        leaf.details.extend(
+            self.details.iter().map(|(name, value)| (name.as_str().into(), value.as_str().into())),
+        );
     }
 }
 

@@ -1,7 +1,7 @@
 //! How a leaf gets into the tree. Its time and its place in the Raft log are set here, so that no proposer
 //! can choose them.
 
-use audit::{Leaf, Stamp};
+use audit::{Leaf, LeafOf, Stamp, Text};
 use terms::Span;
 
 use super::{place as at, view};
@@ -10,7 +10,7 @@ use crate::members;
 
 impl<R: Records> Applying<'_, R> {
     /// Returns the index of the leaf; `None` while there is no log.
-    pub(crate) fn append(&mut self, mut leaf: Leaf) -> Option<u64> {
+    pub(crate) fn append<'t>(&mut self, mut leaf: LeafOf<impl Text<'t>>) -> Option<u64> {
         let head = self.head.as_mut()?;
         // A rejected command has a time, but does not move the clock.
         head.end.at = head.end.at.max(self.now);

@@ -3,7 +3,7 @@
 //! Every replica must write the same bytes, whichever release it runs. So nothing here uses `Debug` or a
 //! message for people, and a golden file holds the leaves of a whole life.
 
-use audit::{KeyUse, Leaf, Outcome};
+use audit::{KeyUseOf, Leaf, Outcome, Text};
 use terms::{KeyName, Label, Namespace, Retention, Span, Version};
 
 use crate::access::{self, AccessChange};
@@ -54,20 +54,20 @@ impl<R: Records> Applying<'_, R> {
     }
 
     /// A key as a leaf names it; with its primary version where none is given.
-    pub(crate) fn key_named(
+    pub(crate) fn key_named<'t, T: Text<'t>>(
         &self,
         namespace: &Namespace,
-        name: &str,
+        name: &'t str,
         version: Option<Version>,
-    ) -> Result<KeyUse, Broken> {
+    ) -> Result<KeyUseOf<T>, Broken> {
         let key = keys::view::key(&self.draft, namespace, name)?;
         let version =
             version.or(key.as_ref().map(|key| key.primary)).map_or(0, |version| version.0);
-        Ok(KeyUse {
+        Ok(KeyUseOf {
             id: key.map(|key| key.id.0),
-            name: name.to_owned(),
+            name: name.into(),
             version,
-            ..KeyUse::default()
+            ..KeyUseOf::default()
         })
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
-use audit::{KeyUse, Leaf, Outcome, Stamp};
+use audit::{KeyUseOf, Leaf, LeafOf, Outcome, Stamp};
 use terms::{KeyId, Span, Version};
 
 use super::anchor::Anchor;
@@ -23,6 +23,7 @@ type Counts = BTreeMap<(KeyId, Version), Usage>;
 /// A basis, compared with the state.
 struct Judged<'a> {
     basis: &'a Basis,
+    roles: u8,
     /// The kind of what has changed since.
     moved: Option<&'static str>,
     keys: BTreeMap<KeyId, (&'a str, u64)>,
@@ -90,7 +91,13 @@ impl<R: Records> Applying<'_, R> {
 
     fn judge<'b>(&self, basis: &'b Basis) -> Result<Judged<'b>, Broken> {
         let moved = basis.valid_until.is_some_and(|end| end <= self.now).then_some("expired");
-        let mut judged = Judged { basis, moved, keys: BTreeMap::new(), versions: BTreeMap::new() };
+        let mut judged = Judged {
+            basis,
+            roles: role_bits(&basis.roles),
+            moved,
+            keys: BTreeMap::new(),
+            versions: BTreeMap::new(),
+        };
         for anchor in &basis.anchors {
             if judged.moved.is_none() && !anchor.holds(&self.draft)? {
                 judged.moved = Some(anchor.what());
@@ -133,26 +140,26 @@ impl<R: Records> Applying<'_, R> {
         Ok(true)
     }
 
-    fn leaf_of(
+    fn leaf_of<'t>(
         &self,
-        one: &Use,
-        judged: &Judged<'_>,
+        one: &'t Use,
+        judged: &Judged<'t>,
         outcome: Outcome,
-        reason: &str,
-    ) -> Result<Leaf, Broken> {
+        reason: &'t str,
+    ) -> Result<LeafOf<&'t str>, Broken> {
         let basis = judged.basis;
-        let mut leaf = Leaf {
+        let mut leaf = LeafOf {
             stamp: Stamp { operation: one.operation.0, outcome, ..Stamp::default() },
-            reason: reason.to_owned(),
+            reason,
             who: basis.by.who(),
-            roles: role_bits(&basis.roles),
-            namespace: basis.namespace.as_str().to_owned(),
+            roles: judged.roles,
+            namespace: basis.namespace.as_str(),
             keys: judged.keys_of(one, outcome),
             rests_on: basis.anchors.iter().filter_map(Anchor::listed).collect(),
             aad: one.aad,
             age: one.decided_at.map_or(0, |at| self.now.0.saturating_sub(at.0)),
             again: one.again,
-            ..Leaf::default()
+            ..LeafOf::default()
         };
         if let Some(name) = basis.key.as_ref().filter(|_| leaf.keys.is_empty()) {
             leaf.keys.push(self.key_named(&basis.namespace, name, Some(Version(0)))?);
@@ -162,16 +169,16 @@ impl<R: Records> Applying<'_, R> {
     }
 }
 
-impl Judged<'_> {
+impl<'a> Judged<'a> {
     /// The versions that were used. Where none was, those that were looked at, or their keys. A `released`
     /// leaf thus never names a key that refused its items.
-    fn keys_of(&self, one: &Use, outcome: Outcome) -> Vec<KeyUse> {
+    fn keys_of(&self, one: &Use, outcome: Outcome) -> Vec<KeyUseOf<&'a str>> {
         let named = |key: KeyId, version: Version, items, failed| {
             let (name, revision) = self.keys.get(&key).copied().unwrap_or_default();
             let version_revision = self.versions.get(&(key, version)).copied().unwrap_or(0);
-            KeyUse {
+            KeyUseOf {
                 id: Some(key.0),
-                name: name.to_owned(),
+                name,
                 version: version.0,
                 items,
                 failed,

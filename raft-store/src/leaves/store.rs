@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use audit::{Hash, Subtree, bundle};
-use domain::{Records, view};
+use domain::{AuditHead, Records, view};
 use wal::Files;
 
 use super::frame::BODY_MAX;
@@ -62,13 +62,10 @@ impl LeafStore {
     }
 
     /// Returns the index of the first, and the bytes that were appended since the start, before and after.
-    pub(crate) fn append(&self, level: u32, leaves: &[Vec<u8>]) -> (u64, Range<u64>) {
+    pub(crate) fn append(&self, head: &AuditHead, leaves: &[Vec<u8>]) -> (u64, Range<u64>) {
         let mut tail = self.tail();
         let (first, before) = (tail.size, tail.bytes);
-        tail.level = level;
-        for leaf in leaves {
-            tail.push(leaf);
-        }
+        tail.extend(head, leaves);
         (first, before..tail.bytes)
     }
 

@@ -31,22 +31,33 @@ impl Tail {
         Self { level, size, tree, open, closed: VecDeque::new(), bytes: 0 }
     }
 
-    pub(super) fn push(&mut self, leaf: &[u8]) {
-        bundle::push(&mut self.open.bundle, leaf);
-        self.tree.push(leaf);
-        self.size += 1;
-        self.bytes += leaf.len() as u64;
-        // With segments of 65,536 a stretch is a tile.
-        if self.size.trailing_zeros() >= self.level / 2 || self.open.bundle.len() > BODY_MAX / 4 {
-            self.close();
+    /// `apply` has hashed the leaves into `head`. Only the end of a stretch among them has them hashed again.
+    pub(super) fn extend(&mut self, head: &AuditHead, leaves: &[Vec<u8>]) {
+        self.level = head.segment_level;
+        let mut hashed = 0;
+        for (count, leaf) in (1..).zip(leaves) {
+            bundle::push(&mut self.open.bundle, leaf);
+            self.size += 1;
+            self.bytes += leaf.len() as u64;
+            // With segments of 65,536 a stretch is a tile.
+            if self.size.trailing_zeros() >= self.level / 2 || self.open.bundle.len() > BODY_MAX / 4
+            {
+                for leaf in &leaves[hashed..count] {
+                    self.tree.push(leaf);
+                }
+                hashed = count;
+                self.close();
+            }
         }
+        self.tree = head.tree.below(self.level);
     }
 
     pub(super) fn close(&mut self) {
         if self.open.first < self.size {
             let after = self.tree.root();
             self.tree = self.tree.below(self.level);
-            let next = Stretch { first: self.size, before: self.tree.clone(), bundle: Vec::new() };
+            let bundle = Vec::with_capacity(self.open.bundle.len() / 8 * 9);
+            let next = Stretch { first: self.size, before: self.tree.clone(), bundle };
             self.closed.push_back((Arc::new(std::mem::replace(&mut self.open, next)), after));
         }
     }

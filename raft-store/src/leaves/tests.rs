@@ -48,9 +48,13 @@ impl Scene {
         }
     }
 
-    fn write(&self, leaves: &[Vec<u8>]) -> LeafStore {
+    fn head(&self) -> domain::AuditHead {
+        domain::view::audit_head(&self.records).unwrap().unwrap()
+    }
+
+    fn write(&self, log: &Self) -> LeafStore {
         let store = LeafStore::open(&self.config, &Map::new(), Surplus::Cut).unwrap();
-        store.append(LEVEL, leaves);
+        store.append(&log.head(), &log.leaves);
         store.sync().unwrap();
         store
     }
@@ -88,10 +92,10 @@ fn files_that_are_ahead_of_the_state_go_on_from_its_size() {
     let whole = Scene::new("a", 38);
     for size in 1..38 {
         let earlier = Scene::new("a", size);
-        earlier.write(&whole.leaves);
+        earlier.write(&whole);
         let store = earlier.open();
         assert!(earlier.missing(&store).is_empty(), "cut to {size}");
-        assert_eq!(store.append(LEVEL, &whole.leaves[size..]).0, size as u64);
+        assert_eq!(store.append(&whole.head(), &whole.leaves[size..]).0, size as u64);
         store.sync().unwrap();
         assert!(
             whole
@@ -105,11 +109,11 @@ fn files_that_are_ahead_of_the_state_go_on_from_its_size() {
 #[test]
 fn a_changed_byte_costs_one_stretch_until_a_peer_repairs_it() {
     let (scene, peer) = (Scene::new("a", 26), Scene::new("a", 26));
-    let of_peer = peer.write(&peer.leaves);
+    let of_peer = peer.write(&peer);
     for name in ["0000000000000000.leaves", "0000000000000010.piece"] {
         let whole = fs::read(peer.config.audit_dir().join(name)).unwrap();
         for at in (0..whole.len()).step_by(13) {
-            scene.write(&scene.leaves);
+            scene.write(&scene);
             let mut damaged = whole.clone();
             damaged[at] ^= 1;
             fs::write(scene.config.audit_dir().join(name), damaged).unwrap();
@@ -126,8 +130,7 @@ fn a_changed_byte_costs_one_stretch_until_a_peer_repairs_it() {
 #[test]
 fn another_history_is_taken_neither_from_a_peer_nor_from_the_disk() {
     let (joiner, peer, liar) = (Scene::new("a", 26), Scene::new("a", 26), Scene::new("b", 26));
-    let (store, of_peer, of_liar) =
-        (joiner.open(), peer.write(&peer.leaves), liar.write(&liar.leaves));
+    let (store, of_peer, of_liar) = (joiner.open(), peer.write(&peer), liar.write(&liar));
     while let Some(last) = joiner.missing(&store).pop() {
         let good = peer.stretch(&of_peer, last).unwrap();
         let mut changed = good.clone();
@@ -142,6 +145,6 @@ fn another_history_is_taken_neither_from_a_peer_nor_from_the_disk() {
         }
         joiner.fill(&store, &good).unwrap();
     }
-    joiner.write(&liar.leaves);
+    joiner.write(&liar);
     assert_eq!(joiner.missing(&joiner.open()), (0..16).collect::<Vec<_>>());
 }

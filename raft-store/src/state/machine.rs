@@ -42,8 +42,8 @@ pub(crate) struct StateMachine {
 pub(crate) struct Decided {
     pub(crate) changes: Changes,
     pub(crate) note: Note,
-    /// With the level of their segments; `None` where there are none.
-    pub(crate) leaves: Option<(u32, Vec<Vec<u8>>)>,
+    /// With the head behind them; `None` where there are none.
+    pub(crate) leaves: Option<(domain::AuditHead, Vec<Vec<u8>>)>,
     /// The change of each entry; `None` where nothing was changed.
     applied: Vec<Option<Change>>,
     replies: Vec<Reply>,
@@ -76,8 +76,8 @@ impl StateMachine {
         self.await_log(last.log_id.index()).await?;
         let (entries, responders): (Vec<Entry>, Vec<_>) = batch.into_iter().unzip();
         let decided = decide(&self.store, entries, self.format_max).map_err(io::Error::other)?;
-        if let Some((level, leaves)) = &decided.leaves {
-            self.subscribers.appended(self.store.append(*level, leaves), leaves);
+        if let Some((head, leaves)) = &decided.leaves {
+            self.subscribers.appended(self.store.append(head, leaves), leaves);
         }
         self.store.commit(decided.changes, decided.note).map_err(io::Error::other)?;
         self.weight.add(decided.bytes);
@@ -146,7 +146,7 @@ pub(crate) fn decide(
             replies.push(Reply(Some(outcome), effects.recorded));
         }
         let head = if leaves.is_empty() { None } else { domain::view::audit_head(&records)? };
-        let leaves = head.map(|head| (head.segment_level, leaves));
+        let leaves = head.map(|head| (head, leaves));
         Ok(Decided { changes: records.into_changes(), note, leaves, applied, replies, bytes })
     })
 }

@@ -142,8 +142,8 @@ impl Store {
     }
 
     /// Comes before the commit of the same entries. Returns the index of the first leaf.
-    pub(crate) fn append(&self, segment_level: u32, leaves: &[Vec<u8>]) -> u64 {
-        let (first, bytes) = self.leaves.append(segment_level, leaves);
+    pub(crate) fn append(&self, head: &domain::AuditHead, leaves: &[Vec<u8>]) -> u64 {
+        let (first, bytes) = self.leaves.append(head, leaves);
         let passes = |every: u64| bytes.start / every < bytes.end / every;
         if passes(LEAVES_WRITTEN_BYTES) {
             self.ask_flusher(if passes(LEAVES_SYNCED_BYTES) {
