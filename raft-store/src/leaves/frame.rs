@@ -16,7 +16,7 @@ use super::stretch::Stretch;
 const MAGIC: &[u8; 8] = b"\xffSRAUD\xfe\x01";
 const HEADER_BYTES: usize = 100;
 /// Read at once in search of the next frame.
-const SEARCHED_BYTES: usize = 64 << 10;
+const SEARCHED_BYTES: usize = 4 << 10;
 pub(super) const BODY_MAX: usize = 1 << 20;
 
 /// The header of a frame, and its place.
@@ -47,21 +47,39 @@ impl Frame {
         Ok(Self { first, end, before, after, offset, body_bytes })
     }
 
-    /// All frames whose headers are whole.
+    /// All frames whose headers are whole, and that are not cut off.
     pub(super) fn scan(file: &dyn DataFile) -> io::Result<Vec<Self>> {
-        let (size, mut offset, mut frames) = (file.size()?, 0, Vec::new());
+        let (size, mut frames) = (file.size()?, Self::headers(file, 0)?);
+        frames.retain(|frame| frame.behind() <= size);
+        Ok(frames)
+    }
+
+    /// Where frames can be added, if those before `known` are whole. A scan would step over any that
+    /// lay where a frame that was cut off says that its body is.
+    pub(super) fn free_from(file: &dyn DataFile, known: u64) -> io::Result<u64> {
+        Ok(Self::headers(file, known)?
+            .iter()
+            .map(Self::behind)
+            .fold(file.size()?.max(known), u64::max))
+    }
+
+    fn headers(file: &dyn DataFile, mut offset: u64) -> io::Result<Vec<Self>> {
+        let (size, mut frames) = (file.size()?, Vec::new());
         while offset + HEADER_BYTES as u64 <= size {
             let mut header = [0; HEADER_BYTES];
-            file.read_exact_at(&mut header, offset)?;
-            if let Some(frame) = Self::parse(&header, offset).filter(|frame| frame.behind() <= size)
-            {
+            if file.read_exact_at(&mut header, offset).is_err() {
+                // A bad sector costs the frames in it.
+                offset = (offset + 1).next_multiple_of(SEARCHED_BYTES as u64);
+                continue;
+            }
+            if let Some(frame) = Self::parse(&header, offset) {
                 offset = frame.behind();
                 frames.push(frame);
                 continue;
             }
             let left = usize::try_from(size - offset - 1).unwrap_or(usize::MAX);
             let mut ahead = vec![0; left.min(SEARCHED_BYTES)];
-            file.read_exact_at(&mut ahead, offset + 1)?;
+            drop(file.read_exact_at(&mut ahead, offset + 1));
             let next = ahead.windows(MAGIC.len()).position(|bytes| bytes == MAGIC);
             offset += 1 + next.unwrap_or(ahead.len() - MAGIC.len()) as u64;
         }

@@ -226,7 +226,8 @@ impl Segments {
             }
             file => file?,
         };
-        let offset = file.size()?.next_multiple_of(BLOCK_BYTES);
+        let known = self.pieces.get(&segment).and_then(|it| it.0.iter().map(Frame::behind).max());
+        let offset = Frame::free_from(&*file, known.unwrap_or(0))?.next_multiple_of(BLOCK_BYTES);
         Ok((file, offset))
     }
 
