@@ -5,7 +5,8 @@ use std::time::Duration;
 use audit::{Outcome, Tile};
 use axum::body::Body;
 use decision::Error;
-use edge::{Edge, Found, Reader, Search, Services};
+use edge::asks::PruneAudit;
+use edge::{Edge, Found, Prune, Reader, Search, Services};
 use futures_util::stream;
 use terms::Action;
 use tokio::time::{Instant, sleep};
@@ -16,6 +17,7 @@ use crate::page;
 use crate::problem::{Problem, Refusal};
 use crate::reply::{Reply, Streamed};
 use crate::route::Parameter;
+use crate::settings::consent;
 
 pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
 
@@ -33,7 +35,7 @@ pub(crate) const WAIT: Parameter = Parameter {
 };
 pub(crate) const COSIGNED: Parameter = Parameter {
     words: &["true", "false"],
-    ..any("cosigned", "`true`: the newest that most members signed")
+    ..any("cosigned", "`true`: the newest that most members signed, with the lines of witnesses")
 };
 pub(crate) const SIZES: &[Parameter] = &[
     any("from", "The older size; 0 when absent"),
@@ -142,6 +144,17 @@ pub(crate) async fn tag(edge: Edge<Services>, call: Call) -> Answer {
     let wire::AuditText { text } = call.json()?;
     Reply::json(&wire::AuditTags {
         tags: edge.audit(&call.request, Action::TagText).await?.tags(&text)?,
+    })
+}
+
+pub(crate) async fn prune(edge: Edge<Services>, call: Call) -> Answer {
+    let wire::PruneAudit { before, archived_sha256, statement, signatures } = call.json()?;
+    let archived = archived_sha256.map(hex::FromHex::from_hex).transpose();
+    let archived = archived
+        .map_err(|_| Refusal::invalid("`archived_sha256` must be 64 hexadecimal digits"))?;
+    let prune = Prune { before, archived, consent: consent(statement, signatures)? };
+    Reply::changed(edge.ask(&call.request, &PruneAudit { prune }).await?, |minimum| {
+        Reply::json(&wire::AuditPruned { minimum })
     })
 }
 

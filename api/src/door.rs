@@ -306,8 +306,11 @@ impl<N: Node> Callers for Edge<N> {
         credential.is_ok_and(|credential| self.node().knows(&credential.shown()))
     }
 
+    fn count_stranger(&self, source: Option<IpAddr>) {
+        self.node().count_stranger(source);
+    }
+
     fn turn_away(&self, headers: &HeaderMap, problem: wire::Problem) -> Response {
-        self.node().count_stranger(None);
         let identity = Identity::of(headers, self.node().seams());
         Problem::of(problem)
             .reply(identity.text())

@@ -36,11 +36,13 @@ mod routes;
 mod serve;
 mod settings;
 mod single;
+mod sinks;
 mod status;
 mod sys;
 mod tokens;
 mod uses;
 mod versions;
+mod witnesses;
 
 pub use door::Options;
 pub use metrics::METRICS;

@@ -189,6 +189,7 @@ fn member(changed: Changed<Member>) -> Answer {
             format_max: None,
             recovery: None,
             leaving: None,
+            audit: None,
         })
     })
 }

@@ -24,8 +24,8 @@ use crate::problem::{Problem, Refusal};
 use crate::reply::{Reply, Streamed};
 use crate::route::{Route, delete, get, patch, post};
 use crate::{
-    audit_log, backup, cluster, keys, kits, members, openapi, page, pages, settings, status, sys,
-    tokens, uses, versions,
+    audit_log, backup, cluster, keys, kits, members, openapi, page, pages, settings, sinks, status,
+    sys, tokens, uses, versions, witnesses,
 };
 
 /// The API of one node: what it does itself, and what it takes to the leader.
@@ -125,6 +125,21 @@ pub(crate) fn table() -> Table<Services> {
             .answers::<wire::AuditSigners>(), audit_log::signers)
         .on(post("/v1/audit/tag", Action::TagText, "What a text looks like in records")
             .takes::<wire::AuditText>().answers::<wire::AuditTags>(), audit_log::tag)
+        .on(post("/v1/audit/prune", Action::PruneAudit, "Give up the oldest records")
+            .takes::<wire::PruneAudit>().answers::<wire::AuditPruned>(), audit_log::prune)
+        .on(post("/v1/audit/sinks", Action::CreateSink, "Send the audit log to a file, syslog, a webhook or an OTLP collector")
+            .takes::<wire::CreateSink>().creates::<wire::Sink>(), sinks::create)
+        .on(get("/v1/audit/sinks", Action::ListSinks, "List the sinks")
+            .query(&[page::SIZE, page::TOKEN]).answers::<wire::Sinks>(), sinks::list)
+        .on(get("/v1/audit/sinks/{id}", Action::ShowSink, "Show a sink")
+            .answers::<wire::Sink>(), sinks::show)
+        .on(patch("/v1/audit/sinks/{id}", Action::UpdateSink, "Change a sink, or its position")
+            .takes::<wire::UpdateSink>().answers::<wire::Sink>(), sinks::update)
+        .on(delete("/v1/audit/sinks/{id}", Action::DeleteSink, "Remove a sink"), sinks::delete)
+        .on(get("/v1/audit/witnesses", Action::ListWitnesses, "List the witnesses")
+            .answers::<wire::Witnesses>(), witnesses::list)
+        .on(patch("/v1/audit/witnesses", Action::UpdateWitnesses, "Replace the list of witnesses")
+            .takes::<wire::UpdateWitnesses>().answers::<wire::Witnesses>(), witnesses::update)
         // Keys
         .on(post("/v1/keys", Action::CreateKey, "Create a key")
             .takes::<wire::CreateKey>().creates::<wire::Key>(), keys::create)

@@ -206,7 +206,13 @@ impl Server {
         };
         let stream = match timeout(self.handshake_timeout, Box::pin(handshake)).await {
             Ok(Ok(stream)) => stream,
-            Ok(Err(error)) => return debug!(%error, "a TLS handshake failed"),
+            Ok(Err(error)) => {
+                // A balancer's probe connects and says nothing.
+                if error.kind() == std::io::ErrorKind::InvalidData {
+                    self.callers.count_stranger(source);
+                }
+                return debug!(%error, "a TLS handshake failed");
+            }
             Err(_) => return debug!("a TLS handshake took too long"),
         };
         let (_, session) = stream.get_ref();
@@ -269,6 +275,8 @@ impl Server {
         let in_lane = match guest.admit(&head, &*self.callers) {
             Ok(in_lane) => in_lane,
             Err(why) => {
+                self.callers
+                    .count_stranger(head.extensions.get::<Connection>().and_then(|end| end.source));
                 let answer = self.callers.turn_away(&head.headers, why.into());
                 guest.answered(answer.status());
                 return Either::Left(ready(Ok(

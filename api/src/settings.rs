@@ -7,7 +7,7 @@ use edge::asks::{ShowSettings, UpdateSettings};
 use edge::{ClusterSettings, ClusterSettingsPatch, Consent, Edge, Services};
 use terms::Span;
 use terms::host::{LISTED_MAX, canonical};
-use wire::Patch;
+use wire::{Bytes64, Patch};
 
 use crate::answer::Answer;
 use crate::call::Call;
@@ -45,16 +45,13 @@ fn rendered(
             retention: wire::AuditRetention(audit.retention),
             checkpoint_interval: wire::Span(audit.checkpoint_interval.0),
             cosign_interval: wire::Span(audit.cosign_interval.0),
+            witnesses_required: audit.witnesses_required,
         }),
     })
 }
 
 fn settings_patch(body: &wire::SettingsPatch) -> Result<ClusterSettingsPatch, Refusal> {
     let (default, kek) = (Settings::default(), KekPolicy::default());
-    if [&body.statement, &body.signatures].into_iter().flatten().any(|bytes| bytes.0.is_empty()) {
-        return Err(Refusal::invalid("`statement` and `signatures` are absent or not empty"));
-    }
-    let signed = body.statement.clone().zip(body.signatures.clone());
     Ok(ClusterSettingsPatch {
         settings: SettingsPatch {
             min_destruction_after: span(&body.min_destruction_after, default.min_destruction_after),
@@ -72,24 +69,40 @@ fn settings_patch(body: &wire::SettingsPatch) -> Result<ClusterSettingsPatch, Re
                 .transpose()?,
             development: patched(&body.development, false),
         },
-        audit: audit_patch(&body.audit)?,
-        consent: signed.map(|(statement, by)| Consent { statement: statement.0, signatures: by.0 }),
+        audit: audit_patch(&body.audit),
+        consent: consent(body.statement.clone(), body.signatures.clone())?,
     })
 }
 
-fn audit_patch(
-    patch: &Patch<wire::AuditSettingsPatch>,
-) -> Result<Option<domain::AuditSettingsPatch>, Refusal> {
-    match patch {
-        Patch::Keep => Ok(None),
-        Patch::Clear => Err(Refusal::invalid("`audit` is not reset as a whole: name its fields")),
-        Patch::Set(it) => Ok(Some(domain::AuditSettingsPatch {
-            counts_reads: it.reads.map(|reads| reads == wire::AuditReads::Counted),
-            retention: it.retention.map(|retention| retention.0),
-            checkpoint_interval: it.checkpoint_interval.map(render::span),
-            cosign_interval: it.cosign_interval.map(render::span),
-        })),
+pub(crate) fn consent(
+    statement: Option<Bytes64>,
+    signatures: Option<Bytes64>,
+) -> Result<Option<Consent>, Refusal> {
+    if statement.iter().chain(&signatures).any(Bytes64::is_empty) {
+        return Err(Refusal::invalid("`statement` and `signatures` are absent or not empty"));
     }
+    Ok(statement
+        .zip(signatures)
+        .map(|(statement, by)| Consent { statement: statement.0, signatures: by.0 }))
+}
+
+fn audit_patch(patch: &Patch<wire::AuditSettingsPatch>) -> Option<domain::AuditSettingsPatch> {
+    let cleared = wire::AuditSettingsPatch {
+        reads: Patch::Clear,
+        retention: Patch::Clear,
+        checkpoint_interval: Patch::Clear,
+        cosign_interval: Patch::Clear,
+        witnesses_required: Patch::Clear,
+    };
+    let (it, default) = (patched(patch, cleared)?, domain::AuditSettings::default());
+    Some(domain::AuditSettingsPatch {
+        counts_reads: patched(&it.reads, wire::AuditReads::Noted)
+            .map(|reads| reads == wire::AuditReads::Counted),
+        retention: patched(&it.retention, wire::AuditRetention(default.retention)).map(|it| it.0),
+        checkpoint_interval: span(&it.checkpoint_interval, default.checkpoint_interval),
+        cosign_interval: span(&it.cosign_interval, default.cosign_interval),
+        witnesses_required: patched(&it.witnesses_required, default.witnesses_required),
+    })
 }
 
 fn hosts(names: &[String]) -> Result<BTreeSet<String>, Refusal> {

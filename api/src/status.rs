@@ -46,7 +46,11 @@ fn rendered(status: ClusterStatus) -> wire::ClusterStatus {
             reason: waits.why,
         });
         let warnings = warnings.remove(&view.node).unwrap_or_default();
-        wire::NodeStatus { leaving, warnings, ..node(view, format_max, recovery) }
+        let audit = status.audit.as_ref().and_then(|audit| {
+            let missing: Vec<_> = audit.missing.get(&view.node)?.iter().map(Into::into).collect();
+            Some(wire::NodeAudit { complete: missing.is_empty(), from: audit.minimum, missing })
+        });
+        wire::NodeStatus { leaving, warnings, audit, ..node(view, format_max, recovery) }
     });
     wire::ClusterStatus {
         cluster_id: status.cluster.to_string(),
@@ -60,6 +64,9 @@ fn rendered(status: ClusterStatus) -> wire::ClusterStatus {
         kek: kek(status.kek),
         nodes: nodes.collect(),
         survives: wire::Survives { nodes: status.survives.nodes, zones: status.survives.zones },
+        audit_copies: status
+            .audit
+            .map(|audit| audit.missing.values().map(|holes| u32::from(holes.is_empty())).sum()),
         recovery_kits: status.kits.into_iter().map(kits::summary).collect(),
         succession: status.succession.map(succession),
         backups: status.backups.map(backups),
@@ -203,5 +210,6 @@ fn node(view: NodeView, format_max: Option<u16>, found: Option<NodeRecovery>) ->
         format_max: format_max.map(u32::from),
         recovery: found.map(recovery),
         leaving: None,
+        audit: None,
     }
 }

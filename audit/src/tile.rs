@@ -46,6 +46,16 @@ impl Tile {
         })
     }
 
+    /// The tile of a tree of this size that has the hash of a subtree, and its place in it.
+    pub fn with(subtree: Subtree, size: u64) -> (Self, usize) {
+        let index = subtree.index / Self::WIDTH;
+        let width = ((size >> subtree.level) - index * Self::WIDTH).min(Self::WIDTH);
+        (
+            Self { level: Some(subtree.level / HEIGHT), index, width },
+            subtree.index.to_le_bytes()[0].into(),
+        )
+    }
+
     /// The levels of hashes that a tree of this size has.
     pub fn levels(size: u64) -> Range<u32> {
         0..size.checked_ilog2().map_or(0, |bits| bits / HEIGHT + 1)

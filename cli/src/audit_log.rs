@@ -1,9 +1,12 @@
-//! `audit`: reads, exports and verifies the audit log.
+//! `audit`: reads, exports, verifies and prunes the audit log, and says who else gets it.
 
 mod export;
 mod header;
+mod prune;
 mod replay;
+mod sinks;
 mod verify;
+mod witnesses;
 
 use std::io::Write;
 use std::time::Duration;
@@ -45,6 +48,14 @@ pub enum Command {
     Export(export::Export),
     /// Check an export, without the cluster
     Verify(verify::Verify),
+    /// Give up the oldest records, on all nodes and for good
+    Prune(prune::Prune),
+    /// Send the log to a file, syslog, a webhook or an OpenTelemetry collector
+    #[command(subcommand)]
+    Sinks(sinks::Command),
+    /// Have the log cosigned from outside of the cluster
+    #[command(subcommand)]
+    Witnesses(witnesses::Command),
 }
 
 #[derive(Args, Debug)]
@@ -111,6 +122,9 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         }
         Command::Export(export) => export.run(&client()?).await,
         Command::Verify(verify) => verify.run(global),
+        Command::Prune(prune) => prune.run(&client()?, global).await,
+        Command::Sinks(command) => command.run(&client()?, global).await,
+        Command::Witnesses(command) => command.run(&client()?, global).await,
     }
 }
 
@@ -171,7 +185,26 @@ fn status(log: &AuditStatus) -> Page {
             leaves => format!("\nnode {} lacks {leaves} leaves", node.id),
         }
     });
-    facts([
+    let failing = |failure: &Option<String>| {
+        failure.as_ref().map(|why| format!("; fails on {why}")).unwrap_or_default()
+    };
+    let sinks = log
+        .sinks
+        .iter()
+        .map(|it| ("sink", format!("{} is {} behind{}", it.id, it.lag, failing(&it.failure))));
+    let witnesses = log.witnesses.iter().map(|it| {
+        (
+            "witness",
+            format!(
+                "{} cosigned {} at {}{}",
+                it.name,
+                it.size,
+                or_dash(it.at),
+                failing(&it.failure)
+            ),
+        )
+    });
+    let own = [
         ("origin", log.origin.clone()),
         (
             "state",
@@ -181,7 +214,8 @@ fn status(log: &AuditStatus) -> Page {
         ("checkpoint", format!("{} at {}", log.checkpoint_size, or_dash(log.checkpoint_at))),
         ("copies", format!("{} of {}{}", log.copies, log.nodes.len(), lacking.collect::<String>())),
         ("log key", log.log_key.clone()),
-    ])
+    ];
+    facts(own.into_iter().chain(sinks).chain(witnesses))
 }
 
 fn entry(it: &AuditEntry) -> Page {

@@ -1,19 +1,57 @@
-//! The operators' signatures under a change that loosens the settings.
+//! The operators' signatures under what no token alone may do.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
+use clap::{Args, ValueHint};
 use client::Client;
 use crypto::sign::OperatorKey;
 use serde::{Deserialize, Serialize};
 use terms::{ClusterId, Lineage, Span, Time};
 use trust::signature::SETTINGS;
 use trust::{Loosening, SettingsStatement};
-use wire::{Bytes64, Patch, SettingsPatch};
+use wire::{Bytes64, Code, Patch, SettingsPatch};
 
+use crate::output::notice;
 use crate::{Failure, kit, target};
 
 /// An hour less than a cluster takes, for clocks that differ.
 const VALID: Span = Span(SettingsStatement::VALID_MAX.0 - Span::from_hours(1).0);
+
+#[derive(Args, Debug)]
+pub(crate) struct Signers {
+    /// An operator's private key, for a change that needs signatures; repeat it for each one who signs here
+    #[arg(
+        long = "operator-key",
+        env = "STRONGROOM_OPERATOR_KEY",
+        hide_env_values = true,
+        allow_hyphen_values = true,
+        value_name = "FILE",
+        value_hint = ValueHint::FilePath
+    )]
+    pub(crate) operator_keys: Vec<PathBuf>,
+    /// Collect signatures in this file, for operators on several machines; they have 23 hours
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "operator_keys")]
+    pub(crate) change: Option<PathBuf>,
+}
+
+impl Signers {
+    /// Whether signatures may help. Only then are the keys read.
+    pub(crate) fn may_overcome(&self, refusal: &client::Error) -> bool {
+        refusal.code() == Some(Code::Forbidden) && !self.operator_keys.is_empty()
+    }
+
+    /// Says how to go on if the signatures were too few.
+    pub(crate) fn advise(&self, refusal: &client::Error) {
+        match &self.change {
+            _ if !self.may_overcome(refusal) => {}
+            Some(file) => notice(format!(
+                "signed in {}; further operators run the same command with this file",
+                file.display()
+            )),
+            None => notice("operators on other machines can add their signatures: see `--change`"),
+        }
+    }
+}
 
 /// As a file it goes from one operator's machine to the next.
 #[derive(Debug, Deserialize, Serialize)]
@@ -30,7 +68,19 @@ pub async fn sign(
     keys: &[OperatorKey],
     file: Option<&Path>,
 ) -> Result<SettingsPatch, Failure> {
-    let wanted = statement(client, &patch).await?;
+    let (statement, signatures) =
+        allow(client, loosened(client, &patch).await?, keys, file).await?;
+    Ok(SettingsPatch { statement: Some(statement), signatures: Some(signatures), ..patch })
+}
+
+/// The statement that allows this, and the signatures under it.
+pub(crate) async fn allow(
+    client: &Client,
+    allows: Vec<Loosening>,
+    keys: &[OperatorKey],
+    file: Option<&Path>,
+) -> Result<(Bytes64, Bytes64), Failure> {
+    let wanted = statement(client, allows).await?;
     let Signed { statement, mut signatures } = match file.filter(|file| file.exists()) {
         Some(file) => read(file, &wanted)?,
         None => Signed { statement: Bytes64(trust::encode(&wanted)), signatures: Vec::new() },
@@ -53,11 +103,11 @@ pub async fn sign(
         target::replace(file, &serde_json::to_vec_pretty(&signed).map_err(Failure::local)?)?;
     }
     let signatures = Bytes64(signed.signatures.into_iter().flat_map(|one| one.0).collect());
-    Ok(SettingsPatch { statement: Some(signed.statement), signatures: Some(signatures), ..patch })
+    Ok((signed.statement, signatures))
 }
 
-async fn statement(client: &Client, patch: &SettingsPatch) -> Result<SettingsStatement, Failure> {
-    let (cluster, in_force) = (client.cluster().await?, client.settings().await?);
+async fn loosened(client: &Client, patch: &SettingsPatch) -> Result<Vec<Loosening>, Failure> {
+    let in_force = client.settings().await?;
     let wait =
         if let Patch::Set(wait) = patch.min_destruction_after { Some(Span(wait.0)) } else { None };
     let mut allows = Loosening::of(
@@ -66,9 +116,16 @@ async fn statement(client: &Client, patch: &SettingsPatch) -> Result<SettingsSta
         Some(patch.development == Patch::Set(true)),
     );
     if let (Some(in_force), Patch::Set(wanted)) = (in_force.audit, &patch.audit) {
-        allows
-            .extend(Loosening::of_retention(in_force.retention.0, wanted.retention.map(|it| it.0)));
+        allows.extend(Loosening::of_retention(
+            in_force.retention.0,
+            wanted.retention.value().map(|it| it.0),
+        ));
     }
+    Ok(allows)
+}
+
+async fn statement(client: &Client, allows: Vec<Loosening>) -> Result<SettingsStatement, Failure> {
+    let cluster = client.cluster().await?;
     let strange = || Failure::local("the server's ids are not 32 hexadecimal digits");
     Ok(SettingsStatement {
         lineage: Lineage::parse(&cluster.lineage_id).ok_or_else(strange)?,

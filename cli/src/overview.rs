@@ -44,6 +44,11 @@ fn summary(cluster: &ClusterStatus) -> Page {
         ("recovery kits", kits(&cluster.recovery_kits)),
         ("survives", survives(cluster.survives)),
     ];
+    all.extend(
+        cluster
+            .audit_copies
+            .map(|copies| ("audit log", format!("complete on {}", count(copies, "node")))),
+    );
     all.extend(cluster.age.map(|age| ("last heard from a leader", format!("{age} ago"))));
     all.extend(cluster.succession.as_ref().map(|before| ("succession", succession(before))));
     let backups = cluster.backups.as_ref().map(|known| backups(known, cluster));

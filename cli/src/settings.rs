@@ -1,13 +1,11 @@
 //! `cluster settings`: shows and changes the settings of a cluster.
 
-use std::path::PathBuf;
-
-use clap::{Args, ValueHint};
+use clap::Args;
 use client::Client;
-use wire::{Code, Patch, Settings, SettingsPatch, Span};
+use wire::{Patch, Settings, SettingsPatch, Span};
 
 use crate::kit::operator_keys;
-use crate::output::{facts, notice};
+use crate::output::facts;
 use crate::page::Page;
 use crate::{Failure, Global, consent};
 
@@ -45,25 +43,17 @@ pub struct SetSettings {
     /// Whether each read gets a record (`noted`), or one a minute counts them (`counted`)
     #[arg(long, value_name = "HOW")]
     audit_reads: Option<wire::AuditReads>,
-    /// An operator's private key, for a change that needs signatures; repeat it for each one who signs here
-    #[arg(
-        long = "operator-key",
-        env = "STRONGROOM_OPERATOR_KEY",
-        hide_env_values = true,
-        allow_hyphen_values = true,
-        value_name = "FILE",
-        value_hint = ValueHint::FilePath
-    )]
-    operator_keys: Vec<PathBuf>,
-    /// Collect signatures in this file, for operators on several machines; they have 23 hours
-    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "operator_keys")]
-    change: Option<PathBuf>,
+    /// The audit log is degraded when fewer witnesses have cosigned it in the last hour
+    #[arg(long, value_name = "NUMBER")]
+    audit_witnesses_required: Option<u32>,
+    #[command(flatten)]
+    signers: consent::Signers,
 }
 
 impl SetSettings {
     /// Changes the settings that are given, and shows all.
     pub(crate) async fn run(&self, client: &Client, global: &Global) -> Result<(), Failure> {
-        if self.change.is_some() && !self.may_loosen() {
+        if self.signers.change.is_some() && !self.may_loosen() {
             return Err(Failure::local(
                 "nothing is signed: with `--change` each operator names the setting and its value",
             ));
@@ -88,30 +78,16 @@ impl SetSettings {
         global.show(&settings, table)
     }
 
-    /// The keys are read only if the cluster asks for signatures.
     async fn update(&self, client: &Client, patch: SettingsPatch) -> Result<Settings, Failure> {
         match client.update_settings(&patch).await {
-            Err(client::Error::Problem(problem))
-                if problem.code == Code::Forbidden
-                    && self.may_loosen()
-                    && !self.operator_keys.is_empty() =>
-            {
-                let keys = operator_keys(&self.operator_keys)?;
-                let signed = consent::sign(client, patch, &keys, self.change.as_deref()).await?;
-                let updated = client.update_settings(&signed).await;
-                if updated.as_ref().is_err_and(|error| error.code() == Some(Code::Forbidden)) {
-                    notice(match &self.change {
-                        Some(file) => format!(
-                            "signed in {}; further operators run the same command with this file",
-                            file.display()
-                        ),
-                        None => {
-                            "operators on other machines can add their signatures: see `--change`"
-                                .to_owned()
-                        }
-                    });
-                }
-                Ok(updated?)
+            Err(refusal) if self.may_loosen() && self.signers.may_overcome(&refusal) => {
+                let keys = operator_keys(&self.signers.operator_keys)?;
+                let signed =
+                    consent::sign(client, patch, &keys, self.signers.change.as_deref()).await?;
+                Ok(client
+                    .update_settings(&signed)
+                    .await
+                    .inspect_err(|it| self.signers.advise(it))?)
             }
             updated => Ok(updated?),
         }
@@ -126,9 +102,10 @@ impl SetSettings {
     fn patch(&self) -> SettingsPatch {
         let none = wire::AuditSettingsPatch::default();
         let audit = wire::AuditSettingsPatch {
-            retention: self.audit_retention,
-            reads: self.audit_reads,
-            ..none
+            retention: self.audit_retention.into(),
+            reads: self.audit_reads.into(),
+            witnesses_required: self.audit_witnesses_required.into(),
+            ..none.clone()
         };
         SettingsPatch {
             audit: if audit == none { Patch::Keep } else { Patch::Set(audit) },
@@ -161,7 +138,11 @@ fn table(settings: &Settings) -> Page {
         ]
         .into_iter()
         .chain(settings.audit.iter().flat_map(|it| {
-            [("audit.retention", it.retention.into()), ("audit.reads", it.reads.to_string())]
+            [
+                ("audit.retention", it.retention.into()),
+                ("audit.reads", it.reads.to_string()),
+                ("audit.witnesses_required", it.witnesses_required.to_string()),
+            ]
         })),
     )
 }

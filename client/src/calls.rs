@@ -8,6 +8,7 @@ mod backups;
 mod cluster;
 mod joins;
 mod keys;
+mod sinks;
 mod tokens;
 mod trust;
 mod uses;
@@ -77,6 +78,14 @@ impl Client {
     /// A change whose answer has no content of interest.
     async fn do_it<B: serde::Serialize>(&self, path: &str, body: Option<&B>) -> Result<(), Error> {
         self.change::<B, IgnoredAny>(path, body).await.map(drop)
+    }
+
+    async fn patch<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl serde::Serialize,
+    ) -> Result<T, Error> {
+        Ok(self.call(self.changing(Method::PATCH, path)?.json(body)?).await?.value)
     }
 
     async fn delete(&self, path: &str) -> Result<(), Error> {

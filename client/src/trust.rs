@@ -3,20 +3,14 @@
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use files::{Refused, pem};
+use files::Refused;
+use files::pem::{self, SSL_CERT_FILE, SYSTEM_ROOTS};
 use rustls::RootCertStore;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use zeroize::Zeroizing;
 
 use crate::Error;
-
-/// Where systems keep the certificates of public authorities.
-const SYSTEM_ROOTS: [&str; 3] =
-    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
-
-/// Names another list than the system's: OpenSSL and most programs read it.
-const SSL_CERT_FILE: &str = "SSL_CERT_FILE";
 
 /// Certificates that have to be valid, one and all.
 pub(crate) fn named_roots(ca: &[u8]) -> Result<RootCertStore, Error> {

@@ -50,7 +50,7 @@ mod whereabouts;
 pub use raft_store::{RecoveryPath, Storage, StorageState};
 
 pub use answering::Answering;
-pub use backup::{Backup, BackupView, Backups, Schedule};
+pub use backup::{Archive, Backup, BackupView, Backups, Schedule};
 pub use ca::{
     ApiProbe, Authorities, AuthorityView, CertificateOptions, Certificates, Issued, Naming,
 };

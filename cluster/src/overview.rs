@@ -64,6 +64,9 @@ pub struct ClusterStatus {
     pub exposures: Vec<ExposureView>,
     /// `None` where a person founded the cluster.
     pub installation: Option<InstallationStatus>,
+    /// Another service knows it.
+    #[serde(default)]
+    pub audit: Option<domain::AuditCopies>,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -144,6 +147,7 @@ impl Overview {
             kits,
             backups,
             installation: self.unattended.status()?,
+            audit: None,
             succession: found.succession.clone(),
             exposures: found.exposures.clone(),
             kek: found.kek(&keeps, last_backup),

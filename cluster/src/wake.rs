@@ -30,6 +30,8 @@ impl Subscriber for Wake {
             Change::Key(_)
             | Change::Audit(_)
             | Change::Use(_)
+            | Change::Sink(_)
+            | Change::Witness(_)
             | Change::Access(_)
             | Change::Authority(_)
             | Change::Succession(_) => false,

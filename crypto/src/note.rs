@@ -1,7 +1,8 @@
-//! Signatures under checkpoints (c2sp.org/signed-note): Ed25519 of the log key, ECDSA of members.
+//! Signatures under checkpoints (c2sp.org/signed-note): Ed25519 of the log key, ECDSA of members, and the
+//! cosignatures of witnesses (c2sp.org/tlog-cosignature).
 
 use audit::Checkpoint;
-use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, UnparsedPublicKey};
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, ML_DSA_44, UnparsedPublicKey};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
@@ -9,6 +10,9 @@ use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use crate::{SecretBytes, sha256};
 
 const ED25519: u8 = 1;
+const COSIGNATURE_ED25519: u8 = 4;
+const COSIGNATURE_ML_DSA: u8 = 6;
+const ML_DSA_KEY_BYTES: usize = 1_312;
 /// An uncompressed point of P-256, with which its `SubjectPublicKeyInfo` ends.
 const POINT_BYTES: usize = 65;
 
@@ -46,21 +50,44 @@ pub struct Verifier {
 enum PublicKey {
     Log(VerifyingKey),
     Member(Vec<u8>),
+    WitnessEd25519(VerifyingKey),
+    WitnessMlDsa(Vec<u8>),
 }
 
 impl Verifier {
     /// Reads the verifier key of a log: `name+id+key`.
     pub fn parse(vkey: &str) -> Option<Self> {
-        let (name, rest) = vkey.split_once('+')?;
-        let (id, key) = rest.split_once('+')?;
-        let key =
-            VerifyingKey::try_from(STANDARD.decode(key).ok()?.strip_prefix(&[ED25519])?).ok()?;
-        Some(Self::of_log(name, key)).filter(|it| hex::encode(it.id) == id)
+        Self::parse_any(vkey).filter(|it| matches!(it.key, PublicKey::Log(_)))
+    }
+
+    /// The same of a witness.
+    pub fn parse_witness(vkey: &str) -> Option<Self> {
+        Self::parse_any(vkey).filter(|it| !matches!(it.key, PublicKey::Log(_)))
+    }
+
+    fn parse_any(vkey: &str) -> Option<Self> {
+        let (name, rest) = vkey.split_once('+').filter(|(name, _)| audit::is_name(name))?;
+        let (said, typed) = rest.split_once('+')?;
+        let typed = STANDARD.decode(typed).ok()?;
+        let key = match typed.split_first()? {
+            (&ED25519, key) => PublicKey::Log(key.try_into().ok()?),
+            (&COSIGNATURE_ED25519, key) => PublicKey::WitnessEd25519(key.try_into().ok()?),
+            (&COSIGNATURE_ML_DSA, key) if key.len() == ML_DSA_KEY_BYTES => {
+                PublicKey::WitnessMlDsa(key.to_vec())
+            }
+            _ => return None,
+        };
+        let id = key_id(name, &typed);
+        (hex::encode(id) == said).then(|| Self { name: name.to_owned(), id, key })
     }
 
     fn of_log(name: &str, key: VerifyingKey) -> Self {
-        let id = sha256(&[name.as_bytes(), &[b'\n', ED25519], key.as_bytes()].concat());
-        Self { name: name.to_owned(), id: id.as_chunks().0[0], key: PublicKey::Log(key) }
+        let id = key_id(name, &[&[ED25519][..], key.as_bytes()].concat());
+        Self { name: name.to_owned(), id, key: PublicKey::Log(key) }
+    }
+
+    pub fn name(&self) -> &str {
+        &self.name
     }
 
     /// `spki` is that of its identity key.
@@ -78,24 +105,65 @@ impl Verifier {
     }
 
     pub fn verifies(&self, text: &str, signature: &[u8]) -> bool {
-        match &self.key {
-            PublicKey::Log(key) => Signature::from_slice(signature)
+        let ed25519 = |key: &VerifyingKey, text: &str, signature| {
+            Signature::from_slice(signature)
                 .and_then(|it| key.verify_strict(text.as_bytes(), &it))
-                .is_ok(),
-            PublicKey::Member(point) => UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, point)
+                .is_ok()
+        };
+        match (&self.key, signature.split_first_chunk()) {
+            (PublicKey::Log(key), _) => ed25519(key, text, signature),
+            (PublicKey::Member(point), _) => UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, point)
                 .verify(text.as_bytes(), signature)
                 .is_ok(),
+            (PublicKey::WitnessEd25519(key), Some((time, signature))) => ed25519(
+                key,
+                &format!("cosignature/v1\ntime {}\n{text}", u64::from_be_bytes(*time)),
+                signature,
+            ),
+            (PublicKey::WitnessMlDsa(key), Some((time, signature))) => {
+                self.subtree_message(*time, text).is_some_and(|message| {
+                    UnparsedPublicKey::new(&ML_DSA_44, key).verify(&message, signature).is_ok()
+                })
+            }
+            (_, None) => false,
         }
     }
 
-    /// Whether the first line of this key under the note is good. Lines of other keys are ignored.
-    pub fn has_signed(&self, note: &str) -> bool {
-        let Some(end) = note.rfind("\n\n") else { return false };
-        let prefix = format!("\u{2014} {} ", self.name);
-        let mut own = note[end..]
-            .lines()
-            .filter_map(|line| STANDARD.decode(line.strip_prefix(&prefix)?).ok());
-        own.find(|bytes| bytes.starts_with(&self.id))
-            .is_some_and(|bytes| self.verifies(&note[..=end], &bytes[4..]))
+    fn subtree_message(&self, time: [u8; 8], text: &str) -> Option<Vec<u8>> {
+        let Checkpoint { origin, size, root } = Checkpoint::parse(text)?;
+        let counted =
+            |name: &str| Some([&[u8::try_from(name.len()).ok()?], name.as_bytes()].concat());
+        let range = [0, size].map(u64::to_be_bytes);
+        Some(
+            [
+                &b"subtree/v1\n\0"[..],
+                &counted(&self.name)?,
+                &time,
+                &counted(&origin)?,
+                range.as_flattened(),
+                &root,
+            ]
+            .concat(),
+        )
     }
+
+    /// The signature in the first line of this key, if it is good. Lines of other keys are ignored.
+    pub fn signature_among(&self, lines: &str, text: &str) -> Option<Vec<u8>> {
+        let prefix = format!("\u{2014} {} ", self.name);
+        let mut named =
+            lines.lines().filter_map(|line| STANDARD.decode(line.strip_prefix(&prefix)?).ok());
+        let own = named.find_map(|bytes| Some(bytes.strip_prefix(&self.id)?.to_vec()));
+        own.filter(|signature| self.verifies(text, signature))
+    }
+
+    pub fn has_signed(&self, note: &str) -> bool {
+        note.rfind("\n\n")
+            .and_then(|end| self.signature_among(&note[end..], &note[..=end]))
+            .is_some()
+    }
+}
+
+/// `typed` is the type of the signature, and the public key.
+fn key_id(name: &str, typed: &[u8]) -> [u8; 4] {
+    sha256(&[name.as_bytes(), b"\n", typed].concat()).as_chunks().0[0]
 }

@@ -1,4 +1,4 @@
-//! Tags that stand for callers' texts in the audit log: HMAC-SHA-256, cut to 128 bits.
+//! HMAC-SHA-256 for the audit log: whole for webhooks, cut to 128 bits for the tags of callers' texts.
 
 use aws_lc_rs::hmac;
 
@@ -12,7 +12,11 @@ impl TagKey {
         Self(key.expose(|key| hmac::Key::new(hmac::HMAC_SHA256, key)))
     }
 
+    pub fn mac(&self, bytes: &[u8]) -> [u8; 32] {
+        hmac::sign(&self.0, bytes).as_ref().as_chunks().0[0]
+    }
+
     pub fn tag(&self, text: &[u8]) -> [u8; 16] {
-        hmac::sign(&self.0, text).as_ref().as_chunks().0[0]
+        self.mac(text).as_chunks().0[0]
     }
 }

@@ -23,10 +23,14 @@ impl Consent {
         cluster: ClusterId,
         now: Time,
     ) -> Result<(), Error> {
-        let what = match loosens.first() {
+        let settings = "cluster settings";
+        let (what, command) = match loosens.first() {
             None => return Ok(()),
-            Some(Loosening::AuditRetention(_)) => "a shorter `audit.retention` needs",
-            Some(_) => "`min_destruction_after` below 24h and `development` need",
+            Some(Loosening::AuditRetention(_)) => ("a shorter `audit.retention` needs", settings),
+            Some(Loosening::Prune { .. }) => {
+                ("to prune leaves younger than 90 days needs", "audit prune")
+            }
+            Some(_) => ("`min_destruction_after` below 24h and `development` need", settings),
         };
         let refused = |why: &str| {
             let threshold = pinned.operators.threshold;
@@ -34,7 +38,7 @@ impl Consent {
                 "{what} the signatures of {threshold} of the operators: {why}"
             ))
         };
-        let unsigned = || refused("`strongroom cluster settings --operator-key FILE` adds them");
+        let unsigned = || refused(&format!("`strongroom {command} --operator-key FILE` adds them"));
         let Self { statement, signatures } = consent.ok_or_else(unsigned)?;
         let signatures = attribute(&pinned.operators.keys, SETTINGS, statement, signatures);
         let signed = pinned

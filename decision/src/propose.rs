@@ -249,6 +249,7 @@ fn revision(receipt: &Receipt) -> Option<Revision> {
         Receipt::Settings(_, revision) | Receipt::KekPolicy(_, _, revision) => Some(*revision),
         Receipt::Done
         | Receipt::Verdicts(_)
+        | Receipt::Sink(_)
         | Receipt::Token(_)
         | Receipt::JoinToken(_)
         | Receipt::Join(_)

@@ -41,6 +41,8 @@ verbs! {
     ChangeCluster: Operator;
     MakeBackup: Operator;
     ReadAudit: Auditor;
+    /// And witnesses. A URL is often a credential.
+    ReadSinks: Operator;
 }
 
 /// A verb whose permit may be had without `Lane::release`: all but the uses.
@@ -56,6 +58,7 @@ impl Direct for ReadEscrow {}
 impl Direct for ChangeCluster {}
 impl Direct for MakeBackup {}
 impl Direct for ReadAudit {}
+impl Direct for ReadSinks {}
 
 /// The duties that allow an action, any of which is enough. None where nobody has to be known.
 ///
@@ -109,7 +112,13 @@ pub const fn duties(action: Action) -> &'static [TokenRole] {
         | Action::MakeSnapshot
         | Action::UpdateSettings
         | Action::PinRecoveryKit
+        | Action::CreateSink
+        | Action::UpdateSink
+        | Action::DeleteSink
+        | Action::UpdateWitnesses
+        | Action::PruneAudit
         | Action::DropRecoveryKit => ChangeCluster::ALLOWED,
+        Action::ListSinks | Action::ShowSink | Action::ListWitnesses => ReadSinks::ALLOWED,
         Action::MakeBackup => MakeBackup::ALLOWED,
         Action::ShowAudit
         | Action::SearchAudit
@@ -137,7 +146,7 @@ permits! {
     ChangeKeys: KeyChange;
     ChangeTokens: AccessChange;
     ChangeCluster: KekChange | MemberChange | JoinChange | KitChange | AuthorityChange
-        | ExposureChange | ClusterChange;
+        | ExposureChange | ClusterChange | AuditChange | SinkChange | WitnessChange;
 }
 
 #[cfg(test)]

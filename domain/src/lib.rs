@@ -17,11 +17,13 @@ mod keys;
 mod kits;
 mod machine;
 mod members;
+mod sinks;
 mod succession;
 #[cfg(test)]
 mod tests;
 mod trail;
 mod uses;
+mod witnesses;
 
 pub use access::*;
 pub use authority::*;
@@ -33,9 +35,11 @@ pub use keys::*;
 pub use kits::*;
 pub use machine::*;
 pub use members::*;
+pub use sinks::*;
 pub use succession::*;
 pub use trail::*;
 pub use uses::*;
+pub use witnesses::*;
 
 /// Questions about the records, asked of one view.
 pub mod view {
@@ -48,9 +52,11 @@ pub mod view {
     pub use crate::keys::view::*;
     pub use crate::kits::view::*;
     pub use crate::members::view::*;
+    pub use crate::sinks::view::{sink, sinks};
     pub use crate::succession::view::*;
     pub use crate::trail::view::*;
     pub use crate::uses::view::usage;
+    pub use crate::witnesses::view::witnesses;
 }
 
 /// The keys of records.

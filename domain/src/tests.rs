@@ -17,6 +17,7 @@ mod memory;
 mod operators;
 mod replica;
 mod samples;
+mod sinks;
 mod succession;
 mod tokens;
 mod tombstones;

@@ -13,6 +13,7 @@ use cluster::{
 use custody::{DecryptItem, EncryptItem, Encrypted, KeyFilter, NewKey, ReencryptItem, SeenVersion};
 use decision::{Changed, Error, Invocation, Page, Seen};
 use domain::{Enrolment, Join, JoinToken, KekEpoch, Key, KeyPatch, KeyVersion, Member, Token};
+use ledger::{NewWitness, Prune, Sink, Witness};
 use serde::{Deserialize, Serialize};
 use terms::{Action, KeyName, KitId, NodeId, Span, TokenId, TokenRole, Version};
 use trust::KitStatement;
@@ -200,7 +201,10 @@ asks! {
 
     // Members
     ShowCluster {} Read -> Seen<ClusterStatus> =
-        |services, invocation| services.cluster.overview.show(invocation);
+        |services, invocation| async {
+            let Seen { value, index } = services.cluster.overview.show(invocation).await?;
+            Ok(Seen { value: ClusterStatus { audit: services.ledger.copies(), ..value }, index })
+        };
     CreateJoinToken { new: NewJoinToken } Change -> Changed<(JoinToken, Zeroizing<String>)> =
         |services, invocation| services.cluster.join_tokens.create(invocation, new.clone());
     ListJoinTokens {} Read -> Seen<Vec<(JoinToken, bool)>> =
@@ -274,6 +278,24 @@ asks! {
         |services, invocation| services.cluster.settings.show(invocation);
     UpdateSettings { patch: ClusterSettingsPatch } Change -> Changed<ClusterSettings> =
         |services, invocation| services.cluster.settings.patch(invocation, patch.clone());
+
+    // The audit log
+    CreateSink { new: ledger::CreateSink } Change -> Changed<Sink> =
+        |services, invocation| services.ledger.create_sink(invocation, new);
+    ListSinks { page: Page } Read -> Listed<Sink> =
+        |services, invocation| services.ledger.sinks(invocation, page);
+    ShowSink { id: String } Read -> Seen<Sink> =
+        |services, invocation| services.ledger.sink(invocation, id);
+    UpdateSink { id: String, patch: ledger::UpdateSink } Change -> Changed<Sink> =
+        |services, invocation| services.ledger.update_sink(invocation, id, patch);
+    DeleteSink { id: String } Change -> Changed<()> =
+        |services, invocation| services.ledger.delete_sink(invocation, id);
+    ListWitnesses {} Read -> Seen<Vec<Witness>> =
+        |services, invocation| services.ledger.witnesses(invocation);
+    UpdateWitnesses { witnesses: Vec<NewWitness> } Change -> Changed<Vec<Witness>> =
+        |services, invocation| services.ledger.set_witnesses(invocation, witnesses);
+    PruneAudit { prune: Prune } Change -> Changed<u64> =
+        |services, invocation| services.ledger.prune(invocation, prune);
 }
 
 #[cfg(test)]

@@ -44,7 +44,7 @@ pub use edge::{Edge, Options};
 pub use encoding::Encoded;
 pub use forwarded::{ASK_PREFIX, serve};
 pub use forwarder::{Form, ForwardError, Forwarder};
-pub use ledger::{Found, Reader, Search};
+pub use ledger::{Found, Prune, Reader, Search};
 pub use metrics::METRICS;
 pub use node::{Answering, Ask, Kind, Node, Record, Serving};
 pub use older::{Failed, Whole};

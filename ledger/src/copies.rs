@@ -1,27 +1,39 @@
 //! Every member keeps all leaves. One that joined by a snapshot, or found damage, fetches what it lacks.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
+use audit::Subtree;
 use decision::{ChangeCluster, Error, Invocation};
+use domain::AuditCopies;
+use raft_store::Stretch;
 use terms::NodeId;
 
-use crate::ledger::Ledger;
-use crate::messages::{Message, Reply, Report};
+use crate::ledger::{Ledger, lock};
+use crate::messages::{Message, Reply, Report, Reports};
 use crate::metrics::MISSING;
 
 const PART_BYTES: usize = 1 << 20;
+const BORROWED_BYTES: usize = 16 << 20;
 
 impl Ledger {
     pub(crate) async fn report(&self) -> Result<Report, Error> {
         let missing = self.with_files(|files| Ok(files.holes(files.kept()))).await?;
         MISSING.set(missing.iter().map(|hole| hole.end - hole.start).sum::<u64>());
-        let dropped = self.shared.dropped.load(Ordering::Relaxed);
-        Ok(Report { missing, floor: self.shared.floor.load(Ordering::Relaxed).max(dropped) })
+        Ok(Report { missing, floor: self.floor(), failures: lock(&self.shared.failures).clone() })
     }
 
-    /// Of all members; `None` for one that does not answer.
-    pub(crate) async fn reports(&self) -> Result<Vec<(NodeId, Option<Report>)>, Error> {
+    /// This node has no room for the leaves below.
+    pub(crate) fn floor(&self) -> u64 {
+        self.shared.floor.load(Ordering::Relaxed).max(self.shared.dropped.load(Ordering::Relaxed))
+    }
+
+    pub(crate) async fn holds(&self, leaf: u64) -> Result<bool, Error> {
+        self.with_files(move |files| Ok(files.holes(leaf..leaf + 1).is_empty())).await
+    }
+
+    pub(crate) async fn reports(&self) -> Result<Reports, Error> {
         let mut all = vec![(self.lane.node_id(), Some(self.report().await?))];
         for (node, reply) in self.ask_others(&Message::Report).await? {
             all.push((
@@ -31,6 +43,23 @@ impl Ledger {
         }
         all.sort_by_key(|(node, _)| *node);
         Ok(all)
+    }
+
+    /// Asks the members ahead of the callers, who would wait for one that is down.
+    pub(crate) async fn gather_reports(&self) -> Result<(), Error> {
+        let reports = if self.lane.is_leader() { self.reports().await? } else { Vec::new() };
+        *lock(&self.shared.reports) = reports;
+        Ok(())
+    }
+
+    /// `None` unless this node leads, and has asked.
+    pub fn copies(&self) -> Option<AuditCopies> {
+        let (minimum, reports) = (self.log().ok()?.0.minimum, lock(&self.shared.reports).clone());
+        let missing = reports
+            .into_iter()
+            .filter_map(|(node, report)| Some((node, report?.missing)))
+            .collect();
+        Some(AuditCopies { minimum, missing }).filter(|copies| !copies.missing.is_empty())
     }
 
     /// The last of these leaves, as far back as this node has them without a gap.
@@ -91,6 +120,53 @@ impl Ledger {
         )
         .ok()
         .map(|()| first)
+    }
+
+    /// From another member, the leaves from `first` on that this node has dropped for lack of room. They are
+    /// verified from the end of their segment backwards, and not stored.
+    pub(crate) async fn borrow(&self, first: u64) -> Result<VecDeque<Stretch>, Error> {
+        let level = self.log()?.1.segment_level;
+        let segment = Subtree { level, index: first >> level };
+        let mut root = self.with_files(move |files| files.hash_of(segment)).await?;
+        let (Range { start, mut end }, mut taken, mut bytes) =
+            (segment.leaves(), VecDeque::new(), 0);
+        'members: for from in self.others()? {
+            while let Some(Reply::Leaves(part)) = self.ask(from, &Message::Leaves(first..end)).await
+                && !part.is_empty()
+            {
+                for stretch in part {
+                    if !(first..end).contains(&stretch.first)
+                        || stretch.end() != end
+                        || stretch.before.size() != stretch.first - start
+                        || stretch.tree_before(end).root() != root
+                    {
+                        continue 'members;
+                    }
+                    (end, root) = (stretch.first, stretch.before.root());
+                    bytes += stretch.bundle.len();
+                    taken.push_front(stretch);
+                    while let Some(newest) = taken.pop_back_if(|_| bytes > BORROWED_BYTES) {
+                        bytes -= newest.bundle.len();
+                    }
+                }
+                if end == first {
+                    return Ok(taken);
+                }
+            }
+        }
+        Err(Error::WrongState(format!("no member that answers has leaf {first}")))
+    }
+
+    /// The first leaf from this one on that some member may still have.
+    pub(crate) async fn end_of_loss(&self, leaf: u64) -> Result<u64, Error> {
+        if self.holds(leaf).await? {
+            return Ok(leaf);
+        }
+        let end_of_hole =
+            |report: Report| Some(report.missing.iter().find(|hole| hole.contains(&leaf))?.end);
+        let ends =
+            self.reports().await?.into_iter().map(|(_, report)| report.and_then(end_of_hole));
+        Ok(ends.min().flatten().unwrap_or(leaf))
     }
 
     /// Refuses to let a member go that has leaves which no other one is known to have.

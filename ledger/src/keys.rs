@@ -1,13 +1,14 @@
-//! The two keys of the audit log, wrapped in `_system` like any other: one signs, one makes tags.
+//! The keys of the audit log, wrapped in `_system` like any other. One signs, one makes tags, and one encrypts
+//! each secret of a sink.
 
 use std::sync::Arc;
 
 use audit::Tag;
-use crypto::SecretBytes;
 use crypto::note::LogSigner;
 use crypto::tag::TagKey;
+use crypto::{Header, SecretBytes, Suite};
 use decision::{Error, Tagger, active_epoch};
-use domain::{AddAuditKey, AuditLog, CreateKey, Key, Traits, view};
+use domain::{AddAuditKey, AuditLog, CreateKey, Key, SinkSecret, Traits, view};
 use terms::{Algorithm, KeyId, KeyName, Namespace, Version};
 use wrapping::Bound;
 
@@ -51,6 +52,34 @@ impl Ledger {
             .change_cluster(AddAuditKey { key, vkey: Some(signer.vkey(&log.origin())) }, soon())
             .await?;
         Ok(signer)
+    }
+
+    pub(crate) async fn seal_secret(
+        &self,
+        sink: &str,
+        secret: &str,
+    ) -> Result<(SinkSecret, CreateKey), Error> {
+        let name = format!("audit-sink-{}", hex::encode(self.lane.seams().id()?));
+        let (key, bound) = self.make_key(&name, Algorithm::Aes256Gcm).await?;
+        let header = Header { suite: Suite::XAes256Gcm, key: key.id.0, version: Version::FIRST.0 };
+        let open = self.unwrapper.unwrap(&bound, &key.wrapped).await?;
+        let ciphertext = crypto::encrypt(header, &open, sink.as_bytes(), secret.as_bytes())
+            .map_err(|error| Error::Internal(error.to_string()))?;
+        Ok((SinkSecret { key: key.id, ciphertext }, key))
+    }
+
+    pub(crate) async fn open_secret(
+        &self,
+        sink: &str,
+        secret: &SinkSecret,
+    ) -> Result<SecretBytes, Error> {
+        let key = self.read(|view| view::key_by_id(view, secret.key))?;
+        // Tombstones that are newer than a backup can do that.
+        let key = key
+            .filter(|key| key.state == domain::KeyState::Enabled)
+            .ok_or_else(|| Error::WrongState("its secret was destroyed: give it again".into()))?;
+        crypto::decrypt(&self.open_key(&key).await?, sink.as_bytes(), &secret.ciphertext)
+            .map_err(|_| Error::Cryptographic)
     }
 
     async fn open_key(&self, key: &Key) -> Result<SecretBytes, Error> {

@@ -1,5 +1,6 @@
 //! What the parts of the service share.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -8,23 +9,40 @@ use std::time::Duration;
 use decision::{Error, Lane};
 use domain::{AuditHead, AuditLog, Broken, Reject, view};
 use futures_util::future::join_all;
+use outbound::{Folder, Hosts};
 use peers::Peers;
 use raft_store::{Addresses, AuditFiles, Unheld, View};
 use terms::NodeId;
 use tokio::time::Instant;
+use trust::Pinned;
 use wrapping::Unwrapper;
 
-use crate::messages::{LEDGER_PREFIX, Message, Reply};
+use crate::messages::{Failures, LEDGER_PREFIX, Message, Reply, Reports};
 use crate::summary::Summary;
 
 /// For an answer of another member, and for a commit.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
+
+/// A correct member tells the leader its counts, and its positions, once a second.
+const PAUSE_MIN: Duration = Duration::from_millis(500);
 
 /// The way to the other members.
 #[derive(Clone)]
 pub struct Members {
     pub peers: Peers,
     pub addresses: Arc<dyn Addresses>,
+    /// The operators as this node has verified them. The state alone can not name others.
+    pub operators: Arc<dyn Fn() -> Arc<Pinned> + Send + Sync>,
+}
+
+/// What the configuration of this node says.
+#[derive(Clone, Debug)]
+pub struct Options {
+    /// Of leaves on its disk.
+    pub bytes_max: Option<u64>,
+    pub folder: Folder,
+    pub hosts: Hosts,
+    pub witness_proxy: Option<String>,
 }
 
 /// Clones are the same service.
@@ -32,9 +50,8 @@ pub struct Members {
 pub struct Ledger {
     pub(crate) lane: Lane,
     pub(crate) unwrapper: Unwrapper,
-    members: Members,
-    /// Of leaves on this node's disk.
-    pub(crate) bytes_max: u64,
+    pub(crate) members: Members,
+    pub(crate) options: Arc<Options>,
     pub(crate) shared: Arc<Shared>,
 }
 
@@ -50,19 +67,18 @@ pub(crate) struct Shared {
     pub(crate) trouble: Mutex<Option<&'static str>>,
     /// Of the newest segment, as far as it was read.
     pub(crate) newest: Mutex<Summary>,
-    /// When each member last sent counts.
-    pub(crate) tallied: Mutex<std::collections::BTreeMap<NodeId, Instant>>,
+    /// Somebody waits for the witnesses to cosign this size.
+    pub(crate) wants_witnessed: AtomicU64,
+    pub(crate) failures: Mutex<Failures>,
+    /// On the leader: what the members said a moment ago.
+    pub(crate) reports: Mutex<Reports>,
+    /// When each member last had something of a kind committed.
+    told: Mutex<BTreeMap<(NodeId, &'static str), Instant>>,
 }
 
 impl Ledger {
-    pub fn new(lane: Lane, unwrapper: Unwrapper, members: Members, bytes_max: Option<u64>) -> Self {
-        Self {
-            lane,
-            unwrapper,
-            members,
-            bytes_max: bytes_max.unwrap_or(u64::MAX),
-            shared: Arc::default(),
-        }
+    pub fn new(lane: Lane, unwrapper: Unwrapper, members: Members, options: Options) -> Self {
+        Self { lane, unwrapper, members, options: options.into(), shared: Arc::default() }
     }
 
     pub(crate) fn read<T>(
@@ -94,6 +110,13 @@ impl Ledger {
             })
         });
         done.await.map_err(|_| Error::ShuttingDown)?
+    }
+
+    /// No member may fill the Raft log with what it tells.
+    pub(crate) fn is_early(&self, node: NodeId, kind: &'static str) -> bool {
+        lock(&self.shared.told)
+            .insert((node, kind), Instant::now())
+            .is_some_and(|last| last.elapsed() < PAUSE_MIN)
     }
 
     pub(crate) fn others(&self) -> Result<Vec<NodeId>, Error> {

@@ -1,4 +1,4 @@
-//! The audit log as a service: it is signed, copied, searched and pruned here.
+//! The audit log as a service: it is signed, witnessed, copied, searched, sent on and pruned here.
 //!
 //! Nothing here is on the way of a use. `decision` commits the records, `domain` makes the leaves, and
 //! `raft-store` keeps them; if all of this crate stood still, uses would go on until the disks are full.
@@ -12,15 +12,22 @@ mod ledger;
 mod messages;
 mod metrics;
 mod proofs;
+mod prune;
 mod reader;
 mod retention;
 mod search;
+mod sinks;
 mod summary;
 mod tally;
 mod upkeep;
+mod witnesses;
+mod witnessing;
+mod workers;
 
-pub use ledger::{Ledger, Members};
+pub use ledger::{Ledger, Members, Options};
 pub use messages::LEDGER_PREFIX;
 pub use metrics::METRICS;
+pub use prune::Prune;
 pub use reader::Reader;
 pub use search::{Found, Search};
+pub use wire::{CreateSink, NewWitness, Sink, UpdateSink, Witness};

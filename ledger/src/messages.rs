@@ -1,10 +1,12 @@
 //! What members ask one another about the audit log. Postcard: new variants come last.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
-use domain::Counted;
+use domain::{SinkMove, Tally};
 use raft_store::Stretch;
 use serde::{Deserialize, Serialize};
+use terms::NodeId;
 
 /// The first byte of a request on the forward lane that is one of these.
 pub const LEDGER_PREFIX: u8 = 5;
@@ -23,10 +25,11 @@ pub(crate) enum Message {
         cosigned: bool,
     },
     /// To the leader: what the sender has counted.
-    Tally {
-        strangers: Vec<(String, u64)>,
-        callers: Vec<Counted>,
-    },
+    Tally(Tally),
+    /// To the leader: how far the sender has written the files of sinks.
+    Written(Vec<SinkMove>),
+    /// To the leader: somebody waits for the witnesses.
+    HurryWitnesses,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -44,4 +47,25 @@ pub(crate) struct Report {
     pub(crate) missing: Vec<Range<u64>>,
     /// It has no room for the leaves below this.
     pub(crate) floor: u64,
+    pub(crate) failures: Failures,
+}
+
+/// Of all members; `None` for one that does not answer.
+pub(crate) type Reports = Vec<(NodeId, Option<Report>)>;
+
+/// Why the last attempt of a node to reach each of these failed.
+pub(crate) type Failures = BTreeMap<Outside, String>;
+
+#[derive(Clone, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
+pub(crate) enum Outside {
+    Sink(String),
+    Witness(String),
+}
+
+impl Outside {
+    pub(crate) fn failure(&self, reports: &Reports) -> Option<String> {
+        reports.iter().find_map(|(node, report)| {
+            Some(format!("node {node}: {:.300}", report.as_ref()?.failures.get(self)?))
+        })
+    }
 }

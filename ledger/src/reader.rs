@@ -11,15 +11,18 @@ use terms::Namespace;
 use tokio::time::{Instant, sleep};
 use wire::{
     AuditConsistency, AuditCopy, AuditRange, AuditSigners, AuditStatus, Bytes64, SignedStatement,
+    SinkProgress,
 };
 
 use crate::ledger::{Ledger, lock};
-use crate::messages::Message;
+use crate::messages::{Message, Outside};
 use crate::proofs;
 use crate::search::{Found, Search};
 
 /// For a checkpoint.
 const WAIT: Duration = Duration::from_secs(4);
+/// Of that, for witnesses. One that is dead holds up nothing for longer.
+const WITNESSES: Duration = Duration::from_secs(2);
 const LOOK: Duration = Duration::from_millis(50);
 
 /// The audit log, for a caller who may read it.
@@ -51,10 +54,16 @@ impl Reader {
 
     pub async fn status(&self) -> Result<AuditStatus, Error> {
         let (log, head) = self.ledger.log()?;
-        let copies = self.ledger.reports().await?.into_iter().map(|(node, report)| {
+        let reports = self.ledger.reports().await?;
+        let progress = |sink: domain::Sink| SinkProgress {
+            position: sink.position(),
+            lag: head.tree.size().saturating_sub(sink.position()),
+            failure: Outside::Sink(sink.id.clone()).failure(&reports),
+            id: sink.id,
+        };
+        let copies = reports.iter().map(|(node, report)| {
             let holes = report.iter().flat_map(|report| &report.missing);
-            let missing: Vec<_> =
-                holes.map(|hole| AuditRange { from: hole.start, to: hole.end }).collect();
+            let missing: Vec<_> = holes.map(AuditRange::from).collect();
             AuditCopy { id: node.0, complete: report.is_some() && missing.is_empty(), missing }
         });
         let (nodes, trouble) = (copies.collect::<Vec<_>>(), *lock(&self.ledger.shared.trouble));
@@ -74,6 +83,8 @@ impl Reader {
             reason: trouble.map(Into::into),
             copies: nodes.iter().filter(|node| node.complete).count() as u64,
             nodes,
+            witnesses: self.ledger.shown_witnesses(&reports)?,
+            sinks: self.ledger.read(|view| view::sinks(view))?.into_iter().map(progress).collect(),
         })
     }
 
@@ -99,6 +110,12 @@ impl Reader {
         let (ledger, give_up) = (&self.ledger, Instant::now() + WAIT);
         loop {
             let note = ledger.note(cosigned)?.filter(|(size, _)| *size >= least);
+            if let Some(note) = note.clone().filter(|_| cosigned) {
+                return self
+                    .with_witnesses(note, give_up.min(Instant::now() + WITNESSES))
+                    .await
+                    .map(Some);
+            }
             if note.is_some() || !wait || Instant::now() >= give_up {
                 return Ok(note);
             }
@@ -109,6 +126,31 @@ impl Reader {
             }
             sleep(LOOK).await;
         }
+    }
+
+    /// The members may sign newer checkpoints meanwhile. Returns the one that most witnesses cosigned.
+    async fn with_witnesses(
+        &self,
+        mut best: (u64, String),
+        give_up: Instant,
+    ) -> Result<(u64, String), Error> {
+        let (ledger, mut most) = (&self.ledger, 0);
+        while let Some((size, note)) = ledger.note(true)? {
+            let all = ledger.witness_lines(size)?;
+            let lines: Vec<_> = all.iter().flatten().cloned().collect();
+            if lines.len() > most {
+                (best, most) = ((size, note + &lines.concat()), lines.len());
+            }
+            if most >= all.len() || Instant::now() >= give_up {
+                break;
+            }
+            match ledger.lane.leader().filter(|leader| *leader != ledger.lane.node_id()) {
+                Some(leader) => drop(ledger.ask(leader, &Message::HurryWitnesses).await),
+                None => ledger.hurry_witnesses()?,
+            }
+            sleep(LOOK).await;
+        }
+        Ok(best)
     }
 
     /// `None` while no checkpoint has the leaf.
@@ -177,6 +219,8 @@ impl Reader {
         let (log, head) = self.ledger.log()?;
         if (log.minimum..head.tree.size()).contains(&leaf) {
             Ok(())
+        } else if leaf < log.minimum {
+            Err(Error::NotFound(format!("leaf {leaf} was pruned, so it")))
         } else {
             Err(Error::NotFound(format!("leaf {leaf}")))
         }

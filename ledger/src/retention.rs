@@ -17,7 +17,8 @@ use crate::metrics::{CHECKPOINT_SIZE, SIZE, STATE};
 /// disks gets no record, and a full cluster can commit none.
 const RECORD: Duration = Duration::from_secs(5);
 const UNSIGNED_MAX: Duration = Duration::from_mins(1);
-const YOUNG: Span = Span::from_hours(90 * 24);
+pub(crate) const YOUNG: Span = Span::from_hours(90 * 24);
+const HOUR: Span = Span::from_hours(1);
 
 /// What a node remembers from one look to the next.
 #[derive(Default)]
@@ -72,8 +73,9 @@ impl Ledger {
         self.shared.dropped.fetch_min(oldest, Ordering::Relaxed);
         let bytes_from = |segment| head.end.bytes.saturating_sub(self.mark_before(segment).bytes);
         let held = bytes_from(oldest >> level);
-        let allowed = allowed(held, room).min(self.bytes_max);
-        let floor = match self.read(|view| view::audit_settings(view))?.retention {
+        let allowed = allowed(held, room).min(self.options.bytes_max.unwrap_or(u64::MAX));
+        let settings = self.read(|view| view::audit_settings(view))?;
+        let floor = match settings.retention {
             Retention::Forever => 0,
             Retention::Disk | Retention::For(_) => {
                 first_kept(0..(size >> level).saturating_sub(1), |it| bytes_from(it) > allowed)
@@ -91,10 +93,21 @@ impl Ledger {
             .or((signed < size).then(|| (signed, Instant::now())));
         let has_lost_young = log.pruned.is_some_and(|it| it.cause == PruneCause::Disk)
             && self.mark_before(log.minimum >> level).at.plus(YOUNG) > head.end.at;
+        let now = self.lane.now();
+        let of_last_hour = bytes_from(first_kept(0..size >> level, |it| {
+            self.mark_before(it + 1).at.plus(HOUR) < now
+        }));
+        let runs_out = settings.retention == Retention::Forever
+            && room.free.saturating_sub(room.reserve) < 24 * of_last_hour;
         let is_failing = !self.lane.replica().has_room_for_uses();
         let troubles = [
             (is_failing, "the disks have no room for records: uses of keys are refused"),
             (room.free < 2 * room.reserve, "less than twice the reserve is free"),
+            (runs_out, "at the rate of the last hour the disk is full within a day"),
+            (
+                self.following_witnesses()? < settings.witnesses_required as usize,
+                "fewer witnesses than `audit.witnesses_required` have cosigned in the last hour",
+            ),
             (has_lost_young, "leaves younger than 90 days were pruned for lack of room"),
             (
                 watching.unsigned.is_some_and(|(_, since)| since.elapsed() > UNSIGNED_MAX),
@@ -106,11 +119,21 @@ impl Ledger {
         SIZE.set(size);
         CHECKPOINT_SIZE.set(signed);
         STATE.set(u64::from(trouble.is_some()) + u64::from(is_failing));
-        Ok(trouble.or((held > allowed / 2)
+        let undelivered = (!lock(&self.shared.failures).is_empty())
+            .then_some("a sink or a witness fails: see `audit status`");
+        Ok(trouble.or(undelivered).or((held > allowed / 2)
             .then_some("the log has taken more than half of the room that it may take")))
     }
 
-    pub(crate) async fn prune(&self) -> Result<(), Error> {
+    /// Those that have the newest checkpoint, or cosigned within the hour, or are new.
+    fn following_witnesses(&self) -> Result<usize, Error> {
+        let (all, cosigned) =
+            self.read(|view| Ok((view::witnesses(view)?, view::cosigned(view)?)))?;
+        let (size, now) = (cosigned.map_or(0, |it| it.head.size), self.lane.now());
+        Ok(all.iter().filter(|(_, last)| last.size >= size || now <= last.at.plus(HOUR)).count())
+    }
+
+    pub(crate) async fn prune_due(&self) -> Result<(), Error> {
         let (log, head) = self.log()?;
         let (level, retention) =
             (head.segment_level, self.read(|view| view::audit_settings(view))?.retention);
@@ -120,19 +143,17 @@ impl Ledger {
             return Ok(());
         }
         // What a majority has no room for: the word of one member prunes nothing.
-        let mut floors: Vec<_> = self
-            .reports()
-            .await?
-            .into_iter()
-            .map(|(_, report)| report.map_or(0, |it| it.floor))
+        let mut floors: Vec<_> = lock(&self.shared.reports)
+            .iter()
+            .map(|(_, report)| report.as_ref().map_or(0, |it| it.floor))
             .collect();
-        floors.sort_unstable();
-        let for_room = (floors[(floors.len() - 1) / 2] >> level).min(last);
-        // It may have changed while the members were asked.
-        let retention = self.read(|view| view::audit_settings(view))?.retention;
+        floors.sort_unstable_by(|a, b| b.cmp(a));
+        let for_room = floors.get(floors.len() / 2).map_or(0, |floor| floor >> level).min(last);
+        let needed = self.read(|view| view::leaves_needed(view))?.into_iter();
+        let spared = needed.map(|(_, leaf)| leaf >> level).fold(last, u64::min);
         let is_old = |segment| matches!(retention, Retention::For(age) if self.mark_before(segment + 1).at.plus(age) < head.end.at);
         for (segment, cause) in
-            [(first_kept(0..last, is_old), PruneCause::Age), (for_room, PruneCause::Disk)]
+            [(first_kept(0..spared, is_old), PruneCause::Age), (for_room, PruneCause::Disk)]
         {
             if segment << level > log.minimum {
                 self.lane

@@ -3,52 +3,47 @@
 use std::time::Duration;
 
 use decision::{Counts, Error};
-use domain::{Counted, Tally};
-use terms::NodeId;
+use domain::Tally;
 use tokio::time::Instant;
 
-use crate::ledger::{Ledger, lock, soon};
+use crate::ledger::{Ledger, soon};
 use crate::messages::Message;
 
 const STRANGERS_EVERY: Duration = Duration::from_secs(10);
-/// A correct member sends counts once a second.
-const PAUSE_MIN: Duration = Duration::from_millis(500);
 const TEXT_MAX: usize = 64;
 
-/// Counts that were taken, and stay until the leader has them.
 #[derive(Default)]
 pub(crate) struct Unsent {
-    strangers: Vec<(String, u64)>,
-    callers: Vec<Counted>,
+    /// It stays as it is until the leader has it: an earlier attempt may have been committed.
+    tally: Option<Tally>,
     strangers_sent: Option<Instant>,
 }
 
 impl Ledger {
     pub(crate) async fn send_counts(&self, unsent: &mut Unsent) -> Result<(), Error> {
-        if unsent.strangers.is_empty()
-            && unsent.strangers_sent.is_none_or(|at| at.elapsed() > STRANGERS_EVERY)
-        {
-            unsent.strangers = self.lane.counts().take_strangers();
+        if unsent.tally.is_none() {
+            unsent.tally = self.take_counts(unsent.strangers_sent)?;
         }
-        if unsent.callers.is_empty() {
-            unsent.callers = self.lane.counts().take_callers(self.lane.now());
-        }
-        let (strangers, callers) = (unsent.strangers.clone(), unsent.callers.clone());
-        let Some(leader) = self.lane.leader().filter(|_| strangers.len() + callers.len() > 0)
-        else {
+        let Some((tally, leader)) = unsent.tally.clone().zip(self.lane.leader()) else {
             return Ok(());
         };
         if leader == self.lane.node_id() {
-            self.tally(Tally { node: leader, strangers, callers }).await?;
+            self.tally(tally).await?;
         } else {
-            self.ask(leader, &Message::Tally { strangers, callers })
-                .await
-                .ok_or(Error::OutcomeUnknown)?;
+            self.ask(leader, &Message::Tally(tally)).await.ok_or(Error::OutcomeUnknown)?;
         }
-        let strangers_sent =
-            (!unsent.strangers.is_empty()).then(Instant::now).or(unsent.strangers_sent);
-        *unsent = Unsent { strangers_sent, ..Unsent::default() };
+        if unsent.tally.take().is_some_and(|sent| !sent.strangers.is_empty()) {
+            unsent.strangers_sent = Some(Instant::now());
+        }
         Ok(())
+    }
+
+    fn take_counts(&self, strangers_sent: Option<Instant>) -> Result<Option<Tally>, Error> {
+        let (id, node, counts) = (self.lane.seams().id()?, self.lane.node_id(), self.lane.counts());
+        let is_due = strangers_sent.is_none_or(|at| at.elapsed() > STRANGERS_EVERY);
+        let strangers = if is_due { counts.take_strangers() } else { Vec::new() };
+        let callers = counts.take_callers(self.lane.now());
+        Ok((strangers.len() + callers.len() > 0).then_some(Tally { id, node, strangers, callers }))
     }
 
     pub(crate) async fn tally(&self, tally: Tally) -> Result<(), Error> {
@@ -58,15 +53,9 @@ impl Ledger {
                 .callers
                 .iter()
                 .all(|it| it.reason.len().max(it.by.to_string().len()) <= TEXT_MAX);
-        if !is_bounded || self.is_early(tally.node) {
+        if !is_bounded || self.is_early(tally.node, "counts") {
             return Err(Error::Invalid("too many counts".into()));
         }
         self.lane.change_cluster(tally, soon()).await
-    }
-
-    fn is_early(&self, node: NodeId) -> bool {
-        lock(&self.shared.tallied)
-            .insert(node, Instant::now())
-            .is_some_and(|last| last.elapsed() < PAUSE_MIN)
     }
 }

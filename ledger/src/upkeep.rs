@@ -13,6 +13,7 @@ use crate::checkpoints::Sealing;
 use crate::ledger::{Ledger, soon};
 use crate::messages::{Message, Reply};
 use crate::retention::Watching;
+use crate::sinks::Delivering;
 use crate::summary::Summary;
 use crate::tally::Unsent;
 
@@ -57,7 +58,8 @@ impl Ledger {
                 let mut watching = Watching::default();
                 loop {
                     rest(self.watch_room(&mut watching).await.map(&warn), Duration::ZERO).await;
-                    rest(self.prune().await, SELDOM).await;
+                    rest(self.gather_reports().await, Duration::ZERO).await;
+                    rest(self.prune_due().await, SELDOM).await;
                 }
             };
             let counts = async {
@@ -66,7 +68,25 @@ impl Ledger {
                     rest(self.send_counts(&mut unsent).await, SELDOM).await;
                 }
             };
-            tokio::join!(tags, checkpoints, cosignatures, copies, room, counts, self.summarise());
+            let delivering = Delivering::default();
+            let positions = async {
+                loop {
+                    rest(self.save_positions(&delivering).await, SELDOM).await;
+                }
+            };
+            let outside = async {
+                tokio::join!(self.keep_sinks(&delivering), positions, self.keep_witnesses())
+            };
+            tokio::join!(
+                tags,
+                checkpoints,
+                cosignatures,
+                copies,
+                room,
+                counts,
+                self.summarise(),
+                outside
+            );
         })
     }
 
@@ -97,23 +117,26 @@ impl Ledger {
         request: &'a [u8],
     ) -> BoxFuture<'a, Result<Vec<u8>, Refusal>> {
         Box::pin(async move {
-            let reply = match trust::decode(request)
-                .map_err(|why| Refusal::Invalid(why.to_string()))?
-            {
-                Message::Report => self.report().await.map(Reply::Report),
-                Message::Leaves(range) => self.part(range).await,
-                Message::Cosign { index } if self.lane.leader() == Some(from) => {
-                    self.cosign(index).await
-                }
-                Message::Cosign { .. } => Err(Error::Forbidden),
-                Message::Hurry { cosigned } => {
-                    self.hurry(cosigned);
-                    Ok(Reply::Done)
-                }
-                Message::Tally { strangers, callers } => {
-                    self.tally(Tally { node: from, strangers, callers }).await.map(|()| Reply::Done)
-                }
-            };
+            let reply =
+                match trust::decode(request).map_err(|why| Refusal::Invalid(why.to_string()))? {
+                    Message::Report => self.report().await.map(Reply::Report),
+                    Message::Leaves(range) => self.part(range).await,
+                    Message::Cosign { index } if self.lane.leader() == Some(from) => {
+                        self.cosign(index).await
+                    }
+                    Message::Cosign { .. } => Err(Error::Forbidden),
+                    Message::Hurry { cosigned } => {
+                        self.hurry(cosigned);
+                        Ok(Reply::Done)
+                    }
+                    Message::Tally(tally) => {
+                        self.tally(Tally { node: from, ..tally }).await.map(|()| Reply::Done)
+                    }
+                    Message::Written(moves) => {
+                        self.save_written(from, moves).await.map(|()| Reply::Done)
+                    }
+                    Message::HurryWitnesses => self.hurry_witnesses().map(|()| Reply::Done),
+                };
             reply
                 .map(|reply| trust::encode(&reply))
                 .map_err(|why| Refusal::Unavailable(why.to_string()))

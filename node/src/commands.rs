@@ -1,6 +1,7 @@
 //! What happens on this machine: a server, and commands that speak to one over its admin socket, or work
 //! with its files and its slot. What talks to a cluster is in the crate `cli`.
 
+mod archives;
 mod backup;
 mod dev;
 mod drain;

@@ -85,6 +85,22 @@ mod tests {
         [(path.clone(), command.clone())].into_iter().chain(inner.collect::<Vec<_>>()).collect()
     }
 
+    /// Clap would give both the value of either.
+    #[test]
+    fn no_argument_has_the_id_of_a_global_one_under_another_flag() {
+        let global = <cli::Global as clap::Args>::augment_args(clap::Command::new("global"));
+        for (path, command) in commands(&program(), "") {
+            for own in command.get_arguments() {
+                let same = global.get_arguments().find(|it| it.get_id() == own.get_id());
+                assert!(
+                    same.is_none_or(|it| it.get_long() == own.get_long()),
+                    "{path}: {}",
+                    own.get_id()
+                );
+            }
+        }
+    }
+
     #[test]
     fn every_command_and_every_argument_has_a_text() {
         let mut bare = Vec::new();

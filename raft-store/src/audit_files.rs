@@ -41,6 +41,15 @@ impl AuditFiles {
         Stretches { files: self, range }
     }
 
+    /// What is kept of each segment, the newest first.
+    pub fn segments(&self) -> impl Iterator<Item = Range<u64>> {
+        let mut left = self.kept();
+        std::iter::from_fn(move || {
+            let start = self.segment_of(left.clone().next_back()?).start.max(left.start);
+            Some(start..std::mem::replace(&mut left.end, start))
+        })
+    }
+
     pub fn hash_of(&self, subtree: Subtree) -> Result<Hash, Unheld> {
         let last = subtree.leaves().end - 1;
         let segment = self.0.leaves().segment_of(last);
@@ -149,29 +158,22 @@ impl DoubleEndedIterator for Stretches<'_> {
     }
 }
 
-/// Copies the leaves of a survivor to the replica that was just seeded with its records, the newest segment
-/// first. What is damaged or has no room stays a hole: neither may stand in the way of a recovery.
+/// Gives leaves to the replica that was just seeded with these records: of each segment the newest first.
+/// Returns what it lacks then. Neither damage nor a lack of room may stand in the way of a recovery.
 pub fn seed_leaves(
     config: &Config,
     records: &impl Records,
-    source: &AuditFiles,
-) -> Result<(), Unheld> {
-    let mut end =
-        view::audit_head(records).map_err(io::Error::other)?.map_or(0, |head| head.tree.size());
+    source: &mut dyn Iterator<Item = Stretch>,
+) -> Result<Vec<Range<u64>>, Unheld> {
     let store = LeafStore::open(config, records, Surplus::Cut)?;
-    let kept = source.kept().start..end;
-    while end > kept.start && config.space.free_bytes(&config.audit_dir())? > config.reserve_bytes {
-        let first = source.segment_of(end - 1).start;
-        for stretch in source.stretches(first..end).rev().map_while(Result::ok) {
-            store.fill(&stretch, &|subtree| root_in(records, subtree))?;
+    for stretch in source {
+        if config.space.free_bytes(&config.audit_dir())? <= config.reserve_bytes {
+            break;
         }
-        end = first;
+        store.fill(&stretch, &|subtree| root_in(records, subtree))?;
     }
-    for leaves in store.holes(kept) {
-        tracing::warn!(
-            ?leaves,
-            "not copied, for damage or lack of room: they stay with the old replica"
-        );
-    }
-    Ok(store.sync_files()?)
+    store.sync_files()?;
+    Ok(store.holes(
+        view::audit_log(records).map_err(io::Error::other)?.map_or(0, |log| log.minimum)..u64::MAX,
+    ))
 }

@@ -21,6 +21,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod archive;
 mod audit_files;
 pub mod backup;
 mod codec;

@@ -233,11 +233,11 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         Ok(answer)
     }
 
-    fn stream_append<'s, S>(
-        &'s mut self,
+    fn stream_append<S>(
+        &mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, CallResult<BoxStream<'s, CallResult<StreamAppendResult<TypeConfig>>>>>
+    ) -> BoxFuture<'_, CallResult<BoxStream<'_, CallResult<StreamAppendResult<TypeConfig>>>>>
     where
         S: futures_util::Stream<Item = AppendEntriesRequest<TypeConfig>>
             + OptionalSend

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use terms::Retention;
 
-use crate::{Bytes64, Span, SpanError, Time};
+use crate::{Bytes64, Patch, SinkProgress, Span, SpanError, Time, Witness};
 
 /// The audit log, and who has a copy of it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -26,6 +26,44 @@ pub struct AuditStatus {
     /// Nodes that answer and have all leaves.
     pub copies: u64,
     pub nodes: Vec<AuditCopy>,
+    pub witnesses: Vec<Witness>,
+    pub sinks: Vec<SinkProgress>,
+}
+
+/// Gives up the oldest leaves.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct PruneAudit {
+    /// The first leaf that stays.
+    pub before: u64,
+    /// Of the export that has them, in hexadecimal. It is recorded, not checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archived_sha256: Option<String>,
+    /// For leaves younger than 90 days: what the operators signed. `strongroom audit prune` makes it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub statement: Option<Bytes64>,
+    /// Their Ed25519 signatures, 64 bytes each, one after another.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub signatures: Option<Bytes64>,
+}
+
+/// The log after a prune.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct AuditPruned {
+    /// Leaves below this are pruned.
+    pub minimum: u64,
+}
+
+/// The copy of the audit log on a node, as the leader last heard.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct NodeAudit {
+    pub complete: bool,
+    /// The oldest leaf that it should have.
+    pub from: u64,
+    pub missing: Vec<AuditRange>,
 }
 
 /// What one node has of the audit log.
@@ -45,6 +83,12 @@ pub struct AuditCopy {
 pub struct AuditRange {
     pub from: u64,
     pub to: u64,
+}
+
+impl From<&std::ops::Range<u64>> for AuditRange {
+    fn from(leaves: &std::ops::Range<u64>) -> Self {
+        Self { from: leaves.start, to: leaves.end }
+    }
 }
 
 /// Proves that the tree of size `to` begins with that of size `from` (RFC 6962).
@@ -89,21 +133,27 @@ pub struct SignedStatement {
     pub signed_by: Vec<Bytes64>,
 }
 
-/// The settings of the audit log. In a patch, an absent field keeps its value.
+/// The settings of the audit log. An absent field keeps its value, `null` restores the default.
 #[derive(Default, Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AuditSettingsPatch {
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub reads: Option<AuditReads>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<AuditReads>))]
+    pub reads: Patch<AuditReads>,
     /// To shorten it takes `statement` and `signatures`.
-    #[cfg_attr(feature = "openapi", schema(value_type = Option<String>, pattern = "^(disk|forever|[0-9]{1,6}[smhdw])$"))]
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub retention: Option<AuditRetention>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub checkpoint_interval: Option<Span>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cosign_interval: Option<Span>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
+    pub retention: Patch<AuditRetention>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
+    pub checkpoint_interval: Patch<Span>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
+    pub cosign_interval: Patch<Span>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u32>))]
+    pub witnesses_required: Patch<u32>,
 }
 
 /// The settings of the audit log.
@@ -116,6 +166,8 @@ pub struct AuditSettings {
     pub retention: AuditRetention,
     pub checkpoint_interval: Span,
     pub cosign_interval: Span,
+    /// The log is `degraded` when fewer witnesses have followed it in the last hour.
+    pub witnesses_required: u32,
 }
 
 terms::words! {

@@ -30,6 +30,9 @@ pub struct ClusterStatus {
     pub kek: Kek,
     pub nodes: Vec<NodeStatus>,
     pub survives: Survives,
+    /// Nodes that have the whole audit log. Absent where there is no log, or no leader to ask them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit_copies: Option<u32>,
     /// The recovery kits, and whether the active epoch of the KEK is wrapped to each.
     #[serde(default)]
     pub recovery_kits: Vec<RecoveryKitStatus>,

@@ -32,10 +32,12 @@ mod patch;
 mod problem;
 pub mod recipient;
 mod settings;
+mod sink;
 mod succession;
 mod system;
 mod time;
 mod token;
+mod witness;
 mod word;
 
 pub use audit_entry::*;
@@ -65,6 +67,7 @@ pub use page::{Consistency, ListKeys, PAGE_SIZE_DEFAULT, Page};
 pub use patch::Patch;
 pub use problem::{Code, Problem};
 pub use settings::{Settings, SettingsPatch};
+pub use sink::*;
 pub use succession::{Succession, SuccessionCause};
 pub use system::{
     Health, HsmKind, HsmSlot, HsmState, Live, Phase, Ready, Role, Settled, Storage, StorageState,
@@ -75,6 +78,7 @@ pub use terms::limits::{
 pub use terms::{Algorithm, MemberRole, Protection, Purpose, TokenRole, UnknownWord};
 pub use time::{Span, SpanError, Time, TimeError};
 pub use token::{CreateToken, CreatedToken, Token, Tokens};
+pub use witness::*;
 pub use word::Word;
 
 /// Names of the headers that the API reads and writes, in lower case as HTTP/2 requires.

@@ -55,6 +55,8 @@ pub struct NodeStatus {
     /// Present after `strongroom drain`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leaving: Option<NodeLeaving>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub audit: Option<crate::NodeAudit>,
 }
 
 /// A node that is about to stop. It serves until the cluster can spare it.

@@ -21,6 +21,26 @@ impl<T> Patch<T> {
     pub fn is_keep(&self) -> bool {
         matches!(self, Self::Keep)
     }
+
+    /// The value that it sets.
+    pub fn value(&self) -> Option<&T> {
+        if let Self::Set(value) = self { Some(value) } else { None }
+    }
+
+    /// What becomes of a field.
+    pub fn over(&self, old: Option<T>) -> Option<T>
+    where
+        T: Clone,
+    {
+        if self.is_keep() { old } else { self.value().cloned() }
+    }
+}
+
+/// What is not given stays.
+impl<T> From<Option<T>> for Patch<T> {
+    fn from(given: Option<T>) -> Self {
+        given.map_or(Self::Keep, Self::Set)
+    }
 }
 
 impl<T: Serialize> Serialize for Patch<T> {

@@ -9,7 +9,13 @@ use super::json::text;
 /// An example of a field that its type does not give.
 pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
     let example = match (schema, field) {
-        ("CreateJoinToken", "name_pattern" | "zone") => return None,
+        ("CreateJoinToken", "name_pattern" | "zone")
+        | ("SinkOptions" | "SinkOptionsPatch", "address") => return None,
+        ("SinkOptions" | "SinkOptionsPatch", "path") => json!("audit.jsonl"),
+        ("Sink" | "CreateSink" | "SinkProgress", "id") => json!("local"),
+        ("UpdateSink", "filter") => json!({"outcome": "denied,failed"}),
+        ("Witness" | "NewWitness", "name") => json!("witness.example.org"),
+        ("Witness" | "NewWitness", "url") => json!("https://witness.example.org"),
         ("CreateKey", "rotation") => json!({"period": "90d"}),
         ("CreateToken", "roles") => json!(["user"]),
         ("PlaintextOrSealed", "plaintext") | ("Random", "random") => json!("aGVsbG8="),

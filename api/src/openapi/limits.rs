@@ -6,8 +6,9 @@
 use domain::KekPolicy;
 use serde_json::{Value, json};
 use terms::limits::{
-    AAD_MAX, BACKUP_RECIPIENTS_MAX, DESCRIPTION_MAX, JOIN_TOKEN_USES_MAX, LABEL_MAX, LABELS_MAX,
-    PAGE_SIZE_MAX, PLAINTEXT_MAX, RANDOM_MAX, TOKEN_NAME_MAX,
+    AAD_MAX, BACKUP_RECIPIENTS_MAX, DESCRIPTION_MAX, JOIN_TOKEN_USES_MAX, KEEP_MAX, LABEL_MAX,
+    LABELS_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, RANDOM_MAX, ROTATE_BYTES_MIN, SINK_TEXT_MAX,
+    TOKEN_NAME_MAX, WITNESSES_MAX,
 };
 use terms::{Algorithm, KeyName, NodeName, Purpose, host};
 
@@ -24,6 +25,7 @@ const KEY_32: &str = "^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$";
 const TIME: &str = r"^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?Z$";
 /// With so many digits it stays within 64 bits of milliseconds, as long as nobody tries hard.
 const SPAN: &str = "^([0-9]{1,8}(s|m|h|d|w)|[0-9]{1,19}ms){1,6}$";
+const PLAIN_NAME: &str = "^[a-z0-9][a-z0-9-]{0,62}$";
 const ID: &str = "^[0-9a-f]{32}$";
 
 /// The limits of a named schema itself.
@@ -55,7 +57,22 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         (_, "statement" | "signature" | "signatures") => json!({"minLength": 4}),
         ("CreateKey", "labels") => labels(&json!("string")),
         ("UpdateKey", "labels") => labels(&json!(["string", "null"])),
-        ("AuditText", "text") => json!({"maxLength": wire::BODY_MAX}),
+        ("AuditText", "text") | ("SinkOptionsPatch", "ca") | ("NewWitness", "vkey") => {
+            json!({"maxLength": wire::BODY_MAX})
+        }
+        ("AuditSettingsPatch", "retention") => {
+            json!({"pattern": format!("^(disk|forever)$|{SPAN}")})
+        }
+        ("AuditSettingsPatch", "witnesses_required") => json!({"maximum": WITNESSES_MAX}),
+        ("PruneAudit", "archived_sha256") => json!({"pattern": "^[0-9a-fA-F]{64}$"}),
+        ("CreateSink", "id") => json!({"pattern": PLAIN_NAME}),
+        ("SinkOptionsPatch", "url" | "address" | "path" | "secret" | "authorization")
+        | ("SinkFilter", _)
+        | ("NewWitness", "url") => json!({"minLength": 1, "maxLength": SINK_TEXT_MAX}),
+        ("SinkOptionsPatch", "rotate_bytes") => json!({"minimum": ROTATE_BYTES_MIN}),
+        ("SinkOptionsPatch", "keep") => json!({"minimum": 1, "maximum": KEEP_MAX}),
+        ("UpdateWitnesses", "witnesses") => json!({"maxItems": WITNESSES_MAX}),
+        ("NewWitness", "name") => json!({"pattern": "^[!-*,-~]{1,255}$"}),
         ("CreateToken", "name") => line(1, TOKEN_NAME_MAX),
         ("CreateJoinToken", "name" | "zone") => node_name(),
         ("CreateJoinToken", "uses") => json!({"minimum": 1, "maximum": JOIN_TOKEN_USES_MAX}),
@@ -98,7 +115,8 @@ fn without_purpose() -> Vec<Purpose> {
 pub(super) fn of_parameter(path: &str, name: &str) -> Value {
     let mut schema = match name {
         "name" => key_name(),
-        "ns" => json!({"pattern": "^[a-z0-9][a-z0-9-]{0,62}$"}),
+        "ns" => json!({"pattern": PLAIN_NAME}),
+        "id" if path.contains("/sinks/") => json!({"pattern": PLAIN_NAME}),
         "version" => return number(u32::MAX.into()),
         "from" | "to" if path.ends_with("/entries") => {
             json!({"pattern": TIME, "format": "date-time"})

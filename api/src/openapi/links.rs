@@ -31,6 +31,7 @@ const LINKS: &[(Action, Takes, &[Action])] = &[
     (Action::CancelKeyDestruction, Name, &[Action::EnableKey]),
     (Action::Encrypt, Ciphertext, &[Action::Decrypt, Action::Reencrypt]),
     (Action::MakeDataKey, Ciphertext, &[Action::Decrypt]),
+    (Action::CreateSink, Id, &[Action::ShowSink, Action::UpdateSink, Action::DeleteSink]),
     (Action::CreateToken, Id, &[Action::RevokeToken]),
     (Action::CreateJoinToken, Id, &[Action::RevokeJoinToken]),
 ];

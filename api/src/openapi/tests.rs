@@ -25,7 +25,9 @@ const CONTRACT: &str = "
     GET /v1/audit  GET /v1/audit/entries  GET /v1/audit/entries/{leaf}
     GET /v1/audit/entries/{leaf}/proof  GET /v1/audit/tail  GET /v1/audit/checkpoint
     GET /v1/audit/tile/{tile}  GET /v1/audit/consistency  GET /v1/audit/signers
-    POST /v1/audit/tag  GET /v1/cluster/nodes/{id}/tokens
+    POST /v1/audit/tag  GET /v1/cluster/nodes/{id}/tokens  POST /v1/audit/prune
+    POST /v1/audit/sinks  GET /v1/audit/sinks  GET /v1/audit/sinks/{id}  PATCH /v1/audit/sinks/{id}
+    DELETE /v1/audit/sinks/{id}  GET /v1/audit/witnesses  PATCH /v1/audit/witnesses
     POST /v1/tokens  GET /v1/tokens  DELETE /v1/tokens/{id}
     POST /v1/keys  GET /v1/keys  GET /v1/keys/{name}  PATCH /v1/keys/{name}
     GET /v1/keys/{name}/versions  POST /v1/keys/{name}/rotate  POST /v1/keys/{name}/disable

@@ -1,5 +1,7 @@
 //! What connections need to know of callers before a request is read.
 
+use std::net::IpAddr;
+
 use axum::Json;
 use axum::http::header::CONTENT_TYPE;
 use axum::http::{HeaderMap, StatusCode};
@@ -11,6 +13,9 @@ pub trait Callers: Send + Sync + 'static {
 
     /// The answer to a request for which there is no room.
     fn turn_away(&self, headers: &HeaderMap, problem: wire::Problem) -> Response;
+
+    /// Somebody was turned away, or failed at TLS.
+    fn count_stranger(&self, source: Option<IpAddr>);
 }
 
 /// The callers of a node that has no state yet.
@@ -18,6 +23,8 @@ pub trait Callers: Send + Sync + 'static {
 pub struct AllStrangers;
 
 impl Callers for AllStrangers {
+    fn count_stranger(&self, _: Option<IpAddr>) {}
+
     fn knows(&self, _: &HeaderMap) -> bool {
         false
     }

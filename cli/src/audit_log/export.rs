@@ -80,13 +80,18 @@ impl Export {
         let before = Checkpoint::parse(&proof.note)
             .and_then(|its| proof.frontier(its.size))
             .ok_or_else(strange)?;
+        let mut before: Vec<_> =
+            before.hashes().iter().map(|hash| Bytes64(hash.to_vec())).collect();
+        let first =
+            if self.tiles.is_some() { start_of_tile(client, from..end).await? } else { from };
+        before.truncate(first.count_ones() as usize);
         Ok(Header {
             origin: log.origin,
             log_key: log.log_key,
             checkpoint,
             signers: client.audit_signers().await?,
-            from,
-            before: before.hashes().iter().map(|hash| Bytes64(hash.to_vec())).collect(),
+            from: first,
+            before,
             end,
             consistency: client.audit_consistency(end, size).await?.hashes,
         })
@@ -157,17 +162,23 @@ async fn page(client: &Client, next: u64, end: u64) -> Result<Vec<AuditEntry>, F
     Ok(entries)
 }
 
+/// A tile is served whole while any of its leaves is kept, unless the others were never here.
+async fn start_of_tile(client: &Client, leaves: std::ops::Range<u64>) -> Result<u64, Failure> {
+    let Some(tile) = Tile::over(None, leaves.clone()).next() else { return Ok(leaves.start) };
+    match client.audit_tile(&tile.to_string()).await {
+        Err(error) if error.code() == Some(wire::Code::NotFound) => Err(Failure::local(
+            "this log begins in the middle of a tile, as after a restore without --audit: use --jsonl",
+        )),
+        served => Ok(served.map(|_| tile.leaves().start)?),
+    }
+}
+
 async fn tiles(
     client: &Client,
     header: &Header,
     directory: &Path,
     progress: &ProgressBar,
 ) -> Result<(), Failure> {
-    if !header.from.is_multiple_of(Tile::WIDTH) {
-        return Err(Failure::local(
-            "this log begins in the middle of a tile, as after a restore: use --jsonl",
-        ));
-    }
     if fs::read_dir(directory).is_ok_and(|mut names| names.next().is_some()) {
         return Err(Failure::at(directory, "it is not empty"));
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use audit::proof::is_consistent;
-use audit::{Checkpoint, Frontier, Leaf};
+use audit::{Checkpoint, Frontier, Hash, Leaf, Subtree, Tile};
 use serde_json::Value;
 use wire::AuditEntry;
 
@@ -19,6 +19,8 @@ pub(super) struct Replay {
     /// Leaves that the export calls `unknown`, and those that its leaves renounce.
     pub(super) unknown: BTreeSet<u64>,
     pub(super) renounced: BTreeSet<u64>,
+    /// What the last leaf completed of the tiles above level 0.
+    pub(super) tiled: Vec<(Subtree, Hash)>,
 }
 
 impl Replay {
@@ -37,8 +39,8 @@ impl Replay {
                 "leaf {leaf} is missing: the export does not reach the given checkpoint of {size} leaves"
             )));
         }
-        let (members, unknown, renounced) = Default::default();
-        Ok(Self { tree, earlier, members, unknown, renounced })
+        let (members, unknown, renounced, tiled) = Default::default();
+        Ok(Self { tree, earlier, members, unknown, renounced, tiled })
     }
 
     pub(super) fn fault(&self, why: impl std::fmt::Display) -> Failure {
@@ -79,7 +81,12 @@ impl Replay {
             self.members = members.split(',').filter_map(|id| id.parse().ok()).collect();
         }
         self.renounced.extend(leaf.renounces());
-        self.tree.push(bytes);
+        self.tiled.clear();
+        self.tree.push_telling(bytes, |subtree, hash| {
+            if subtree.level > 0 && subtree.level.is_multiple_of(Tile::WIDTH.ilog2()) {
+                self.tiled.push((subtree, *hash));
+            }
+        });
         Ok(())
     }
 

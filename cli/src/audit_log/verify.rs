@@ -34,6 +34,9 @@ pub struct Verify {
     /// What `cluster operators` printed: most members must have signed, and these operators for them
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     operators: Option<PathBuf>,
+    /// The key of a witness that must have cosigned; repeat it for each
+    #[arg(long = "witness", value_name = "VKEY", value_parser = witness)]
+    witnesses: Vec<Verifier>,
 }
 
 #[derive(Serialize)]
@@ -86,6 +89,15 @@ impl Verify {
             ),
             None => {}
         }
+        for witness in &self.witnesses {
+            if !witness.has_signed(&header.checkpoint) {
+                return Err(Failure::local(format_args!(
+                    "the witness {} has not cosigned the checkpoint",
+                    witness.name()
+                )));
+            }
+            signed_by.push(witness.name().to_owned());
+        }
         let verified = Verified {
             origin: header.origin,
             from: header.from,
@@ -103,6 +115,11 @@ impl Verify {
             ])
         })
     }
+}
+
+fn witness(vkey: &str) -> Result<Verifier, &'static str> {
+    Verifier::parse_witness(vkey.trim())
+        .ok_or("expected `name+id+key` of a cosigner, of type 0x04 or 0x06")
 }
 
 fn read<T>(file: &Path, parse: impl FnOnce(&str) -> Option<T>, what: &str) -> Result<T, Failure> {
@@ -162,6 +179,17 @@ fn tiles(directory: &Path, earlier: Option<Checkpoint>) -> Result<(Header, Repla
         }
         if leaves.next().is_some() || !bundle::is_whole(&entries) {
             return Err(replay.fault(format_args!("was added to tile/{tile}")));
+        }
+        for (subtree, hash) in std::mem::take(&mut replay.tiled) {
+            let (tile, at) = Tile::with(subtree, header.end);
+            if !fs::read(directory.join(format!("tile/{tile}")))
+                .is_ok_and(|it| it.chunks(32).nth(at) == Some(&hash))
+            {
+                let first = subtree.leaves().start;
+                return Err(Failure::local(format_args!(
+                    "tile/{tile} is missing, or has another hash for the leaves from {first} on"
+                )));
+            }
         }
     }
     Ok((header, replay))

@@ -103,6 +103,22 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
             "strongroom backup verify strongroom.backup --identity backup.key",
         ],
     ),
+    ("audit search", &["strongroom audit search --key orders --outcome released --limit 1"]),
+    (
+        "audit export",
+        &["strongroom audit export --jsonl audit.jsonl", "strongroom audit export --tiles audit"],
+    ),
+    ("audit verify", &["strongroom audit verify audit.jsonl --operators operators.pem"]),
+    ("audit prune", &["strongroom audit prune --before 65536 --operator-key operator.pem"]),
+    (
+        "audit sinks add",
+        &[
+            "strongroom audit sinks add local --kind file --path audit.jsonl",
+            "strongroom audit sinks add siem --kind syslog --address siem:6514 --tls",
+            "strongroom audit sinks add otel --kind otlp --url http://collector:4318",
+        ],
+    ),
+    ("audit sinks update", &["strongroom audit sinks update siem --position 0"]),
     ("random", &["strongroom random --hex 16"]),
     ("bench", &["strongroom bench encrypt --seconds 30", "strongroom bench encrypt --rate 1000"]),
     ("completions", &["strongroom completions bash > /etc/bash_completion.d/strongroom"]),

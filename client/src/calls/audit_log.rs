@@ -1,8 +1,8 @@
 //! The audit log.
 
 use wire::{
-    AuditConsistency, AuditEntries, AuditEntry, AuditSigners, AuditStatus, AuditTags, AuditText,
-    NodeId, Tokens,
+    AuditConsistency, AuditEntries, AuditEntry, AuditPruned, AuditSigners, AuditStatus, AuditTags,
+    AuditText, NodeId, PruneAudit, Tokens,
 };
 
 use crate::{Client, Error, Request};
@@ -57,6 +57,10 @@ impl Client {
 
     pub async fn audit_tags(&self, text: String) -> Result<AuditTags, Error> {
         self.usage("/v1/audit/tag", &AuditText { text }).await
+    }
+
+    pub async fn prune_audit(&self, body: &PruneAudit) -> Result<AuditPruned, Error> {
+        self.change("/v1/audit/prune", Some(body)).await
     }
 
     /// The tokens that were used since a node joined.

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Any, get_args
 
 from strongroom import Client, Problem, models
-from strongroom._encoding import _hints
+from strongroom._encoding import _hints, decode
 
 ROOT = Path(__file__).parents[3]
 RENAMED = {"Cluster": "ClusterStatus", "Node": "NodeStatus", "HsmSlot": "NodeHsm"}
@@ -52,15 +52,21 @@ def test_answers_have_the_documented_fields(cluster: Any) -> None:
         required = {name for part in [schema, *schema.get("allOf", [])] for name in part.get("required", [])}
         # With a `recipient` it is `sealed`, which has a class of its own.
         required.add("plaintext")
-        known = _hints(model).keys() | NOT_HERE
+        hints = {name.removesuffix("_"): hint for name, hint in _hints(model).items()}
+        known = hints.keys() | NOT_HERE
         assert schema.get("properties", {}).keys() <= known, (
             f"{model.__name__} lacks {schema['properties'].keys() - known}"
         )
-        for field, (_, is_required) in _hints(model).items():
+        for field, (_, is_required) in hints.items():
             assert f'"{field}"' in documented or field in IN_HEADERS, f"{model.__name__}.{field}"
             assert field in required or not is_required, f"{model.__name__}.{field} may be missing"
             compared += 1
     assert compared >= 90
+
+
+def test_a_keyword_is_a_field_with_an_underscore() -> None:
+    copy = decode(models.NodeAudit, {"complete": False, "from": 1, "missing": [{"from": 2, "to": 3}]})
+    assert (copy.from_, copy.missing) == (1, [models.AuditRange(2, 3)])
 
 
 def test_the_readme_names_every_method() -> None:

@@ -45,7 +45,7 @@ impl Folder<'_> {
         Ok(made)
     }
 
-    fn write(
+    pub(super) fn write(
         &self,
         aside: &Path,
         fill: impl FnOnce(&mut Hashed) -> io::Result<()>,

@@ -18,12 +18,13 @@ use std::time::Duration;
 
 use crypto::backup::{Encrypting, Recipient};
 use decision::{Error, Lane};
+use raft_store::archive;
 use raft_store::backup::RealFiles;
 use serde::{Deserialize, Serialize};
 use terms::{NodeId, Time};
 use tokio::time::Instant;
 
-use super::folder::Folder;
+use super::folder::{Folder, Hashed};
 use super::stream::{BUILD, Backups, not_exported};
 use crate::condition::{Condition, Setting};
 use crate::lock::lock;
@@ -37,6 +38,8 @@ const CATCH_UP: Duration = Duration::from_secs(30);
 /// After a failure the next attempt waits for a tenth of the interval, but no longer than this.
 const RETRY_MAX: Duration = Duration::from_mins(10);
 
+type Fill<'a> = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + 'a>;
+
 /// What the configuration of a node says about its backups.
 #[derive(Clone, Debug)]
 pub struct Schedule {
@@ -46,6 +49,8 @@ pub struct Schedule {
     /// How many of them stay in the folder.
     pub keep: usize,
     pub recipients: Vec<Recipient>,
+    /// Whether the audit log is archived beside them.
+    pub audit: bool,
 }
 
 /// What the cluster knows of its backups.
@@ -192,15 +197,36 @@ impl ScheduledBackups {
         let export = export.map_err(|error| not_exported(&error))?;
         let (lane, condition) = (self.0.lane.clone(), self.0.condition.clone());
         let path = schedule.folder.clone();
+        let log =
+            lane.replica().read(|view| domain::view::audit_log(view))?.filter(|_| schedule.audit);
         let written = tokio::task::spawn_blocking(move || {
             let (lineage, node, index) = (lane.lineage(), lane.node_id(), export.index());
             let folder = Folder { files: &RealFiles, path: &schedule.folder, lineage };
+            let encrypted = |target: &mut Hashed, fill: Fill<'_>| {
+                let target = Stopping { target, stop: || condition.is_draining() };
+                let mut encrypting = Encrypting::start(&schedule.recipients, target)?;
+                fill(&mut encrypting)?;
+                encrypting.finish()?.flush()
+            };
             let added = panics::contain(|| {
+                // First, so that a backup that is there has its leaves. It is made without them too.
+                if let Some(log) = log {
+                    let files = lane.replica().audit();
+                    let archived = folder.archive(
+                        &files,
+                        (log.cluster, node),
+                        export.bytes(),
+                        |leaves, target| {
+                            encrypted(
+                                target,
+                                Box::new(|mut to| archive::write(&files, leaves, &mut to)),
+                            )
+                        },
+                    );
+                    condition.warnings().tell(Setting::BackupAudit, archived);
+                }
                 folder.add(lane.seams(), index, node, schedule.keep, |target| {
-                    let target = Stopping { target, stop: || condition.is_draining() };
-                    let mut encrypting = Encrypting::start(&schedule.recipients, target)?;
-                    export.copy_to(&mut encrypting)?;
-                    encrypting.finish()?.flush()
+                    encrypted(target, Box::new(|mut to| export.copy_to(&mut to).map(drop)))
                 })
             });
             added.unwrap_or_else(|panicked| Err(io::Error::other(panicked)))

@@ -14,6 +14,8 @@ use crate::metrics::WARNINGS;
 pub enum Setting {
     /// The room for the audit log, and its checkpoints.
     Audit,
+    /// The archives of the audit log.
+    BackupAudit,
     BackupFolder,
     /// The machine's. The leader tells it of every member.
     Clock,
@@ -37,6 +39,7 @@ impl Label for Setting {
     fn all() -> impl Iterator<Item = Self> {
         [
             Self::Audit,
+            Self::BackupAudit,
             Self::BackupFolder,
             Self::Clock,
             Self::Doubt,
@@ -53,6 +56,7 @@ impl Label for Setting {
     fn word(self) -> &'static str {
         match self {
             Self::Audit => "audit",
+            Self::BackupAudit => "backup.audit",
             Self::BackupFolder => "backup.folder",
             Self::Clock => "clock",
             Self::Doubt => "doubt",

@@ -133,6 +133,8 @@ impl<R: Records> Applying<'_, R> {
             Change::Cluster(change) => self.change_cluster(change),
             Change::Audit(change) => self.change_audit(change),
             Change::Use(change) => self.change_uses(change),
+            Change::Sink(change) => self.change_sinks(change),
+            Change::Witness(change) => self.change_witnesses(change),
         }
     }
 

@@ -67,6 +67,8 @@ impl Change {
             Self::Cluster(crate::ClusterChange::Tick(_))
                 | Self::Kek(crate::KekChange::Rewrap(_))
                 | Self::Use(_)
+                | Self::Sink(crate::SinkChange::MoveSinks(_))
+                | Self::Witness(crate::WitnessChange::KeepCosignature(_))
                 | Self::Audit(
                     AuditChange::SealHead(_) | AuditChange::Cosign(_) | AuditChange::Tally(_)
                 )
@@ -105,4 +107,6 @@ nouns! {
     Cluster(ClusterChange),
     Audit(AuditChange),
     Use(UseChange),
+    Sink(SinkChange),
+    Witness(WitnessChange),
 }

@@ -62,6 +62,7 @@ impl Memory {
             | Receipt::Settings(..)
             | Receipt::KekPolicy(..)
             | Receipt::Verdicts(_)
+            | Receipt::Sink(_)
             | Receipt::Kit(_) => Self::Kept(receipt.clone()),
         }
     }

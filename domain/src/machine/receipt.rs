@@ -10,6 +10,7 @@ use crate::kek::KekEpoch;
 use crate::keys::{Key, KeyVersion};
 use crate::kits::Kit;
 use crate::members::Member;
+use crate::sinks::Sink;
 use crate::uses::Verdicts;
 
 /// The places of its variants are stored: new ones come last.
@@ -34,6 +35,8 @@ pub enum Receipt {
     Kit(Box<Kit>),
     KekPolicy(Box<Settings>, Box<KekPolicy>, Revision),
     Verdicts(Verdicts),
+    /// Without its secret.
+    Sink(Box<Sink>),
 }
 
 /// What one kind of change is answered, out of any receipt.
@@ -76,6 +79,7 @@ receipts! {
     Receipt::Rewrapped(count) => u32: count,
     Receipt::Settings(settings, revision) => (Settings, Revision): (*settings, revision),
     Receipt::Verdicts(verdicts) => Verdicts: verdicts,
+    Receipt::Sink(sink) => Sink: *sink,
     Receipt::Kit(kit) => Kit: *kit,
     Receipt::KekPolicy(settings, policy, revision) =>
         (Settings, KekPolicy, Revision): (*settings, *policy, revision),

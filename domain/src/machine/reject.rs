@@ -52,7 +52,7 @@ pub enum Reject {
 
 impl Reject {
     pub fn no_audit_log() -> Self {
-        Self::WrongState("the audit log begins with format 4, which is not in force yet".into())
+        Self::NotFound("the audit log, which begins with format 4,".into())
     }
 
     /// The outcome in its leaf. What lost a race is made anew by its proposer.

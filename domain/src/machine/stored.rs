@@ -114,4 +114,9 @@ stored! {
     Audit::AuditChange::Cosign,
     Audit::AuditChange::Tally,
     Audit::AuditChange::PruneAudit,
+    Sink::SinkChange::PutSink,
+    Sink::SinkChange::DeleteSink,
+    Sink::SinkChange::MoveSinks,
+    Witness::WitnessChange::SetWitnesses,
+    Witness::WitnessChange::KeepCosignature,
 }

@@ -8,6 +8,7 @@ use crate::joins::JoinChange;
 use crate::keys::KeyChange;
 use crate::kits::KitChange;
 use crate::members::MemberChange;
+use crate::sinks::SinkChange;
 use crate::trail::AuditChange;
 
 impl Change {
@@ -59,10 +60,14 @@ impl Change {
             Self::Audit(AuditChange::PruneAudit(it)) => {
                 Some(format!("before {}, {:?}", it.before, it.cause))
             }
+            Self::Sink(SinkChange::PutSink(it)) => Some(it.id.clone()),
+            Self::Sink(SinkChange::DeleteSink(it)) => Some(it.id.clone()),
             // A kit's id stands in its statement, which only `trust` reads.
             Self::Kit(KitChange::PinKit(_))
             | Self::Audit(_)
             | Self::Use(_)
+            | Self::Sink(SinkChange::MoveSinks(_))
+            | Self::Witness(_)
             | Self::Kek(_)
             | Self::Authority(_)
             | Self::Succession(_) => None,

@@ -53,6 +53,9 @@ pub(crate) const COSIGNED: u8 = 43;
 pub(crate) const AUDIT_SETTINGS: u8 = 44;
 pub(crate) const TALLIED: u8 = 45;
 pub(crate) const USAGE: u8 = 46;
+pub(crate) const SINK: u8 = 47;
+pub(crate) const WITNESS: u8 = 48;
+pub(crate) const WITNESSED: u8 = 49;
 
 /// The key of a record: its table, then parts of fixed length, or text that ends it.
 pub(crate) fn key_of(table: u8, parts: &[&[u8]]) -> Vec<u8> {

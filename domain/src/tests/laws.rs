@@ -288,7 +288,10 @@ fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
             | KekChange::ForgetEpoch(_)
             | KekChange::ProposeEscrowedEpoch(_) => Vec::new(),
         },
-        Change::Audit(_) | Change::Use(_) => Vec::new(),
+        Change::Sink(crate::SinkChange::PutSink(it)) => {
+            it.key.iter_mut().map(|key| &mut key.wrapped).collect()
+        }
+        Change::Audit(_) | Change::Use(_) | Change::Sink(_) | Change::Witness(_) => Vec::new(),
         Change::Kit(change) => match change {
             KitChange::PinKit(_) | KitChange::DropKit(_) => Vec::new(),
         },

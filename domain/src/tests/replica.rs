@@ -202,6 +202,7 @@ pub(super) fn text(outcome: &Result<Receipt, Reject>) -> String {
         Ok(Receipt::Settings(..) | Receipt::KekPolicy(..)) => "settings".into(),
         Ok(Receipt::Kit(kit)) => format!("kit {}", kit_statement(kit).name),
         Ok(Receipt::Verdicts(verdicts)) => format!("{:?}", verdicts.each),
+        Ok(Receipt::Sink(sink)) => format!("sink {} at {}", sink.id, sink.position()),
         Ok(Receipt::Done) => "done".into(),
         Err(reject) => reject.to_string(),
     }

@@ -1,12 +1,15 @@
 //! The audit log: what gets a leaf, and what `apply` says to uses.
 
 use audit::{Frontier, Leaf, Tag};
-use terms::{Action, Algorithm, Namespace, OperationId, Retention, Span, TokenId, Version};
+use terms::{
+    Action, Algorithm, Namespace, OperationId, Retention, Revision, Span, TokenId, Version,
+};
 
 use super::changes::{
     N1, N2, create, disable, enable, id, key_name, named, new_key, rotate, target, token,
 };
 use super::replica::{Replica, plan};
+use super::sinks::{cosigned_by, file, moved, webhook, witnesses};
 use crate::*;
 
 const TOKEN: u64 = 77;
@@ -15,7 +18,7 @@ fn begin() -> Change {
     BeginAudit { name: "kms".into(), segment_level: 2 }.into()
 }
 
-fn audited() -> Replica {
+pub(super) fn audited() -> Replica {
     let mut replica = Replica::of_three();
     replica.by = Principal::Cluster;
     let key = create("k", |key| key.algorithm = Algorithm::Aes128Gcm);
@@ -98,8 +101,9 @@ fn last(replica: &Replica) -> String {
     format!("{} {} {}", leaf.action, leaf.stamp.outcome.as_str(), leaf.reason).trim().to_owned()
 }
 
-fn tally() -> Change {
-    Tally { node: N1, strangers: vec![("other".into(), 9)], callers: Vec::new() }.into()
+fn tally(number: u64) -> Change {
+    Tally { id: id(number), node: N1, strangers: vec![("other".into(), 9)], callers: Vec::new() }
+        .into()
 }
 
 /// One of each change of the audit log.
@@ -120,8 +124,15 @@ pub(super) fn life() -> (Replica, Vec<Command>) {
         SealHead { signed: None, offer: false }.into(),
         SealHead { signed: Some((7, "line".into())), offer: true }.into(),
         Cosign { size: 7, members: [(N1, vec![1]), (N2, vec![2])].into() }.into(),
-        tally(),
+        tally(1),
         PatchAuditSettings { others: PatchSafeguards { settings, kek, safeguards }, audit }.into(),
+        PruneAudit { before: 5, cause: PruneCause::Asked { archived: Some([9; 32]) } }.into(),
+        webhook("siem").into(),
+        file("local").into(),
+        moved("siem", Revision(1), Sender::Leader, 9),
+        DeleteSink { id: "local".into() }.into(),
+        witnesses(&["a"]),
+        cosigned_by("a", 7),
     ];
     let mut commands = changes.map(|change| replica.command(change)).to_vec();
     commands.push(Command {
@@ -215,10 +226,13 @@ fn only_the_marked_head_is_signed_and_strangers_are_counted_seldom() {
             SealHead { signed: Some((8, "line".into())), offer: false }.into(),
             "the state does not allow that: size 8 is not the marked one",
         ),
-        (tally(), "the state does not allow that: its strangers were counted just now"),
+        (tally(1), "done"),
+        (tally(2), "the state does not allow that: its strangers were counted just now"),
     ]);
     replica.pass(Span(10_000));
-    replica.ok(tally());
+    replica.ok(tally(2));
+    let is_count = |leaf: &&Vec<u8>| Leaf::parse(leaf).unwrap().action == "strangers";
+    assert_eq!(replica.leaves.iter().filter(is_count).count(), 2, "what is sent twice counts once");
 }
 
 #[test]
@@ -229,6 +243,8 @@ fn an_heir_continues_the_tree_under_another_origin_and_key() {
     replica.succeed(&plan(&replica)).unwrap();
     replica.ok(begin());
     assert_eq!(last(&replica), "succeeded done recovered");
+    assert_eq!(view::witnesses(&replica.records).unwrap()[0].1.size, 0);
+    assert_eq!((log(&replica).minimum, log(&replica).kept_from), (5, 4));
     assert_ne!(log(&replica).origin(), old.origin());
     assert_eq!((log(&replica).log_key, log(&replica).checkpoint), (None, None));
 }

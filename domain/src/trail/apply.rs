@@ -1,11 +1,12 @@
-//! The log begins, is signed, is pruned, and goes on in a cluster that succeeds this one.
+//! The log begins, is signed, and goes on in a cluster that succeeds this one.
 
 use audit::{Leaf, Outcome, Who};
-use terms::{Namespace, Retention, Span, Time};
+use terms::limits::WITNESSES_MAX;
+use terms::{Namespace, Span};
 
-use super::change::{AddAuditKey, AuditChange, BeginAudit, Cosign, PruneAudit, SealHead, Tally};
+use super::change::{AddAuditKey, AuditChange, BeginAudit, Cosign, SealHead, Tally};
 use super::state::{
-    AuditHead, AuditLog, AuditSettingsPatch, Cosigned, LogKey, PruneCause, Pruned, SignedHead,
+    AuditHead, AuditLog, AuditSettingsPatch, Cosigned, LogKey, SignedHead, Tallied,
 };
 use super::{place as at, view};
 use crate::machine::records::read;
@@ -24,7 +25,7 @@ impl<R: Records> Applying<'_, R> {
             AuditChange::SealHead(it) => self.seal_head(it)?,
             AuditChange::Cosign(it) => self.cosign(it)?,
             AuditChange::Tally(it) => self.tally(it)?,
-            AuditChange::PruneAudit(it) => self.prune_audit(it)?,
+            AuditChange::PruneAudit(it) => self.prune_audit(self.audit_log()?, it)?,
         }
         Ok(Receipt::Done)
     }
@@ -102,20 +103,24 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn tally(&mut self, Tally { node, strangers, callers }: &Tally) -> Result<(), Stop> {
+    fn tally(&mut self, Tally { id, node, strangers, callers }: &Tally) -> Result<(), Stop> {
+        let mut last = read::<Tallied>(&self.draft, &at::tallied(*node))?.unwrap_or_default();
+        if std::mem::replace(&mut last.id, *id) == *id {
+            return Ok(());
+        }
         let noted = |mut leaf: Leaf, who| {
             leaf.stamp.outcome = Outcome::Noted;
             Leaf { who, edge: node.0, ..leaf }
         };
         if !strangers.is_empty() {
-            let last = read::<Time>(&self.draft, &at::tallied(*node))?;
-            if last.is_some_and(|last| self.now < last.plus(TALLY_PAUSE)) {
+            if self.now < last.strangers_at.plus(TALLY_PAUSE) {
                 return Err(Reject::WrongState("its strangers were counted just now".into()).into());
             }
-            self.draft.put(at::tallied(*node), &self.now);
+            last.strangers_at = self.now;
             let counts = strangers.iter().map(|(from, count)| (from.as_str(), count.to_string()));
             self.append(noted(self.event("strangers", counts), Who::Named("stranger".into())));
         }
+        self.draft.put(at::tallied(*node), &last);
         for counted in callers {
             let details =
                 [("count", counted.count.to_string()), ("since", counted.since.0.to_string())];
@@ -126,44 +131,6 @@ impl<R: Records> Applying<'_, R> {
             self.append(noted(leaf, counted.by.who()));
             self.note_shown(&counted.by)?;
         }
-        Ok(())
-    }
-
-    fn prune_audit(&mut self, &PruneAudit { before, cause }: &PruneAudit) -> Result<(), Stop> {
-        let (mut log, size) = (self.audit_log()?, self.audit_head()?.tree.size());
-        if before > size {
-            return Err(Reject::Invalid(format!(
-                "`before` is {before}, the log has {size} leaves"
-            ))
-            .into());
-        }
-        if before <= log.minimum
-            || view::audit_settings(&self.draft)?.retention == Retention::Forever
-        {
-            return Ok(());
-        }
-        let word = match cause {
-            PruneCause::Age => "age",
-            PruneCause::Disk => "disk",
-        };
-        let details = [
-            ("from", log.minimum.to_string()),
-            ("before", before.to_string()),
-            self.members_detail()?,
-        ];
-        let leaf = Leaf { reason: word.into(), ..self.event("pruned", details) };
-        self.append(leaf);
-        (log.minimum, log.pruned) = (before, Some(Pruned { leaf: size, cause }));
-        if cause == PruneCause::Disk {
-            self.free_files(&mut log)?;
-        }
-        self.draft.put(at::audit_log(), &log);
-        Ok(())
-    }
-
-    fn free_files(&self, log: &mut AuditLog) -> Result<(), Stop> {
-        let level = self.audit_head()?.segment_level;
-        log.kept_from = log.kept_from.max(log.minimum >> level << level);
         Ok(())
     }
 
@@ -180,6 +147,12 @@ impl<R: Records> Applying<'_, R> {
                 .into());
             }
         }
+        if settings.witnesses_required as usize > WITNESSES_MAX {
+            return Err(Reject::Invalid(format!(
+                "`audit.witnesses_required` is at most {WITNESSES_MAX}"
+            ))
+            .into());
+        }
         self.draft.put(at::audit_settings(), &settings);
         Ok(())
     }
@@ -189,11 +162,10 @@ impl<R: Records> Applying<'_, R> {
     pub(crate) fn succeed_audit(&mut self, plan: &Plan) -> Result<(), Stop> {
         let Some(mut head) = view::audit_head(&self.draft)? else { return Ok(()) };
         let (old, size) = (self.audit_log()?, head.tree.size());
-        let new = AuditLog::new(
-            old.name.clone(),
-            plan.cluster,
-            plan.audit_from.min(size).max(old.minimum),
-        );
+        let kept_from = plan.audit_from.min(size).max(old.kept_from);
+        let mut new = AuditLog::new(old.name.clone(), plan.cluster, kept_from.max(old.minimum));
+        // Tiles need the pruned part of the first segment too.
+        new.kept_from = kept_from.max(new.minimum >> head.segment_level << head.segment_level);
         let signed = |head: &SignedHead| {
             format!("{}\n{}", old.checkpoint_of(head.size, head.root), head.line)
         };
@@ -216,6 +188,7 @@ impl<R: Records> Applying<'_, R> {
             self.destroy_key(key)?;
         }
         self.draft.remove(at::cosigned());
+        self.forget_cosignatures()?;
         self.draft.put(at::audit_head(), &head);
         self.draft.put(at::audit_log(), &new);
         Ok(())

@@ -75,6 +75,8 @@ pub struct Cosign {
 /// What one node has counted.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Tally {
+    /// Counts that are sent again have the same one.
+    pub id: [u8; 16],
     pub node: NodeId,
     /// By network.
     pub strangers: Vec<(String, u64)>,

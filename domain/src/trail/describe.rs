@@ -6,6 +6,7 @@
 use audit::{KeyUseOf, Leaf, Outcome, Text};
 use terms::{KeyName, Label, Namespace, Retention, Span, Version};
 
+use super::change::AuditChange;
 use crate::access::{self, AccessChange};
 use crate::cluster::{ClusterChange, KekPolicyPatch, PatchSafeguards, SettingsPatch};
 use crate::joins::JoinChange;
@@ -13,6 +14,8 @@ use crate::keys::{self, KeyChange};
 use crate::kits::KitChange;
 use crate::machine::{Applying, Broken, Change, Command, Principal, Receipt, Records, role_bits};
 use crate::members::Standing;
+use crate::sinks::{PutSink, SinkChange};
+use crate::witnesses::WitnessChange;
 
 type Details = Vec<(&'static str, Option<String>)>;
 
@@ -136,8 +139,29 @@ fn of_change(change: &Change) -> Details {
         Change::Join(JoinChange::GrantJoins(it)) => vec![("join_token", text(it.token))],
         Change::Kit(KitChange::DropKit(it)) => vec![("kit", text(it.id))],
         Change::Cluster(change) => of_cluster(change),
+        Change::Audit(AuditChange::PruneAudit(it)) => vec![("before", text(it.before))],
+        Change::Sink(SinkChange::PutSink(it)) => of_sink(it),
+        Change::Sink(SinkChange::DeleteSink(it)) => vec![("sink", text(&it.id))],
+        Change::Witness(WitnessChange::SetWitnesses(it)) => {
+            vec![("witnesses", list(it.0.iter().map(|it| &it.vkey)))]
+        }
         _ => Vec::new(),
     }
+}
+
+fn of_sink(put: &PutSink) -> Details {
+    let (kind, place) = put.destination.recorded();
+    let only = |words: &[String]| list(words).filter(|_| !words.is_empty());
+    vec![
+        ("sink", text(&put.id)),
+        (kind, text(place)),
+        ("position", put.position.and_then(text)),
+        ("secret", put.key.as_ref().and(text("new"))),
+        ("filter.key", only(&put.filter.keys)),
+        ("filter.principal", only(&put.filter.principals)),
+        ("filter.action", only(&put.filter.actions)),
+        ("filter.outcome", only(&put.filter.outcomes)),
+    ]
 }
 
 fn of_cluster(change: &ClusterChange) -> Details {
@@ -178,6 +202,7 @@ fn of_cluster(change: &ClusterChange) -> Details {
                 ("audit.retention", it.audit.retention.and_then(retention)),
                 ("audit.checkpoint_interval", span(it.audit.checkpoint_interval)),
                 ("audit.cosign_interval", span(it.audit.cosign_interval)),
+                ("audit.witnesses_required", it.audit.witnesses_required.and_then(text)),
             ];
             [safeguards(&it.others), audit].concat()
         }

@@ -8,6 +8,7 @@ mod apply;
 mod change;
 mod describe;
 pub(crate) mod place;
+mod prune;
 mod state;
 pub(crate) mod view;
 

@@ -1,6 +1,7 @@
 //! The records about the audit log.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use audit::{Checkpoint, Frontier, Hash, Leaf};
 use serde::{Deserialize, Serialize};
@@ -89,6 +90,10 @@ pub enum PruneCause {
     Age,
     /// Waits for no signature.
     Disk,
+    /// By a person, who may name the SHA-256 of an export.
+    Asked {
+        archived: Option<Hash>,
+    },
 }
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -122,6 +127,8 @@ pub struct AuditSettings {
     pub retention: Retention,
     pub checkpoint_interval: Span,
     pub cosign_interval: Span,
+    /// With fewer witnesses that follow the log, it is degraded.
+    pub witnesses_required: u32,
 }
 
 impl AuditSettings {
@@ -132,6 +139,7 @@ impl AuditSettings {
             retention: patch.retention.unwrap_or(self.retention),
             checkpoint_interval: patch.checkpoint_interval.unwrap_or(self.checkpoint_interval),
             cosign_interval: patch.cosign_interval.unwrap_or(self.cosign_interval),
+            witnesses_required: patch.witnesses_required.unwrap_or(self.witnesses_required),
         }
     }
 }
@@ -143,6 +151,7 @@ impl Default for AuditSettings {
             retention: Retention::Disk,
             checkpoint_interval: Span(1_000),
             cosign_interval: Span(10_000),
+            witnesses_required: 0,
         }
     }
 }
@@ -153,6 +162,7 @@ pub struct AuditSettingsPatch {
     pub retention: Option<Retention>,
     pub checkpoint_interval: Option<Span>,
     pub cosign_interval: Option<Span>,
+    pub witnesses_required: Option<u32>,
 }
 
 /// Requests of a known caller that got no leaf each.
@@ -163,4 +173,19 @@ pub struct Counted {
     pub reason: String,
     pub count: u64,
     pub since: Time,
+}
+
+/// The last counts of one node.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
+pub(crate) struct Tallied {
+    pub(crate) id: [u8; 16],
+    pub(crate) strangers_at: Time,
+}
+
+/// What members say of their copies. It is asked of them, and is no record.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct AuditCopies {
+    pub minimum: u64,
+    /// Of each that answers.
+    pub missing: BTreeMap<NodeId, Vec<Range<u64>>>,
 }

@@ -7,6 +7,7 @@ use super::place as at;
 use super::state::{AuditHead, AuditLog, AuditMark, AuditSettings, Cosigned};
 use crate::machine::records::read;
 use crate::machine::{Broken, Records};
+use crate::{sinks, witnesses};
 
 /// `None` until the log has begun.
 pub fn audit_head(records: &impl Records) -> Result<Option<AuditHead>, Broken> {
@@ -38,4 +39,15 @@ pub fn token_use(records: &impl Records, id: TokenId) -> Result<Option<Time>, Br
 
 pub fn audit_settings(records: &impl Records) -> Result<AuditSettings, Broken> {
     Ok(read(records, &at::audit_settings())?.unwrap_or_default())
+}
+
+/// Each sink and witness, with the first leaf that it has not got.
+pub fn leaves_needed(records: &impl Records) -> Result<Vec<(String, u64)>, Broken> {
+    let sinks = sinks::view::sinks(records)?
+        .into_iter()
+        .map(|it| (format!("sink {}", it.id), it.position()));
+    let witnesses = witnesses::view::witnesses(records)?.into_iter();
+    Ok(sinks
+        .chain(witnesses.map(|(it, last)| (format!("witness {}", it.name), last.size)))
+        .collect())
 }

@@ -16,6 +16,12 @@ const LINE: usize = 64;
 /// The labels of plain private keys.
 const PRIVATE: [&str; 3] = ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY"];
 
+/// Where systems keep the certificates of public authorities.
+pub const SYSTEM_ROOTS: [&str; 3] =
+    ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
+/// Names another list than the system's: OpenSSL and most programs read it.
+pub const SSL_CERT_FILE: &str = "SSL_CERT_FILE";
+
 /// All certificates of a file, in its order.
 pub fn certificates(bytes: &[u8]) -> Result<String, Refused> {
     let text = readable(bytes, "openssl x509 -inform DER -in FILE -out PEM")?;

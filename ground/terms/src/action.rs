@@ -75,6 +75,14 @@ words! {
         ShowAuditSigners = "show_audit_signers",
         TagText = "tag_text",
         ListSeenTokens = "list_seen_tokens",
+        CreateSink = "create_audit_sink",
+        ListSinks = "list_audit_sinks",
+        ShowSink = "show_audit_sink",
+        UpdateSink = "update_audit_sink",
+        DeleteSink = "delete_audit_sink",
+        ListWitnesses = "list_audit_witnesses",
+        UpdateWitnesses = "update_audit_witnesses",
+        PruneAudit = "prune_audit",
     }
 }
 

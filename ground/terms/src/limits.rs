@@ -26,3 +26,13 @@ pub const JOIN_TOKEN_USES_MAX: u32 = 1_000;
 pub const BACKUP_RECIPIENTS_MAX: usize = 64;
 /// Bytes of a token's name.
 pub const TOKEN_NAME_MAX: usize = 128;
+/// Sinks of the audit log.
+pub const SINKS_MAX: usize = 16;
+/// Witnesses of the audit log.
+pub const WITNESSES_MAX: usize = 16;
+/// Bytes of a URL, a path, a secret or a filter of a sink, and of the URL of a witness.
+pub const SINK_TEXT_MAX: usize = 1_024;
+/// The size at which the file of a sink is rotated is at least this.
+pub const ROTATE_BYTES_MIN: u64 = 1_024;
+/// Rotated files of one sink.
+pub const KEEP_MAX: u32 = 1_000;

@@ -29,6 +29,11 @@ pub enum Loosening {
     Development,
     /// A shorter one than is in force.
     AuditRetention(Retention),
+    /// Leaves that are still young are pruned.
+    Prune {
+        before: u64,
+        archived: Option<[u8; 32]>,
+    },
 }
 
 impl Loosening {

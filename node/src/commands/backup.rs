@@ -59,7 +59,7 @@ fn verified(Verify { file, identity, scratch }: &Verify) -> Result<Verified, Fai
     let wrong = |path: &Path, error: &dyn std::fmt::Display| {
         Failure::local(format_args!("{}: {error}", path.display()))
     };
-    let source = open(file, identity).map_err(Failure::local)?;
+    let source = identities(identity).and_then(|it| open(file, &it)).map_err(Failure::local)?;
 
     let mut aside = tempfile::Builder::new();
     let aside = aside.prefix("strongroom-verify-");
@@ -86,20 +86,24 @@ fn verified(Verify { file, identity, scratch }: &Verify) -> Result<Verified, Fai
 }
 
 /// A backup as it was before it was encrypted, for whoever has the identity.
-pub(crate) fn open(file: &Path, identity: &Path) -> Result<impl Read, String> {
+pub(crate) fn open(file: &Path, identities: &Identities) -> Result<impl Read + use<>, String> {
+    let wrong = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
+    let source = File::open(file).map_err(|error| wrong(&error))?;
+    let bytes = source.metadata().map_err(|error| wrong(&error))?.len();
+    Decrypting::start(identities, cli::progress(bytes).wrap_read(source))
+        .map_err(|error| wrong(&error))
+}
+
+pub(crate) fn identities(identity: &Path) -> Result<Identities, String> {
     let wrong = |path: &Path, error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let secret = files::read(identity).map_err(|unread| unread.to_string())?;
     // An encrypted one is no text.
-    let identities = if secret.starts_with(b"age-encryption.org/") {
+    if secret.starts_with(b"age-encryption.org/") {
         Err(wrong(identity, &IdentityError::Encrypted))
     } else {
         let secret = files::text(secret).map_err(|why| wrong(identity, &why))?;
         Identities::parse(&secret).map_err(|error| wrong(identity, &error))
-    }?;
-    let source = File::open(file).map_err(|error| wrong(file, &error))?;
-    let bytes = source.metadata().map_err(|error| wrong(file, &error))?.len();
-    let source = cli::progress(bytes).wrap_read(source);
-    Decrypting::start(&identities, source).map_err(|error| wrong(file, &error))
+    }
 }
 
 /// What a backup that was read to its end has to hold: the cluster of its header, in a format that this

@@ -48,7 +48,9 @@ pub(crate) fn run(command: Command, global: &Global) -> ExitCode {
 
 fn drilled(kit: &KitPrivate, file: &Path, identity: &Path) -> Result<Drilled, Failure> {
     let wrong = |error: String| Failure::local(format_args!("{}: {error}", file.display()));
-    let Restored { records, summary, .. } = read_backup(file, identity).map_err(Failure::local)?;
+    let Restored { records, summary, .. } = super::backup::identities(identity)
+        .and_then(|it| read_backup(file, &it))
+        .map_err(Failure::local)?;
     let id = KitId(kit.id());
     let mut epochs = Vec::new();
     for epoch in needed(&records).map_err(wrong)? {

@@ -90,6 +90,7 @@ async fn succeed(config: Config, recover: Recover) -> Result<(), Failed> {
         reason: recover.reason,
         drop_tokens: recover.drop_tokens,
         tombstones: None,
+        audit_from: 0,
     };
     let made = tokio::task::spawn_blocking(move || {
         let before = Predecessor {
@@ -101,7 +102,12 @@ async fn succeed(config: Config, recover: Recover) -> Result<(), Failed> {
         };
         let heir = decide(&config, &keys, &before, wanted, shares)?;
         dir.keep_node_file(&local).map_err(text)?;
-        let made = seed_replica(&dir, &config, heir, &survivor, Some(&survivor.audit()))?;
+        let made = {
+            let files = survivor.audit();
+            let mut leaves =
+                files.segments().flat_map(|it| files.stretches(it).rev().map_while(Result::ok));
+            seed_replica(&dir, &config, heir, &survivor, Some(&mut leaves))?
+        };
         survivor.close();
         let kept = dir.retire_replica(&local).map_err(text)?;
         say(format_args!("what this node was before is kept in {}", kept.display()));

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+use crypto::backup::Identities;
 use crypto::kit::KitPrivate;
 use crypto::sign::OperatorPublic;
 use crypto::signed::{Signed, TOMBSTONES};
@@ -18,6 +19,7 @@ use terms::{KeyId, KitId, Lineage, Time, Version};
 use trust::Statement;
 use wire::TombstoneState;
 
+use super::archives::Archives;
 use super::backup;
 use super::shared::{CONFIG, run_offline, text};
 use super::succession::{Predecessor, Wanted, decide, needed, seed_replica, take_shares};
@@ -45,6 +47,9 @@ pub(crate) struct Restore {
     /// The list of what was destroyed or revoked after the backup (`strongroom backup tombstones`)
     #[arg(long, value_name = "F")]
     tombstones: Option<PathBuf>,
+    /// The folder of the scheduled backups, for the archives of the audit log in it
+    #[arg(long, value_name = "DIR")]
+    audit: Option<PathBuf>,
     /// An operator's private key (PKCS#8 PEM, Ed25519); as many as the cluster's threshold
     #[arg(long = "operator-key", value_name = "FILE", required = true)]
     operator_keys: Vec<PathBuf>,
@@ -68,9 +73,15 @@ pub(crate) struct Restored {
 }
 
 async fn succeed(config: Config, restore: Restore) -> Result<(), Failed> {
-    let Restore { from, identity, kit_shares, tombstones, operator_keys, reason, .. } = restore;
-    let read = tokio::task::spawn_blocking(move || read_backup(&from, &identity)).await;
-    let backup = read.map_err(text)??;
+    let Restore { from, identity, kit_shares, tombstones, audit, operator_keys, reason, .. } =
+        restore;
+    let read = tokio::task::spawn_blocking(move || {
+        let identities = backup::identities(&identity)?;
+        let backup = read_backup(&from, &identities)?;
+        let archives = Archives::verify(audit.as_deref(), identities, &backup.records)?;
+        Ok::<_, String>((backup, archives))
+    });
+    let (backup, archives) = read.await.map_err(text)??;
     say(format_args!(
         "the backup is whole: cluster {} at index {}, {} records",
         backup.summary.cluster, backup.summary.index, backup.summary.records
@@ -101,20 +112,22 @@ async fn succeed(config: Config, restore: Restore) -> Result<(), Failed> {
     let (keys, shares) = slot::with(&config, take).await?;
     drop(kit);
     say(format_args!("this slot opens every key of it; building the state"));
-    let wanted = Wanted { operator_keys, reason, drop_tokens: true, tombstones };
+    let audit_from = archives.as_ref().map_or(u64::MAX, |it| it.oldest);
+    let wanted = Wanted { operator_keys, reason, drop_tokens: true, tombstones, audit_from };
     let made = tokio::task::spawn_blocking(move || {
         let Summary { index, term, .. } = backup.summary;
         let records = &backup.records;
         let before = Predecessor { records, cause: Cause::Restored, term, index, last_term: term };
         let heir = decide(&config, &keys, &before, wanted, shares)?;
-        seed_replica(&dir, &config, heir, records, None)
+        let mut leaves = archives.as_ref().map(|it| it.stretches(records));
+        seed_replica(&dir, &config, heir, records, leaves.as_mut().map(|it| it as _))
     });
     Ok(made.await.map_err(text)??.tell()?)
 }
 
-pub(crate) fn read_backup(file: &Path, identity: &Path) -> Result<Restored, String> {
+pub(crate) fn read_backup(file: &Path, identities: &Identities) -> Result<Restored, String> {
     let wrong = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
-    let source = backup::open(file, identity)?;
+    let source = backup::open(file, identities)?;
     let mut reader = Reader::new(source).map_err(|error| wrong(&error))?;
     let mut records = BTreeMap::new();
     while let Some(chunk) = reader.next_chunk().map_err(|error| wrong(&error))? {

@@ -41,6 +41,8 @@ pub(crate) struct Wanted {
     pub(crate) reason: String,
     pub(crate) drop_tokens: bool,
     pub(crate) tombstones: Option<Tombstones>,
+    /// The oldest leaf of the audit log that there is.
+    pub(crate) audit_from: u64,
 }
 
 /// A new cluster, decided and not yet made.
@@ -157,8 +159,7 @@ pub(crate) fn decide<R: Records>(
         callers,
         admits,
         tombstones: wanted.tombstones,
-        // A backup has the head of the audit log, and no leaves.
-        audit_from: if before.cause == Cause::Recovered { 0 } else { u64::MAX },
+        audit_from: wanted.audit_from,
     };
     let changes = domain::succeed(before.records, &plan).map_err(text)?;
     let authority = view::authority(before.records).map_err(text)?;
@@ -218,7 +219,7 @@ pub(crate) fn seed_replica(
     config: &Config,
     heir: Heir,
     records: &impl Records,
-    leaves: Option<&raft_store::AuditFiles>,
+    leaves: Option<&mut dyn Iterator<Item = raft_store::Stretch>>,
 ) -> Result<Succeeded, String> {
     let Heir { plan, changes, pinned, last_term, token, authority_pem, from } = heir;
     let node = plan.member.node;
@@ -248,7 +249,12 @@ pub(crate) fn seed_replica(
     let seeded = raft_store::seed_replica(&replica, at, records, &changes).map_err(text)?;
     if let Some(leaves) = leaves {
         say(format_args!("copying the audit log"));
-        raft_store::seed_leaves(&replica, records, leaves).map_err(text)?;
+        for lacking in raft_store::seed_leaves(&replica, records, leaves).map_err(text)? {
+            let (first, last) = (lacking.start, lacking.end - 1);
+            say(format_args!(
+                "leaves {first} to {last} are not copied: they are not there, are damaged, or have no room"
+            ));
+        }
     }
     dir.write(&local).map_err(text)?;
     tracing::warn!(

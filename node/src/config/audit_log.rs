@@ -1,11 +1,12 @@
-//! `[audit]`: where this node keeps the audit log, and what the log is like if this node begins it.
+//! `[audit]`: where this node keeps and sends the audit log, and what the log is like if this node begins it.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use decision::AuditShape;
+use outbound::{Folder, Hosts};
 
 use super::reader::{Reader, Section};
-use super::values::{bytes, path};
+use super::values::{bytes, host_and_port, path};
 
 /// Uses follow a barrier and leave no record.
 pub(super) const UNAUDITED: bool = cfg!(feature = "bench-unaudited");
@@ -19,7 +20,30 @@ pub(crate) struct Audit {
     pub(crate) shape: Option<AuditShape>,
     /// On a disk of its own.
     pub(crate) dir: Option<PathBuf>,
-    pub(crate) size_max: Option<u64>,
+    size_max: Option<u64>,
+    files: Option<PathBuf>,
+    hosts: Hosts,
+    witness_proxy: Option<String>,
+}
+
+impl Audit {
+    pub(crate) fn options(&self, data_dir: &Path, reserve: u64) -> ledger::Options {
+        let Self { dir, size_max: bytes_max, files, hosts, witness_proxy, .. } = self.clone();
+        // `/` allows every absolute path, and is no place for the others.
+        let home = files
+            .clone()
+            .filter(|it| it.parent().is_some())
+            .unwrap_or_else(|| data_dir.join("audit-files"));
+        let guarded = dir.into_iter().chain([data_dir.to_owned()]).collect();
+        // Between where the log makes room and where changes are refused.
+        let folder = Folder {
+            bound: files.unwrap_or_else(|| home.clone()),
+            home,
+            guarded,
+            free_min: reserve / 2 * 3,
+        };
+        ledger::Options { bytes_max, folder, hosts, witness_proxy }
+    }
 }
 
 pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Audit {
@@ -38,10 +62,19 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Audit
     let size_max = reader.optional(&mut section, "size_max", |text| {
         bytes(text).ok_or("must be a size such as 2GiB".into())
     });
+    let files = reader.optional(&mut section, "files", path);
+    let host =
+        |text: &str| Hosts::entry(text).ok_or("must be a host, with a port or without".into());
+    let hosts = Hosts(match section.has("hosts") {
+        true if section.is_empty_list("hosts") => Some(Vec::new()),
+        true => reader.list(&mut section, "hosts", host),
+        false => None,
+    });
+    let witness_proxy = reader.optional(&mut section, "witness_proxy", host_and_port);
     reader.finish(section);
     let shape = AuditShape {
         name: name.unwrap_or(usual.name),
         segment_level: level.unwrap_or(usual.segment_level),
     };
-    Audit { shape: (!UNAUDITED).then_some(shape), dir, size_max }
+    Audit { shape: (!UNAUDITED).then_some(shape), dir, size_max, files, hosts, witness_proxy }
 }

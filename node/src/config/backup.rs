@@ -17,6 +17,8 @@ pub(crate) struct Backup {
     /// How many stay in the folder.
     pub(crate) keep: usize,
     pub(crate) recipients: Vec<Recipient>,
+    /// Whether the audit log is archived beside them.
+    pub(crate) audit: bool,
 }
 
 pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Option<Backup> {
@@ -29,6 +31,7 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Optio
     let recipients = reader.list(&mut section, "recipients", |text| {
         text.parse::<Recipient>().map_err(|error| error.to_string().into())
     });
+    let audit = !section.has("audit") || reader.flag(&mut section, "audit");
     reader.finish(section);
-    Some(Backup { interval: interval?, folder: folder?, keep, recipients: recipients? })
+    Some(Backup { interval: interval?, folder: folder?, keep, recipients: recipients?, audit })
 }

@@ -39,6 +39,12 @@ impl Section<'_> {
         self.table.as_ref().is_some_and(|table| table.get(key).is_some())
     }
 
+    pub(super) fn is_empty_list(&self, key: &str) -> bool {
+        let value = self.table.as_ref().and_then(|table| table.get(key));
+        value
+            .is_some_and(|it| matches!(it.get_ref(), DeValue::Array(entries) if entries.is_empty()))
+    }
+
     /// Keys that were not asked for are no mistake.
     pub(super) fn skip_rest(&mut self) {
         self.skip_rest = true;

@@ -96,8 +96,14 @@ pub(super) async fn assemble(
     let lane = Lane::new(replica.clone(), info(node, &local), roster.lineage(), node.seams.clone());
     let unwrapper = Unwrapper::new(node.slot.clone());
     let keys = Keys::new(lane.clone(), unwrapper.clone(), node.config.cache);
-    let members = ledger::Members { peers: peers.clone(), addresses: roster.clone() };
-    let ledger = Ledger::new(lane.clone(), unwrapper.clone(), members, node.config.audit.size_max);
+    let pins = Arc::clone(&roster);
+    let members = ledger::Members {
+        peers: peers.clone(),
+        addresses: roster.clone(),
+        operators: Arc::new(move || pins.pinned()),
+    };
+    let options = node.config.audit.options(&node.config.data_dir, node.config.reserve);
+    let ledger = Ledger::new(lane.clone(), unwrapper.clone(), members, options);
     let tokens = Tokens::new(lane.clone());
     let cluster = ClusterServices::new(
         lane.clone(),

@@ -99,8 +99,8 @@ fn options(node: &Node) -> cluster::Options {
         .is_none()
         .then(|| CertificateOptions { current_pem: certificate::kept(node) });
     let schedule = node.config.backup.clone().map(|backup| {
-        let Backup { interval, folder, keep, recipients } = backup;
-        Schedule { interval, folder, keep, recipients }
+        let Backup { interval, folder, keep, recipients, audit } = backup;
+        Schedule { interval, folder, keep, recipients, audit }
     });
     cluster::Options { schedule, election_max: node.config.raft.election_max, certificate }
 }

@@ -42,7 +42,7 @@ impl Stretch {
         }
     }
 
-    pub(crate) fn tree_before(&self, end: u64) -> Frontier {
+    pub fn tree_before(&self, end: u64) -> Frontier {
         let mut tree = self.before.clone();
         self.leaves().take_while(|(index, _)| *index < end).for_each(|(_, leaf)| tree.push(leaf));
         tree

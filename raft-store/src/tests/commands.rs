@@ -76,9 +76,8 @@ pub(super) fn switch_format(to: u16) -> Command {
     command(u64::from(to) << 32, Change::from(SwitchFormat { to }))
 }
 
-/// With segments of 16 leaves.
-pub(super) fn begin_audit() -> Command {
-    command(1 << 41, Change::from(domain::BeginAudit { name: "test".into(), segment_level: 4 }))
+pub(super) fn begin_audit(segment_level: u32) -> Command {
+    command(1 << 41, Change::from(domain::BeginAudit { name: "test".into(), segment_level }))
 }
 
 pub(super) fn create_key(number: u64) -> Command {

@@ -111,8 +111,9 @@ def _typed(hint: Any, value: Any, place: str) -> Any:
 def _fields(kind: type, value: dict[str, Any], place: str) -> Any:
     found = {}
     for name, (hint, is_required) in _hints(kind).items():
-        if name in value:
-            found[name] = _typed(hint, value[name], f"{place}.{name}")
+        # `from_` stands for `from`, which is a keyword.
+        if (key := name.removesuffix("_")) in value:
+            found[name] = _typed(hint, value[key], f"{place}.{name}")
         elif is_required:
             raise UnexpectedAnswer(f"{place}.{name} is missing")
     return kind(**found)

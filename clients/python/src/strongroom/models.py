@@ -223,6 +223,24 @@ class NodeLeaving:
 
 
 @dataclass(frozen=True, slots=True)
+class AuditRange:
+    """The leaves from `from_` up to, and without, `to`."""
+
+    from_: int
+    to: int
+
+
+@dataclass(frozen=True, slots=True)
+class NodeAudit:
+    """The copy of the audit log on a node."""
+
+    complete: bool
+    from_: int
+    """The oldest leaf that it should have."""
+    missing: list[AuditRange] = field(default_factory=list)
+
+
+@dataclass(frozen=True, slots=True)
 class Node:
     """A member, as the leader reports it. What is `None` was not reported."""
 
@@ -248,6 +266,7 @@ class Node:
     """The newest format of the state that it reads."""
     recovery: NodeRecovery | None = None
     leaving: NodeLeaving | None = None
+    audit: NodeAudit | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -420,6 +439,8 @@ class Cluster:
     installation: Installation | None = None
     age: timedelta | None = None
     """Of a stale read: how long ago the node last heard from a leader."""
+    audit_copies: int | None = None
+    """The number of nodes that have the whole audit log."""
 
 
 @dataclass(frozen=True, slots=True)

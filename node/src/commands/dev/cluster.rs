@@ -41,14 +41,25 @@ pub(super) struct Cluster {
     /// Node i says that its peers' wire is at this + 10 i + 1: where a proxy listens for it
     #[arg(long, value_name = "PORT")]
     peer_advertise_base_port: Option<u16>,
+    /// Leaves in a segment of the audit log of a new cluster. With few, pruning can be tried
+    #[arg(long, value_name = "NUMBER", default_value = "65536", value_parser = ["256", "4096", "65536"])]
+    audit_segment_leaves: String,
     /// Make a recovery kit, of which 2 of 3 shares are needed, in the directory `recovery-kit`
     #[arg(long)]
     recovery_kit: bool,
 }
 
 pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
-    let Cluster { nodes, data_dir, base_port, hsm, zones, peer_advertise_base_port, recovery_kit } =
-        cluster;
+    let Cluster {
+        nodes,
+        data_dir,
+        base_port,
+        hsm,
+        zones,
+        peer_advertise_base_port,
+        audit_segment_leaves,
+        recovery_kit,
+    } = cluster;
     let ports = Ports { base: base_port, peers_advertised: peer_advertise_base_port };
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
@@ -63,7 +74,7 @@ pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
     };
     tokio::pin!(told_to_end);
     let plan = Plan::new(nodes, &data_dir, ports, hsm, zones)?;
-    let resumed = prepare(&plan)?;
+    let resumed = prepare(&plan, &audit_segment_leaves)?;
     let _running = members::Running::begin(&plan.dir)?;
 
     let mut servers = Servers(Vec::new());

@@ -10,7 +10,7 @@ use super::softhsm;
 use crate::secret_file;
 
 /// Makes what a first start needs. `true` where a cluster is here already, to be resumed.
-pub(super) fn prepare(plan: &Plan) -> Result<bool, String> {
+pub(super) fn prepare(plan: &Plan, segment_leaves: &str) -> Result<bool, String> {
     let busy: Vec<String> = plan
         .nodes
         .iter()
@@ -45,11 +45,11 @@ pub(super) fn prepare(plan: &Plan) -> Result<bool, String> {
             "{dir} is not empty and holds no whole cluster: name another directory, or empty it"
         ));
     }
-    make(plan).map_err(|error| format!("{}: {error}", plan.dir.display()))?;
+    make(plan, segment_leaves).map_err(|error| format!("{}: {error}", plan.dir.display()))?;
     Ok(false)
 }
 
-fn make(plan: &Plan) -> Result<(), String> {
+fn make(plan: &Plan, segment_leaves: &str) -> Result<(), String> {
     let io = |error: std::io::Error| error.to_string();
     let operator = OperatorKey::generate().map_err(|error| error.to_string())?;
     secret_file::write(&plan.operator_key(), operator.to_pem().as_bytes()).map_err(io)?;
@@ -65,12 +65,12 @@ fn make(plan: &Plan) -> Result<(), String> {
             }
             SlotKind::Softhsm => softhsm::make_token(node, &pin)?,
         };
-        fs::write(node.config(), config(node, &token)).map_err(io)?;
+        fs::write(node.config(), config(node, &token, segment_leaves)).map_err(io)?;
     }
     Ok(())
 }
 
-fn config(node: &PlannedNode, token: &str) -> String {
+fn config(node: &PlannedNode, token: &str, segment_leaves: &str) -> String {
     let PlannedNode { name, zone, base, .. } = node;
     let advertised = node.peer_address();
     let quoted = |path: &Path| format!("{:?}", path.display().to_string());
@@ -83,7 +83,7 @@ fn config(node: &PlannedNode, token: &str) -> String {
          [api]\nlisten = \"127.0.0.1:{base}\"\n\n\
          [peers]\nlisten = \"127.0.0.1:{peers}\"\nadvertise = \"{advertised}\"\n\n\
          [admin]\nlisten = \"127.0.0.1:{admin}\"\n\n\
-         [audit]\nsize_max = \"2GiB\"\n\n\
+         [audit]\nsize_max = \"2GiB\"\nfiles = \"/\"\nsegment_leaves = {segment_leaves}\n\n\
          [hsm]\npin_file = {pin_file}\n{token}\n\
          [log]\nformat = \"json\"\nlevel = \"info\"\n"
     )

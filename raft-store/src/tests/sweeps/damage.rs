@@ -5,6 +5,7 @@
 //! peers, and never take part with less than it had acknowledged or voted.
 
 mod case;
+mod leaves;
 mod scene;
 
 use std::collections::BTreeMap;

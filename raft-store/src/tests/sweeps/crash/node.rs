@@ -35,6 +35,7 @@ pub(super) fn config(disk: &SimulatedDisk, root: &Path, idle_mark: Duration) -> 
     config.segment_bytes = 8 << 10;
     config.sled_cache_bytes = 8 << 20;
     config.log_idle_mark = idle_mark;
+    config.audit_disk = (super::super::size("SWEEP_DISKS", 1) > 1).then(|| root.to_owned());
     config.files = Arc::new(disk.clone());
     config
 }
@@ -48,7 +49,7 @@ pub(super) fn entry(index: u64, term: u64, number: u64) -> Entry {
         )),
         1 => EntryPayload::Normal(Proposal(initialise().to_bytes())),
         2 => EntryPayload::Normal(Proposal(switch_format(domain::AUDIT_FORMAT).to_bytes())),
-        AUDIT_BEGINS => EntryPayload::Normal(Proposal(begin_audit().to_bytes())),
+        AUDIT_BEGINS => EntryPayload::Normal(Proposal(begin_audit(4).to_bytes())),
         number => EntryPayload::Normal(Proposal(create_key(number).to_bytes())),
     };
     Entry { log_id: log_id(term, index), payload }

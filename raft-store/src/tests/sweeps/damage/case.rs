@@ -31,7 +31,7 @@ pub(super) enum Verdict {
     Repaired(String),
     /// And with which error.
     Refused(String),
-    /// It served other records, or has other entries, than its peers.
+    /// It served other records or leaves, or has other entries, than its peers.
     Wrong(String),
     /// It took part with less than it had acknowledged or voted.
     Forgot,
@@ -53,6 +53,9 @@ pub(super) fn kind(path: &Path) -> &'static str {
         _ if text.starts_with("quarantine/") => "quarantine",
         "db" => "sled db",
         "conf" => "sled conf",
+        _ if path.extension().is_some_and(|it| it == "leaves") => "audit segment",
+        _ if path.extension().is_some_and(|it| it == "piece") => "audit piece",
+        _ if path.extension().is_some_and(|it| it == "idx") => "audit sidecar",
         _ if name.starts_with("segment-") => "log segment",
         _ if name.starts_with("spare-") => "spare segment",
         _ if name.starts_with("snap.") => "sled snap",

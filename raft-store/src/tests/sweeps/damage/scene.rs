@@ -12,7 +12,8 @@ use wal::fault::Random;
 
 use super::super::{scratch, size};
 use super::case::{Case, Damage, TAKE_PART_MAX, Verdict, kind};
-use crate::tests::commands::{CLUSTER, create_key};
+use super::leaves;
+use crate::tests::commands::{CLUSTER, begin_audit, create_key, switch_format};
 use crate::tests::test_cluster::{TestCluster, copy, doubted_by, soon, until, within};
 use crate::{OpenError, RecoveryReport, Replica, Role};
 
@@ -110,6 +111,9 @@ impl Scene {
             config.election_max = Duration::from_secs(4);
         };
         let replicas = cluster.form().await;
+        for command in [switch_format(domain::AUDIT_FORMAT), begin_audit(8)] {
+            replicas[0].propose(command, soon()).await.expect("it is committed");
+        }
         let (mut next, keys) = (1, size("SWEEP_KEYS", 300));
         write(&replicas[0], &mut next, keys, 0).await;
         until("it has applied all", || caught_up(&replicas[2], &replicas[0])).await;
@@ -130,6 +134,9 @@ impl Scene {
         write(&first, &mut next, keys / 2, purged).await;
         until("it has applied all", || caught_up(&victim, &first)).await;
         until("it has purged as well", || victim.status().purged_index > purged).await;
+        // It may have been sent a snapshot.
+        leaves::mend(&victim.audit(), &first.audit()).expect("nothing is damaged yet");
+        victim.audit().keep_sidecar(0, leaves::SIDECAR).expect("it is written");
         drop(victim);
         within(20, cluster.stop(VICTIM)).await;
         let whole = cluster.dir(VICTIM).with_extension("whole");
@@ -166,9 +173,12 @@ impl Scene {
                 cases.push(case(Damage::OlderCopy, 0));
             }
         }
-        for (kind, path) in
-            [("the log", "log"), ("the state", "state"), ("the snapshots", "snapshots")]
-        {
+        for (kind, path) in [
+            ("the log", "log"),
+            ("the state", "state"),
+            ("the snapshots", "snapshots"),
+            ("the audit files", "audit"),
+        ] {
             let path = PathBuf::from(path);
             cases.push(Case { kind, damage: Damage::Deletion, path: path.clone(), at: 0 });
             cases.push(Case { kind, damage: Damage::OlderCopy, path, at: 0 });
@@ -275,6 +285,11 @@ impl Scene {
                 .flatten()
                 .any(|entry| entry.file_name().to_string_lossy().ends_with(file))
         };
+        let had_holes =
+            match agreed.as_ref().map(|_| leaves::mend(&victim.audit(), &self.leader.audit())) {
+                Some(Err(why)) => return Verdict::Wrong(why),
+                mended => mended == Some(Ok(true)),
+            };
         match agreed {
             None => Verdict::Hung,
             Some(Some(why)) => Verdict::Wrong(format!("{why}, after {report:?}")),
@@ -285,6 +300,7 @@ impl Scene {
                 Verdict::Repaired("snapshot put away".into())
             }
             Some(None) if report.trimmed_log_bytes > 0 => Verdict::Repaired("log trimmed".into()),
+            Some(None) if had_holes => Verdict::Repaired("leaves fetched".into()),
             Some(None) => Verdict::Intact,
         }
     }

@@ -1,0 +1,198 @@
+//! `audit sinks`: where the log is sent.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, Subcommand, ValueHint};
+use client::Client;
+use wire::{
+    CreateSink, Patch, SecretText, Sink, SinkFilter, SinkKind, SinkOptionsPatch, UpdateSink,
+};
+
+use crate::output::{facts, notice, or_dash, rows};
+use crate::page::Page;
+use crate::{Failure, Global};
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// List the sinks, and how far behind each is
+    List,
+    /// Show a sink
+    Show {
+        /// Its name
+        id: String,
+    },
+    /// Add a sink. It gets the records from now on, or from --position
+    Add {
+        /// A name for it
+        id: String,
+        /// `file`, `syslog`, `webhook` or `otlp`
+        #[arg(long)]
+        kind: SinkKind,
+        #[command(flatten)]
+        options: Box<Options>,
+    },
+    /// Change a sink. What is not given stays
+    Update {
+        /// Its name
+        id: String,
+        #[command(flatten)]
+        options: Box<Options>,
+    },
+    /// Remove a sink
+    Remove {
+        /// Its name
+        id: String,
+    },
+}
+
+#[derive(Args, Debug)]
+pub struct Options {
+    /// webhook, otlp: where to POST
+    #[arg(long)]
+    url: Option<String>,
+    /// webhook: the key with which each request is signed
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    secret_file: Option<PathBuf>,
+    /// otlp: the value of the header `Authorization`
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    authorization_file: Option<PathBuf>,
+    /// syslog: where it listens on TCP
+    #[arg(long, value_name = "HOST:PORT")]
+    address: Option<String>,
+    /// syslog: whether to use TLS; default: false
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    tls: Option<bool>,
+    /// The CA of the receiver; default: those of the leader's system
+    #[arg(long = "ca", value_name = "FILE", value_hint = ValueHint::FilePath)]
+    receiver_ca: Option<PathBuf>,
+    /// file: below the folder that `files` in each node's `[audit]` names
+    #[arg(long)]
+    path: Option<String>,
+    /// file: rotate it at this size; default: 104857600
+    #[arg(long, value_name = "NUMBER")]
+    rotate_bytes: Option<u64>,
+    /// file: how many rotated files stay; default: 5
+    #[arg(long, value_name = "NUMBER")]
+    keep: Option<u32>,
+    /// Only records about these keys, with commas between them; empty for all
+    #[arg(long, value_name = "KEYS")]
+    key: Option<String>,
+    /// Only records of these principals
+    #[arg(long, value_name = "PRINCIPALS")]
+    principal: Option<String>,
+    /// Only records of these actions
+    #[arg(long, value_name = "ACTIONS")]
+    action: Option<String>,
+    /// Only records with these outcomes
+    #[arg(long, value_name = "OUTCOMES")]
+    outcome: Option<String>,
+    /// The next leaf to send
+    #[arg(long, value_name = "LEAF")]
+    position: Option<u64>,
+}
+
+impl Command {
+    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+        match self {
+            Self::List => global.show(&client.sinks().await?, |all| {
+                let row = |it: &Sink| {
+                    [
+                        it.id.clone(),
+                        it.kind.to_string(),
+                        place(it),
+                        it.position.to_string(),
+                        it.lag.to_string(),
+                        or_dash(it.failure.as_ref()),
+                    ]
+                };
+                rows(
+                    ["ID", "KIND", "WHERE", "POSITION", "LAG", "FAILURE"],
+                    all.sinks.iter().map(row),
+                )
+                .when_empty("there are no sinks")
+            }),
+            Self::Show { id } => global.show(&client.sink(&id).await?, page),
+            Self::Add { id, kind, options } => {
+                let UpdateSink { options, filter, position } = options.patch()?;
+                global.show(
+                    &client
+                        .create_sink(&CreateSink { id: Some(id), kind, options, filter, position })
+                        .await?,
+                    page,
+                )
+            }
+            Self::Update { id, options } => {
+                global.show(&client.update_sink(&id, &options.patch()?).await?, page)
+            }
+            Self::Remove { id } => {
+                client.delete_sink(&id).await?;
+                notice(format!("removed the sink {id}"));
+                Ok(())
+            }
+        }
+    }
+}
+
+impl Options {
+    fn patch(self) -> Result<UpdateSink, Failure> {
+        let only = |words: Option<String>| {
+            if words.as_deref() == Some("") { Patch::Clear } else { words.into() }
+        };
+        let filter = SinkFilter {
+            key: only(self.key),
+            principal: only(self.principal),
+            action: only(self.action),
+            outcome: only(self.outcome),
+        };
+        let options = SinkOptionsPatch {
+            url: self.url.into(),
+            address: self.address.into(),
+            tls: self.tls.into(),
+            ca: self.receiver_ca.as_deref().map(certificates).transpose()?.into(),
+            path: self.path.into(),
+            rotate_bytes: self.rotate_bytes.into(),
+            keep: self.keep.into(),
+            secret: self.secret_file.as_deref().map(secret).transpose()?.into(),
+            authorization: self.authorization_file.as_deref().map(secret).transpose()?.into(),
+        };
+        Ok(UpdateSink { options, filter: Patch::Set(filter), position: self.position })
+    }
+}
+
+fn secret(file: &Path) -> Result<SecretText, Failure> {
+    Ok(SecretText::new(files::read_text(file).map_err(Failure::unread)?.trim()))
+}
+
+fn certificates(file: &Path) -> Result<String, Failure> {
+    files::pem::certificates(&files::read(file).map_err(Failure::unread)?)
+        .map_err(|why| Failure::at(file, why))
+}
+
+fn place(Sink { options, .. }: &Sink) -> String {
+    let tls = if options.tls == Some(true) { " (TLS)" } else { "" };
+    or_dash(options.url.as_ref().or(options.address.as_ref()).or(options.path.as_ref())) + tls
+}
+
+fn page(sink: &Sink) -> Page {
+    let (options, filter) = (&sink.options, sink.filter.clone().unwrap_or_default());
+    let all = [
+        ("id", Some(sink.id.clone())),
+        ("kind", Some(sink.kind.to_string())),
+        ("where", Some(place(sink))),
+        ("trusts", options.ca.as_ref().map(|_| "a CA of its own".to_owned())),
+        (
+            "rotation",
+            options
+                .rotate_bytes
+                .zip(options.keep)
+                .map(|(bytes, keep)| format!("at {bytes} bytes, {keep} kept")),
+        ),
+        ("only keys", filter.key.over(None)),
+        ("only principals", filter.principal.over(None)),
+        ("only actions", filter.action.over(None)),
+        ("only outcomes", filter.outcome.over(None)),
+        ("position", Some(format!("{}, {} behind", sink.position, sink.lag))),
+        ("fails on", sink.failure.clone()),
+    ];
+    facts(all.into_iter().filter_map(|(name, value)| Some((name, value?))))
+}

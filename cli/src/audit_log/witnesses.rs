@@ -1,0 +1,75 @@
+//! `audit witnesses`: who cosigns the log from outside.
+
+use clap::Subcommand;
+use client::Client;
+use wire::{NewWitness, UpdateWitnesses, Witness, Witnesses};
+
+use crate::output::{notice, or_dash, rows};
+use crate::page::Table;
+use crate::{Failure, Global};
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// List the witnesses, and what each cosigned last
+    List,
+    /// Add a witness, or give one another URL. It must know the origin and the log key of `audit status`
+    Add {
+        /// What stands before `/add-checkpoint`
+        #[arg(long)]
+        url: String,
+        /// Its verifier key: `name+id+key`
+        #[arg(long)]
+        vkey: String,
+        /// Default: the name in its key
+        #[arg(long)]
+        name: Option<String>,
+    },
+    /// Remove a witness
+    Remove {
+        /// Its name
+        name: String,
+    },
+}
+
+impl Command {
+    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+        let listed = client.witnesses().await?;
+        let without = |goes: &dyn Fn(&Witness) -> bool| -> Vec<NewWitness> {
+            let others = listed.witnesses.iter().filter(|it| !goes(it)).cloned();
+            others
+                .map(|Witness { name, url, vkey, .. }| NewWitness { name: Some(name), url, vkey })
+                .collect()
+        };
+        let witnesses = match self {
+            Self::List => return global.show(&listed, table),
+            Self::Add { url, vkey, name } => {
+                [without(&|it| it.vkey == vkey.trim()), vec![NewWitness { name, url, vkey }]]
+                    .concat()
+            }
+            Self::Remove { name } if listed.witnesses.iter().all(|it| it.name != name) => {
+                return Err(Failure::local(format_args!("there is no witness {name}")));
+            }
+            Self::Remove { name } => {
+                let witnesses = without(&|it| it.name == name);
+                client.update_witnesses(&UpdateWitnesses { witnesses }).await?;
+                notice(format!("removed the witness {name}"));
+                return Ok(());
+            }
+        };
+        global.show(&client.update_witnesses(&UpdateWitnesses { witnesses }).await?, table)
+    }
+}
+
+fn table(all: &Witnesses) -> Table {
+    let row = |it: &Witness| {
+        [
+            it.name.clone(),
+            it.url.clone(),
+            it.size.to_string(),
+            or_dash(it.at),
+            or_dash(it.failure.as_ref()),
+        ]
+    };
+    rows(["NAME", "URL", "COSIGNED", "AT", "FAILURE"], all.witnesses.iter().map(row))
+        .when_empty("there are no witnesses")
+}

@@ -1,0 +1,44 @@
+//! Sinks and witnesses of the audit log.
+
+use wire::{CreateSink, Sink, Sinks, UpdateSink, UpdateWitnesses, Witnesses};
+
+use crate::request::encode;
+use crate::{Client, Error};
+
+const SINKS: &str = "/v1/audit/sinks";
+const WITNESSES: &str = "/v1/audit/witnesses";
+
+impl Client {
+    pub async fn create_sink(&self, body: &CreateSink) -> Result<Sink, Error> {
+        self.change(SINKS, Some(body)).await
+    }
+
+    /// All of them fit on the first page.
+    pub async fn sinks(&self) -> Result<Sinks, Error> {
+        self.read(SINKS).await
+    }
+
+    pub async fn sink(&self, id: &str) -> Result<Sink, Error> {
+        self.read(&path(id)).await
+    }
+
+    pub async fn update_sink(&self, id: &str, body: &UpdateSink) -> Result<Sink, Error> {
+        self.patch(&path(id), body).await
+    }
+
+    pub async fn delete_sink(&self, id: &str) -> Result<(), Error> {
+        self.delete(&path(id)).await
+    }
+
+    pub async fn witnesses(&self) -> Result<Witnesses, Error> {
+        self.read(WITNESSES).await
+    }
+
+    pub async fn update_witnesses(&self, body: &UpdateWitnesses) -> Result<Witnesses, Error> {
+        self.patch(WITNESSES, body).await
+    }
+}
+
+fn path(id: &str) -> String {
+    format!("{SINKS}/{}", encode(id))
+}

@@ -1,0 +1,126 @@
+//! Sinks come and go, and their positions move forward.
+
+use std::collections::BTreeSet;
+
+use terms::limits::SINKS_MAX;
+
+use super::change::{MoveSinks, PutSink, SinkChange};
+use super::state::{Destination, Sender, Sink};
+use super::view;
+use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::{members, trail};
+
+impl<R: Records> Applying<'_, R> {
+    pub(crate) fn change_sinks(&mut self, change: &SinkChange) -> Result<Receipt, Stop> {
+        match change {
+            SinkChange::PutSink(it) => self.put_sink(it),
+            SinkChange::DeleteSink(it) => self.delete_sink(&it.id),
+            SinkChange::MoveSinks(it) => self.move_sinks(it),
+        }
+    }
+
+    fn put_sink(&mut self, put: &PutSink) -> Result<Receipt, Stop> {
+        let PutSink { id, destination, filter, secret, key, position, .. } = put.clone();
+        let (old, size) = (self.replaced_sink(put)?, self.audit_head()?.tree.size());
+        let minimum = trail::view::audit_log(&self.draft)?.map_or(0, |log| log.minimum);
+        if position.is_some_and(|position| !(minimum..=size).contains(&position)) {
+            return Err(
+                Reject::Invalid(format!("`position` must be from {minimum} to {size}")).into()
+            );
+        }
+        if let Some(former) =
+            old.as_ref().filter(|old| old.secret != secret).and_then(|old| old.secret.as_ref())
+        {
+            self.destroy_key(former.key)?;
+        }
+        if let Some(key) = &key {
+            self.create_key(key)?;
+        }
+        let (positions, positioned) = match (old, position) {
+            (Some(old), None) => (old.positions, old.positioned),
+            (_, position) => {
+                let senders = self.senders(&destination)?.into_iter();
+                (senders.map(|sender| (sender, position.unwrap_or(size))).collect(), self.revision)
+            }
+        };
+        let sink = Sink {
+            id,
+            destination,
+            filter,
+            secret,
+            positions,
+            positioned,
+            revision: self.revision,
+        };
+        self.draft.put(view::place(&sink.id), &sink);
+        Ok(Receipt::Sink(Box::new(Sink { secret: None, ..sink })))
+    }
+
+    /// The sink whose place the change takes. Refuses if there is no place for it.
+    fn replaced_sink(&self, put: &PutSink) -> Result<Option<Sink>, Stop> {
+        let (mut same, others): (Vec<_>, Vec<_>) =
+            view::sinks(&self.draft)?.into_iter().partition(|it| it.id == put.id);
+        let shares_file = others.iter().any(|it| shares_file(&it.destination, &put.destination));
+        let reject = match (same.pop(), put.replaces) {
+            (Some(_), None) => Reject::AlreadyExists(format!("the sink {}", put.id)),
+            (None, Some(_)) => not_found(&put.id),
+            (Some(old), Some(seen)) if old.revision != seen => {
+                Reject::WrongState("the sink changed at the same time, try again".into())
+            }
+            _ if shares_file => Reject::AlreadyExists("a sink with this path".into()),
+            _ if others.len() >= SINKS_MAX => {
+                Reject::Invalid(format!("a cluster has at most {SINKS_MAX} sinks"))
+            }
+            (old, _) => return Ok(old),
+        };
+        Err(reject.into())
+    }
+
+    fn delete_sink(&mut self, id: &str) -> Result<Receipt, Stop> {
+        if let Some(secret) = view::sink(&self.draft, id)?.ok_or_else(|| not_found(id))?.secret {
+            self.destroy_key(secret.key)?;
+        }
+        self.draft.remove(view::place(id));
+        Ok(Receipt::Done)
+    }
+
+    fn move_sinks(&mut self, MoveSinks(moves): &MoveSinks) -> Result<Receipt, Stop> {
+        let size = self.audit_head()?.tree.size();
+        for moved in moves {
+            let Some(mut sink) = view::sink(&self.draft, &moved.id)? else { continue };
+            let senders = self.senders(&sink.destination)?;
+            if sink.positioned == moved.positioned && senders.contains(&moved.sender) {
+                let position = sink.positions.entry(moved.sender).or_default();
+                *position = moved.position.min(size).max(*position);
+                sink.positions.retain(|sender, _| senders.contains(sender));
+                self.draft.put(view::place(&sink.id), &sink);
+            }
+        }
+        Ok(Receipt::Done)
+    }
+
+    fn senders(&self, destination: &Destination) -> Result<BTreeSet<Sender>, Stop> {
+        let members = members::view::present_members(&self.draft)?;
+        Ok(members.iter().map(|member| destination.sender(member.node)).collect())
+    }
+}
+
+fn not_found(id: &str) -> Reject {
+    Reject::NotFound(format!("the sink {id}"))
+}
+
+/// Also if one file has a name to which the other is rotated.
+fn shares_file(one: &Destination, other: &Destination) -> bool {
+    let (Destination::File { path: one, .. }, Destination::File { path: other, .. }) = (one, other)
+    else {
+        return false;
+    };
+    let [one, other] = [one, other].map(|path| {
+        let rotated = path.rsplit_once('.').filter(|(_, age)| age.parse::<u16>().is_ok());
+        rotated
+            .map_or(&**path, |(live, _)| live)
+            .split('/')
+            .filter(|part| !["", "."].contains(part))
+    });
+    one.eq(other)
+}

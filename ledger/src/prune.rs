@@ -1,0 +1,91 @@
+//! A prune by hand. Evidence that is still young goes only if the operators sign.
+
+use audit::{Hash, Stamp};
+use decision::{ChangeCluster, Changed, Consent, Error, Invocation, Seen};
+use domain::{PruneAudit, PruneCause, view};
+use serde::{Deserialize, Serialize};
+use terms::Time;
+use trust::Loosening;
+
+use crate::ledger::Ledger;
+use crate::retention::YOUNG;
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Prune {
+    pub before: u64,
+    pub archived: Option<Hash>,
+    pub consent: Option<Consent>,
+}
+
+impl Ledger {
+    /// Returns the new minimum.
+    pub async fn prune(
+        &self,
+        invocation: &Invocation,
+        prune: &Prune,
+    ) -> Result<Changed<u64>, Error> {
+        let facts = self.lane.facts::<ChangeCluster, _>(invocation, |view| {
+            Ok((view::is_development(view)?, view::now(view)?))
+        });
+        let (permit, Seen { value: (is_development, log_time), .. }) = facts.await?;
+        let (&Prune { before, archived, ref consent }, (log, head)) = (prune, self.log()?);
+        if before > head.tree.size() {
+            return Err(Error::Invalid(format!(
+                "`before` is {before}, the log has {} leaves",
+                head.tree.size()
+            )));
+        }
+        if before > log.minimum {
+            // By the time of the log, which the clock of one node can not move far.
+            if !is_development
+                && self.time_of(before - 1).await.is_none_or(|at| log_time < at.plus(YOUNG))
+            {
+                let (operators, now) = ((self.members.operators)(), self.lane.now().max(log_time));
+                Consent::check(
+                    consent.as_ref(),
+                    &[Loosening::Prune { before, archived }],
+                    &operators,
+                    log.cluster,
+                    now,
+                )?;
+            }
+            self.check_filled(before).await?;
+        }
+        let done = self
+            .lane
+            .commit(
+                invocation,
+                permit,
+                PruneAudit { before, cause: PruneCause::Asked { archived } },
+            )
+            .await?;
+        Ok(done.map(|()| before.max(log.minimum)))
+    }
+
+    async fn time_of(&self, leaf: u64) -> Option<Time> {
+        let bytes = self.with_files(move |files| files.leaf(leaf)).await.ok()?;
+        Some(Time(Stamp::of(&bytes).ok()?.at))
+    }
+
+    /// Refuses while a member fetches such leaves. What all lack, or one has no room for, is not being fetched.
+    async fn check_filled(&self, before: u64) -> Result<(), Error> {
+        let reports = self.reports().await?;
+        let known = || reports.iter().filter_map(|(node, report)| Some((node, report.as_ref()?)));
+        let is_held = |leaf: &u64| {
+            known().any(|(_, report)| !report.missing.iter().any(|hole| hole.contains(leaf)))
+        };
+        for (node, report) in known() {
+            let mut firsts = report
+                .missing
+                .iter()
+                .filter_map(|hole| (hole.start.max(report.floor)..hole.end.min(before)).next());
+            if let Some(leaf) = firsts.find(is_held) {
+                return Err(Error::WrongState(format!(
+                    "node {node} is still fetching leaf {leaf}: try again when `audit status` shows it complete"
+                )));
+            }
+        }
+        Ok(())
+    }
+}

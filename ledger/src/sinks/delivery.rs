@@ -1,0 +1,177 @@
+//! Sends one sink its leaves, a batch at a time. The position moves only behind what has arrived.
+
+use std::collections::VecDeque;
+
+use audit::Leaf;
+use crypto::SecretBytes;
+use decision::Error;
+use domain::{Sink, SinkFilter};
+use outbound::{Batch, Outlet, Record, Undelivered};
+use raft_store::{Stretch, Unheld};
+use tokio::time::sleep;
+use wire::AuditEntry;
+
+use super::{filter, options};
+use crate::ledger::Ledger;
+use crate::messages::Outside;
+use crate::metrics::SINK_MISSED;
+use crate::workers::{Attempts, Failure, LOOK};
+
+/// A batch ends with the record that passes this. As OTLP it is still below the MiB that nginx takes.
+const BYTES_MAX: usize = 512 << 10;
+const LOOKED_AT_MAX: u64 = 1 << 16;
+
+struct Delivery {
+    ledger: Ledger,
+    sink: Sink,
+    position: u64,
+    bytes_max: usize,
+    borrowed: VecDeque<Stretch>,
+    open: Option<(Outlet, Option<SecretBytes>)>,
+}
+
+/// Runs until it is dropped. `moved` is told each new position.
+pub(super) async fn deliver(ledger: Ledger, sink: Sink, position: u64, moved: impl Fn(u64)) {
+    let mut attempts = Attempts::new(&ledger, Outside::Sink(sink.id.clone()));
+    let mut delivery = Delivery {
+        ledger,
+        sink,
+        position,
+        bytes_max: BYTES_MAX,
+        borrowed: VecDeque::new(),
+        open: None,
+    };
+    loop {
+        match delivery.step().await {
+            Ok(is_behind) => {
+                attempts.succeeded();
+                moved(delivery.position);
+                if !is_behind {
+                    sleep(LOOK).await;
+                }
+            }
+            Err(why) => {
+                if let Failure::There(Undelivered::Refused { status: 413, .. }) = why {
+                    delivery.bytes_max /= 2;
+                }
+                attempts.failed(why).await;
+            }
+        }
+    }
+}
+
+impl Delivery {
+    /// Returns whether more was there than one batch.
+    async fn step(&mut self) -> Result<bool, Failure> {
+        let (log, head) = self.ledger.log()?;
+        let (first, size) = (self.position, head.tree.size());
+        if first >= size {
+            return Ok(false);
+        }
+        let gone = first..if first < log.minimum {
+            log.minimum
+        } else {
+            self.ledger.end_of_loss(first).await?
+        };
+        let (records, end) = if gone.is_empty() {
+            self.read(size).await?
+        } else {
+            (vec![Record::gap(gone.clone(), wire::Time(head.end.at.0))], gone.end)
+        };
+        if !records.is_empty() {
+            let batch =
+                Batch { origin: log.origin(), node: self.ledger.lane.node().name.clone(), records };
+            let missed = self.send(batch).await?.min(end - first).max(gone.end - first);
+            if missed > 0 {
+                SINK_MISSED.add(missed);
+                tracing::error!(
+                    sink = self.sink.id,
+                    missed,
+                    first,
+                    end,
+                    "a sink will never get some leaves"
+                );
+            }
+        }
+        self.position = end;
+        Ok(end < size)
+    }
+
+    async fn read(&mut self, size: u64) -> Result<(Vec<Record>, u64), Error> {
+        let (first, filter, bytes_max) = (self.position, self.sink.filter.clone(), self.bytes_max);
+        self.borrowed.retain(|stretch| stretch.end() > first);
+        if self.borrowed.is_empty()
+            && first < self.ledger.floor()
+            && !self.ledger.holds(first).await?
+        {
+            self.borrowed = self.ledger.borrow(first).await?;
+        }
+        let borrowed = self.borrowed.front().cloned();
+        self.ledger
+            .with_files(move |files| match borrowed {
+                Some(stretch) => records([Ok(stretch)], first, &filter, bytes_max),
+                None => records(
+                    files.stretches(first..size.min(first + LOOKED_AT_MAX)),
+                    first,
+                    &filter,
+                    bytes_max,
+                ),
+            })
+            .await
+    }
+
+    async fn send(&mut self, batch: Batch) -> Result<u64, Failure> {
+        let (outlet, secret) = match self.open.take() {
+            Some(open) => open,
+            None => {
+                let Sink { destination, secret, positioned, .. } = &self.sink;
+                let outlet = options::outlet(
+                    &self.ledger.options,
+                    destination,
+                    secret.is_some(),
+                    *positioned,
+                );
+                (outlet.map_err(Undelivered::from)?, self.secret().await?)
+            }
+        };
+        // After a failure it is made anew, with the authorities that the system has then.
+        let dropped = outlet.send(batch, secret.as_ref()).await?;
+        // After a 413 it grows back slowly, since each refusal costs a pause.
+        self.bytes_max = BYTES_MAX.min(self.bytes_max + self.bytes_max / 256 + 1);
+        self.open = Some((outlet, secret));
+        Ok(dropped)
+    }
+
+    async fn secret(&self) -> Result<Option<SecretBytes>, Error> {
+        let Some(secret) = &self.sink.secret else { return Ok(None) };
+        self.ledger.open_secret(&self.sink.id, secret).await.map(Some)
+    }
+}
+
+/// One batch from `first` on, and the position behind it.
+fn records(
+    stretches: impl IntoIterator<Item = Result<Stretch, Unheld>>,
+    first: u64,
+    filter: &SinkFilter,
+    bytes_max: usize,
+) -> Result<(Vec<Record>, u64), Unheld> {
+    let (mut records, mut bytes, mut end) = (Vec::new(), 0, first);
+    for stretch in stretches {
+        if stretch.is_err() && end > first {
+            break;
+        }
+        for (index, encoded) in stretch?.leaves().filter(|(index, _)| *index >= first) {
+            let leaf = Leaf::parse(encoded).map_err(|_| Unheld::Foreign(index))?;
+            if filter::passes(filter, &leaf) {
+                bytes += records
+                    .push_mut(Record::entry(AuditEntry::of(index, encoded, leaf, false)))
+                    .bytes();
+            }
+            end = index + 1;
+            if bytes > bytes_max {
+                return Ok((records, end));
+            }
+        }
+    }
+    Ok((records, end))
+}

@@ -1,0 +1,99 @@
+//! Runs the deliveries that are this node's, and brings their positions into the state.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use decision::Error;
+use domain::{MoveSinks, Sender, Sink, SinkMove, view};
+use terms::limits::SINKS_MAX;
+use terms::{NodeId, Revision};
+
+use super::delivery::deliver;
+use crate::ledger::{Ledger, lock, soon};
+use crate::messages::Message;
+use crate::metrics::SINK_LAG;
+use crate::workers::{LOOK, Workers};
+
+/// How far this node has got with each sink, by [`Sink::positioned`].
+#[derive(Clone, Default)]
+pub(crate) struct Delivering(Arc<Mutex<BTreeMap<Revision, u64>>>);
+
+impl Delivering {
+    fn position(&self, sink: &Sink) -> Option<u64> {
+        lock(&self.0).get(&sink.positioned).copied()
+    }
+}
+
+impl Ledger {
+    /// Runs until it is dropped.
+    pub(crate) async fn keep_sinks(&self, delivering: &Delivering) {
+        let (mut workers, mut shown) = (Workers::new(), Vec::<Sink>::new());
+        loop {
+            let sinks = self.read(|view| view::sinks(view)).unwrap_or_default();
+            let own = sinks.iter().filter_map(|sink| {
+                let position = sink
+                    .position_of(self.sender(sink)?)
+                    .max(delivering.position(sink).unwrap_or(0));
+                let (delivering, positioned) = (delivering.clone(), sink.positioned);
+                let moved = move |position| lock(&delivering.0).extend([(positioned, position)]);
+                Some((sink.revision, deliver(self.clone(), sink.clone(), position, moved)))
+            });
+            workers.keep(own.collect()).await;
+            lock(&delivering.0)
+                .retain(|positioned, _| sinks.iter().any(|sink| sink.positioned == *positioned));
+            for gone in shown.iter().filter(|old| sinks.iter().all(|sink| sink.id != old.id)) {
+                SINK_LAG.forget(&[&gone.id]);
+            }
+            for sink in &sinks {
+                let size = self.log().map_or(0, |(_, head)| head.tree.size());
+                SINK_LAG.of(&[&sink.id]).set(size.saturating_sub(sink.position()));
+            }
+            shown = sinks;
+            tokio::time::sleep(LOOK).await;
+        }
+    }
+
+    pub(crate) async fn save_positions(&self, delivering: &Delivering) -> Result<(), Error> {
+        let moved = |sink: Sink| {
+            let sender = self.sender(&sink)?;
+            let position =
+                delivering.position(&sink).filter(|it| Some(it) > sink.positions.get(&sender))?;
+            Some(SinkMove { id: sink.id, positioned: sink.positioned, sender, position })
+        };
+        let moves: Vec<_> =
+            self.read(|view| view::sinks(view))?.into_iter().filter_map(moved).collect();
+        match self.lane.leader().filter(|_| !moves.is_empty()) {
+            None => Ok(()),
+            Some(leader) if leader == self.lane.node_id() => {
+                self.lane.change_cluster(MoveSinks(moves), soon()).await
+            }
+            Some(leader) => self
+                .ask(leader, &Message::Written(moves))
+                .await
+                .map(drop)
+                .ok_or(Error::OutcomeUnknown),
+        }
+    }
+
+    /// A member speaks for its own files alone.
+    pub(crate) async fn save_written(
+        &self,
+        from: NodeId,
+        mut moves: Vec<SinkMove>,
+    ) -> Result<(), Error> {
+        let sinks = self.read(|view| view::sinks(view))?;
+        moves.retain(|it| {
+            it.sender == Sender::Member(from) && sinks.iter().any(|sink| sink.id == it.id)
+        });
+        if !(1..=SINKS_MAX).contains(&moves.len()) || self.is_early(from, "positions") {
+            return Err(Error::Invalid("these are not its positions".into()));
+        }
+        self.lane.change_cluster(MoveSinks(moves), soon()).await
+    }
+
+    /// `None` if another node sends to it.
+    fn sender(&self, sink: &Sink) -> Option<Sender> {
+        Some(sink.destination.sender(self.lane.node_id()))
+            .filter(|it| *it != Sender::Leader || self.lane.is_leader())
+    }
+}

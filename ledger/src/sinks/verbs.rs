@@ -1,0 +1,161 @@
+//! What operators can do with sinks.
+
+use decision::{
+    ChangeCluster, Changed, Error, Invocation, Page, Permit, ReadSinks, Seen, Sight, TRIES,
+};
+use domain::{DeleteSink, Destination, PutSink, Reject, Sink, SinkFilter, view};
+use peers::BoxFuture;
+use terms::Revision;
+use wire::{CreateSink, SinkKind, SinkOptions, SinkOptionsPatch, UpdateSink};
+
+use super::{filter, options};
+use crate::ledger::{Ledger, lock};
+use crate::messages::Outside;
+
+const ID_MAX: usize = 63;
+
+type Putting<'a> = BoxFuture<'a, Result<Changed<wire::Sink>, Error>>;
+
+impl Ledger {
+    pub async fn create_sink(
+        &self,
+        invocation: &Invocation,
+        new: &CreateSink,
+    ) -> Result<Changed<wire::Sink>, Error> {
+        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
+        self.log()?;
+        let put = PutSink {
+            id: match &new.id {
+                Some(id) => checked_id(id)?,
+                None => hex::encode(self.lane.seams().id()?),
+            },
+            replaces: None,
+            destination: options::patched(new.kind, SinkOptions::default(), &new.options)?,
+            filter: filter::patched(SinkFilter::default(), &new.filter)?,
+            secret: None,
+            key: None,
+            position: new.position,
+        };
+        self.put_sink(invocation, permit, put, (new.kind, &new.options), None).await
+    }
+
+    pub async fn update_sink(
+        &self,
+        invocation: &Invocation,
+        id: &str,
+        patch: &UpdateSink,
+    ) -> Result<Changed<wire::Sink>, Error> {
+        let (permit, Seen { value: old, .. }) =
+            self.lane.facts(invocation, |view| find(view, id)).await?;
+        let (kind, before) = options::shown(old.destination.clone());
+        let given_for = old.secret.is_some().then_some(&old.destination);
+        let put = PutSink {
+            id: old.id,
+            replaces: Some(old.revision),
+            destination: options::patched(kind, before, &patch.options)?,
+            filter: filter::patched(old.filter, &patch.filter)?,
+            secret: old.secret,
+            key: None,
+            position: patch.position,
+        };
+        self.put_sink(invocation, permit, put, (kind, &patch.options), given_for).await
+    }
+
+    fn put_sink<'a>(
+        &'a self,
+        invocation: &'a Invocation,
+        mut permit: Permit<ChangeCluster>,
+        mut put: PutSink,
+        (kind, given): (SinkKind, &'a SinkOptionsPatch),
+        given_for: Option<&'a Destination>,
+    ) -> Putting<'a> {
+        Box::pin(async move {
+            let secret = options::secret(&put.destination, given_for, given)?;
+            put.secret.take_if(|_| !secret.is_keep());
+            let has_secret = put.secret.is_some() || secret.value().is_some();
+            options::outlet(&self.options, &put.destination, has_secret, Revision::default())
+                .map_err(|why| options::invalid(options::names(kind)[0], why))?;
+            for _ in 0..TRIES {
+                if let Some(secret) = secret.value() {
+                    (put.secret, put.key) =
+                        Some(self.seal_secret(&put.id, secret.expose()).await?).unzip();
+                }
+                match self.lane.propose(invocation, permit, put.clone()).await? {
+                    Err(Reject::StaleEpoch { .. }) => permit = self.lane.admit(invocation).await?,
+                    // No attempt was made with it yet.
+                    done => {
+                        return Ok(
+                            done?.map(|sink| wire::Sink { failure: None, ..self.shown_sink(sink) })
+                        );
+                    }
+                }
+            }
+            Err(Error::WrongState("the KEK changed at the same time, try again".into()))
+        })
+    }
+
+    pub async fn delete_sink(
+        &self,
+        invocation: &Invocation,
+        id: &str,
+    ) -> Result<Changed<()>, Error> {
+        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
+        self.log()?;
+        let id = checked_id(id).map_err(|_| no_such_sink())?;
+        self.lane.commit(invocation, permit, DeleteSink { id }).await
+    }
+
+    pub async fn sink(&self, invocation: &Invocation, id: &str) -> Result<Seen<wire::Sink>, Error> {
+        let Seen { value, index } =
+            self.lane.look::<ReadSinks, _>(invocation, |view| find(view, id)).await?;
+        Ok(Seen { value: self.shown_sink(value), index })
+    }
+
+    pub async fn sinks(
+        &self,
+        invocation: &Invocation,
+        page: &Page,
+    ) -> Result<Seen<(Vec<wire::Sink>, Option<String>)>, Error> {
+        let Seen { value, index } =
+            self.lane.look::<ReadSinks, _>(invocation, |view| Ok(view::sinks(view)?)).await?;
+        self.log()?;
+        let mut rest = value.into_iter().filter(|sink| Some(&sink.id) > page.after.as_ref());
+        let sinks: Vec<_> =
+            rest.by_ref().take(page.size).map(|sink| self.shown_sink(sink)).collect();
+        let last = rest.next().and(sinks.last()).map(|sink| sink.id.clone());
+        Ok(Seen { value: (sinks, last), index })
+    }
+
+    fn shown_sink(&self, sink: Sink) -> wire::Sink {
+        let (position, (kind, options)) = (sink.position(), options::shown(sink.destination));
+        let lag = self.log().map_or(0, |(_, head)| head.tree.size().saturating_sub(position));
+        let failure = Outside::Sink(sink.id.clone()).failure(&lock(&self.shared.reports));
+        wire::Sink {
+            id: sink.id,
+            kind,
+            options,
+            filter: filter::shown(&sink.filter),
+            position,
+            lag,
+            failure,
+        }
+    }
+}
+
+fn find(view: &Sight<'_>, id: &str) -> Result<Sink, Error> {
+    view::sink(view, id)?.ok_or_else(no_such_sink)
+}
+
+fn no_such_sink() -> Error {
+    Error::NotFound("a sink with this id".into())
+}
+
+fn checked_id(id: &str) -> Result<String, Error> {
+    let is_plain = id.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+    if !is_plain || !(1..=ID_MAX).contains(&id.len()) || id.starts_with('-') {
+        return Err(Error::Invalid(format!(
+            "`id` must be 1 to {ID_MAX} small letters, digits or `-`, and not begin with `-`"
+        )));
+    }
+    Ok(id.to_owned())
+}

@@ -1,0 +1,80 @@
+//! What operators can do with witnesses.
+
+use crypto::note::Verifier;
+use decision::{ChangeCluster, Changed, Error, Invocation, ReadSinks, Seen};
+use domain::{SetWitnesses, Witness, view};
+use outbound::Url;
+use terms::limits::{SINK_TEXT_MAX, WITNESSES_MAX};
+use wire::NewWitness;
+
+use crate::ledger::{Ledger, lock};
+use crate::messages::{Outside, Reports};
+
+impl Ledger {
+    pub async fn witnesses(
+        &self,
+        invocation: &Invocation,
+    ) -> Result<Seen<Vec<wire::Witness>>, Error> {
+        let Seen { index, .. } = self.lane.look::<ReadSinks, _>(invocation, |_| Ok(())).await?;
+        self.log()?;
+        let reports = lock(&self.shared.reports).clone();
+        Ok(Seen { value: self.shown_witnesses(&reports)?, index })
+    }
+
+    pub async fn set_witnesses(
+        &self,
+        invocation: &Invocation,
+        new: &[NewWitness],
+    ) -> Result<Changed<Vec<wire::Witness>>, Error> {
+        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
+        self.log()?;
+        let done = self.lane.commit(invocation, permit, SetWitnesses(self.checked(new)?)).await?;
+        let shown = self.shown_witnesses(&Reports::new())?;
+        Ok(done.map(|()| shown))
+    }
+
+    fn checked(&self, new: &[NewWitness]) -> Result<Vec<Witness>, Error> {
+        if new.len() > WITNESSES_MAX {
+            return Err(Error::Invalid(format!("a cluster has at most {WITNESSES_MAX} witnesses")));
+        }
+        let mut all = Vec::<Witness>::new();
+        for (at, NewWitness { name, url, vkey }) in new.iter().enumerate() {
+            let invalid =
+                |field: &str, why: &str| Error::Invalid(format!("`witnesses[{at}].{field}` {why}"));
+            let (vkey, url) = (vkey.trim().to_owned(), url.clone());
+            let key = Verifier::parse_witness(&vkey).ok_or_else(|| {
+                invalid("vkey", "must be `name+id+key` of a cosigner, of type 0x04 or 0x06")
+            })?;
+            let name = name.as_deref().unwrap_or(key.name()).to_owned();
+            if !audit::is_name(&name) {
+                return Err(invalid(
+                    "name",
+                    "must be 1 to 255 visible ASCII characters without `+`",
+                ));
+            }
+            if url.len() > SINK_TEXT_MAX {
+                return Err(invalid("url", &format!("has at most {SINK_TEXT_MAX} bytes")));
+            }
+            Url::parse(&url, None, &self.options.hosts)
+                .map_err(|why| invalid("url", &why.to_string()))?;
+            if all.iter().any(|other| other.name == name || other.vkey == vkey) {
+                return Err(invalid("name", "or its key is that of another witness"));
+            }
+            all.push(Witness { name, url, vkey });
+        }
+        Ok(all)
+    }
+
+    pub(crate) fn shown_witnesses(&self, reports: &Reports) -> Result<Vec<wire::Witness>, Error> {
+        let all = self.read(|view| view::witnesses(view))?.into_iter();
+        let shown = all.map(|(Witness { name, url, vkey }, last)| wire::Witness {
+            failure: Outside::Witness(name.clone()).failure(reports),
+            name,
+            url,
+            vkey,
+            size: last.size,
+            at: (last.size > 0).then_some(wire::Time(last.at.0)),
+        });
+        Ok(shown.collect())
+    }
+}

@@ -1,0 +1,145 @@
+//! The leader shows each witness the checkpoint that the members signed, with the proof that the log only grew.
+
+use std::sync::atomic::Ordering;
+
+use audit::proof::consistency_path;
+use crypto::note::Verifier;
+use decision::Error;
+use domain::{KeepCosignature, SignedHead, Witness, Witnessed, view};
+use outbound::{Added, Undelivered, Url, add_checkpoint};
+use terms::Span;
+use tokio::time::sleep;
+
+use crate::ledger::{Ledger, soon};
+use crate::messages::Outside;
+use crate::proofs;
+use crate::workers::{Attempts, Failure, LOOK, Workers};
+
+/// Unless somebody waits for a cosignature.
+const EVERY: Span = Span(60_000);
+
+impl Ledger {
+    /// Runs until it is dropped.
+    pub(crate) async fn keep_witnesses(&self) {
+        let mut workers = Workers::new();
+        loop {
+            let all = self.read(|view| view::witnesses(view)).unwrap_or_default().into_iter();
+            let own = all
+                .filter(|_| self.lane.is_leader())
+                .map(|(it, _)| (it.clone(), self.clone().keep_witness(it)));
+            workers.keep(own.collect()).await;
+            sleep(LOOK).await;
+        }
+    }
+
+    async fn keep_witness(self, witness: Witness) {
+        let mut attempts = Attempts::new(&self, Outside::Witness(witness.name.clone()));
+        loop {
+            match self.update_witness(&witness).await {
+                Ok(()) => attempts.succeeded(),
+                Err(why) => attempts.failed(why).await,
+            }
+            sleep(LOOK).await;
+        }
+    }
+
+    async fn update_witness(&self, witness: &Witness) -> Result<(), Failure> {
+        let (all, cosigned) =
+            self.read(|view| Ok((view::witnesses(view)?, view::cosigned(view)?)))?;
+        let Some(((_, last), cosigned)) =
+            all.into_iter().find(|(it, _)| it == witness).zip(cosigned)
+        else {
+            return Ok(());
+        };
+        let is_due = last.size == 0
+            || last.size < self.shared.wants_witnessed.load(Ordering::Relaxed)
+            || last.at.plus(EVERY) <= self.lane.now().max(cosigned.head.at);
+        // Without it the witness may still be served.
+        drop(self.keep_proof_start(witness, &last).await);
+        if is_due && last.size < cosigned.head.size {
+            let signature = self.ask_witness(witness, &last, &cosigned.head).await?;
+            let keep = KeepCosignature {
+                vkey: witness.vkey.clone(),
+                size: cosigned.head.size,
+                signature,
+                proof_start: Vec::new(),
+            };
+            self.lane.change_cluster(keep, soon()).await?;
+        }
+        Ok(())
+    }
+
+    async fn ask_witness(
+        &self,
+        witness: &Witness,
+        last: &Witnessed,
+        head: &SignedHead,
+    ) -> Result<Vec<u8>, Failure> {
+        let url = Url::parse(&witness.url, None, &self.options.hosts).map_err(Undelivered::from)?;
+        let url = url.through(self.options.witness_proxy.clone());
+        let text = self.log()?.0.checkpoint_of(head.size, head.root).to_string();
+        let (mut old, mut start) = (last.size, &last.proof_start[..]);
+        // The witness knows best where it is: an answer may have been lost, or its own state.
+        for _ in 0..2 {
+            let path = consistency_path(old, head.size);
+            let known = if head.size >= self.lane.replica().audit().segment_of(old).end {
+                start
+            } else {
+                &[]
+            };
+            let rest = path.into_iter().skip(known.len()).collect();
+            let proof =
+                [known, &self.with_files(move |files| proofs::hashes(files, rest)).await?].concat();
+            match add_checkpoint(&url, old, &proof, &format!("{text}\n{}", head.line)).await? {
+                Added::Cosigned(lines) => {
+                    let key = Verifier::parse_witness(&witness.vkey);
+                    return key
+                        .and_then(|key| key.signature_among(&lines, &text))
+                        .ok_or(Failure::Unsigned);
+                }
+                Added::Knows(size) if size <= head.size => (old, start) = (size, &[]),
+                Added::Knows(_) => break,
+            }
+        }
+        Err(Undelivered::Forked.into())
+    }
+
+    /// See [`Witnessed::proof_start`]. It is known when the segment is complete, which is before it can be pruned.
+    async fn keep_proof_start(&self, witness: &Witness, last: &Witnessed) -> Result<(), Error> {
+        let segment = self.lane.replica().audit().segment_of(last.size);
+        if last.size == segment.start
+            || !last.proof_start.is_empty()
+            || self.log()?.1.tree.size() < segment.end
+        {
+            return Ok(());
+        }
+        let mut path = consistency_path(last.size, segment.end);
+        path.retain(|leaves| segment.contains(&leaves.start));
+        let proof_start = self.with_files(move |files| proofs::hashes(files, path)).await?;
+        let keep = KeepCosignature {
+            vkey: witness.vkey.clone(),
+            size: last.size,
+            signature: last.signature.clone(),
+            proof_start,
+        };
+        self.lane.change_cluster(keep, soon()).await
+    }
+
+    pub(crate) fn hurry_witnesses(&self) -> Result<(), Error> {
+        let size = self.read(|view| view::cosigned(view))?.map_or(0, |it| it.head.size);
+        self.shared.wants_witnessed.fetch_max(size, Ordering::Relaxed);
+        Ok(())
+    }
+
+    /// For each witness, its line under the checkpoint of this size, if it has cosigned that.
+    pub(crate) fn witness_lines(&self, size: u64) -> Result<Vec<Option<String>>, Error> {
+        let line = |(witness, last): (Witness, Witnessed)| {
+            Some(
+                Verifier::parse_witness(&witness.vkey)
+                    .filter(|_| last.size == size)?
+                    .line(&last.signature),
+            )
+        };
+        Ok(self.read(|view| view::witnesses(view))?.into_iter().map(line).collect())
+    }
+}

@@ -1,0 +1,63 @@
+//! Why something can not be sent, and why it did not arrive.
+
+use std::io;
+use std::time::Duration;
+
+/// Nothing can be sent there. The text follows the name of the option, and does not repeat its value.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
+pub enum Unfit {
+    #[error("must be `https://host[:port][/path]` or the same with `http`, without a user")]
+    Url,
+    #[error("must be `host:port`")]
+    Address,
+    #[error("must begin with `https://`: plain HTTP goes to loopback only")]
+    Plain,
+    #[error("names a host that `hosts` in the node's [audit] does not list")]
+    Unlisted,
+    #[error("leads to a link-local address, where clouds keep credentials")]
+    LinkLocal,
+    #[error(
+        "needs authorities to trust: certificates in PEM as `ca`, or a list of the node's system"
+    )]
+    Authorities,
+    #[error(
+        "must name a file below the folder that `files` in the node's [audit] names, without `..`"
+    )]
+    Outside,
+    #[error("leads to a link, or to something that is no file")]
+    NoFile,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum Undelivered {
+    #[error("it {0}")]
+    Unfit(#[from] Unfit),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("no answer within {0:?}")]
+    Silent(Duration),
+    #[error("it answers with status {status}")]
+    Refused { status: u16, retry_after: Option<Duration> },
+    #[error(
+        "it does not know this log: give it the origin and the log key that `audit status` shows"
+    )]
+    UnknownLog,
+    #[error("it has cosigned another history of this log")]
+    Forked,
+    #[error("the node needs the rest of this disk")]
+    NoRoom,
+    #[error("the file has other content, which rotation would delete")]
+    ForeignFile,
+    #[error("it answers, which no syslog receiver does: is the port right, and `tls`?")]
+    NoSyslog,
+}
+
+impl From<rustix::io::Errno> for Undelivered {
+    fn from(errno: rustix::io::Errno) -> Self {
+        use rustix::io::Errno;
+        match errno {
+            Errno::LOOP | Errno::NOTDIR | Errno::ISDIR | Errno::NXIO => Unfit::NoFile.into(),
+            other => Self::Io(other.into()),
+        }
+    }
+}

@@ -1,0 +1,30 @@
+//! What a node sends out by itself: records of the audit log to sinks, and checkpoints to witnesses.
+//!
+//! Callers of the API choose where that goes, so the node's configuration bounds it: [`Hosts`] and [`Folder`].
+//! Every attempt has a time limit, and no error repeats what the other side said.
+//!
+//! Deliberately absent: the state, and trying again. `ledger` knows what is to be sent, and when.
+
+#![forbid(unsafe_code)]
+
+mod batch;
+mod error;
+mod file;
+mod folder;
+mod otlp;
+mod outlet;
+mod post;
+mod remote;
+mod syslog;
+#[cfg(test)]
+mod tests;
+mod witness;
+
+pub use batch::{Batch, Record};
+pub use error::{Undelivered, Unfit};
+pub use file::LogFile;
+pub use folder::Folder;
+pub use outlet::Outlet;
+pub use post::Url;
+pub use remote::{Hosts, Remote};
+pub use witness::{Added, add_checkpoint};

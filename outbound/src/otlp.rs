@@ -1,0 +1,47 @@
+//! OpenTelemetry logs: an `ExportLogsServiceRequest` in the JSON of OTLP/HTTP.
+
+use serde_json::{Value, json};
+
+use crate::batch::{Batch, Record};
+
+pub(crate) const PATH: &str = "/v1/logs";
+
+pub(crate) fn request(batch: &Batch) -> String {
+    let resource = [
+        ("service.name", "strongroom"),
+        ("service.instance.id", &batch.node),
+        ("strongroom.origin", &batch.origin),
+    ];
+    let records: Vec<_> = batch.records.iter().map(log_record).collect();
+    let logs = json!({
+        "resource": {"attributes": resource.map(|(key, value)| attribute(key, "stringValue", value))},
+        "scopeLogs": [{"scope": {"name": "strongroom.audit"}, "logRecords": records}],
+    });
+    json!({"resourceLogs": [logs]}).to_string()
+}
+
+/// Numbers of 64 bits are strings, and those of enumerations are numbers.
+fn log_record(record: &Record) -> Value {
+    let (number, word) = if record.is_warning { (13, "WARN") } else { (9, "INFO") };
+    json!({
+        "timeUnixNano": record.at.0.saturating_mul(1_000_000).to_string(),
+        "severityNumber": number,
+        "severityText": word,
+        "body": {"stringValue": record.json},
+        "attributes": [
+            attribute("strongroom.leaf", "intValue", &record.leaves.start.to_string()),
+            attribute("strongroom.action", "stringValue", &record.action),
+        ],
+    })
+}
+
+fn attribute(key: &str, kind: &str, value: &str) -> Value {
+    json!({"key": key, "value": {kind: value}})
+}
+
+/// How many records a collector dropped although it answered with success.
+pub(crate) fn rejected(answer: &[u8]) -> u64 {
+    let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
+    let count = &answer["partialSuccess"]["rejectedLogRecords"];
+    count.as_u64().or_else(|| count.as_str()?.parse().ok()).unwrap_or(0)
+}

@@ -1,0 +1,100 @@
+//! One POST over HTTP/1.1. Redirects are not followed.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::{CONNECTION, CONTENT_TYPE, HOST, RETRY_AFTER, USER_AGENT};
+use http::{Request, Response, Uri};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper_util::rt::TokioIo;
+
+use crate::error::{Undelivered, Unfit};
+use crate::remote::{Hosts, Remote};
+
+const ANSWER_MAX: usize = 64 << 10;
+
+#[derive(Clone, Debug)]
+pub struct Url {
+    remote: Remote,
+    authority: String,
+    pub(crate) path: String,
+    /// With its `?`.
+    query: String,
+}
+
+impl Url {
+    pub fn parse(text: &str, ca: Option<&str>, hosts: &Hosts) -> Result<Self, Unfit> {
+        let uri: Uri = text.parse().map_err(|_| Unfit::Url)?;
+        let authority = uri.authority().ok_or(Unfit::Url)?.to_string();
+        let (host, port) = Hosts::entry(&authority).ok_or(Unfit::Url)?;
+        let remote = match uri.scheme_str() {
+            Some("https") => Remote::new(host, port.unwrap_or(443), hosts)?.with_tls(ca)?,
+            Some("http") => Remote::new(host, port.unwrap_or(80), hosts)?,
+            _ => return Err(Unfit::Url),
+        };
+        let query = uri.query().map(|query| format!("?{query}")).unwrap_or_default();
+        Ok(Self { remote, authority, path: uri.path().to_owned(), query })
+    }
+
+    /// Refuses where somebody on the way could read along.
+    pub fn private(self) -> Result<Self, Unfit> {
+        if self.remote.is_private() { Ok(self) } else { Err(Unfit::Plain) }
+    }
+
+    /// Through this HTTP proxy, `host:port`.
+    #[must_use]
+    pub fn through(mut self, proxy: Option<String>) -> Self {
+        self.remote.proxy = proxy;
+        self
+    }
+
+    pub(crate) fn request(&self, path: &str, media_type: &str) -> http::request::Builder {
+        Request::post(format!("{path}{}", self.query))
+            .header(HOST, &self.authority)
+            .header(USER_AGENT, concat!("strongroom/", env!("CARGO_PKG_VERSION")))
+            .header(CONTENT_TYPE, media_type)
+            .header(CONNECTION, "close")
+    }
+
+    /// An answer that is too long, or breaks off, has its status and no body.
+    pub(crate) async fn post(
+        &self,
+        head: http::request::Builder,
+        body: String,
+    ) -> Result<Response<Bytes>, Undelivered> {
+        let request = head.body(Full::new(Bytes::from(body))).map_err(io::Error::other)?;
+        let exchange = |stream| async {
+            let handshake = hyper::client::conn::http1::Builder::new()
+                .title_case_headers(true)
+                .handshake(TokioIo::new(stream));
+            let (mut sender, connection) = handshake.await.map_err(io::Error::other)?;
+            let answer = async move {
+                let (head, body) =
+                    sender.send_request(request).await.map_err(io::Error::other)?.into_parts();
+                let body = Limited::new(body, ANSWER_MAX).collect().await.unwrap_or_default();
+                Ok(Response::from_parts(head, body.to_bytes()))
+            };
+            let driven = async {
+                // Its failure is that of the answer.
+                drop(connection.await);
+                std::future::pending().await
+            };
+            tokio::select! { answer = answer => answer, never = driven => never }
+        };
+        self.remote.talk(exchange).await
+    }
+}
+
+/// The body of a success.
+pub(crate) fn accepted(answer: Response<Bytes>) -> Result<Bytes, Undelivered> {
+    if answer.status().is_success() {
+        return Ok(answer.into_body());
+    }
+    let seconds =
+        answer.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
+    Err(Undelivered::Refused {
+        status: answer.status().as_u16(),
+        retry_after: seconds.map(Duration::from_secs),
+    })
+}

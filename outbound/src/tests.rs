@@ -1,0 +1,205 @@
+use std::fs;
+use std::ops::Range;
+use std::os::unix::fs::symlink;
+use std::path::Path;
+
+use audit::{KeyUse, Leaf};
+use serde_json::Value;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
+use wire::AuditEntry;
+
+use crate::*;
+
+fn record(index: u64, leaf: Leaf) -> Record {
+    Record::entry(AuditEntry::of(index, &leaf.clone().into_bytes(), leaf, false))
+}
+
+fn batch(leaves: Range<u64>) -> Batch {
+    Batch {
+        origin: "o".into(),
+        node: "n1".into(),
+        records: leaves.map(|index| record(index, Leaf::default())).collect(),
+    }
+}
+
+fn folder(dir: &Path) -> Folder {
+    Folder { home: dir.into(), bound: dir.into(), guarded: vec![dir.into()], free_min: 0 }
+}
+
+fn leaves_in(file: &Path) -> Vec<u64> {
+    let text = fs::read_to_string(file).unwrap();
+    text.lines().flat_map(serde_json::from_str).map(|entry: AuditEntry| entry.leaf).collect()
+}
+
+#[test]
+fn a_url_is_judged_before_anything_connects() {
+    let listed = ["localhost", "[::1]:8", "Siem.Example"].map(|it| Hosts::entry(it).unwrap());
+    let hosts = Hosts(Some(listed.into()));
+    for (url, unfit) in [
+        ("http://LOCALHOST:9/x?y", None),
+        ("http://[::1]:8", None),
+        ("http://[::1]:9", Some(Unfit::Unlisted)),
+        ("http://localhost.example", Some(Unfit::Unlisted)),
+        ("http://siem.example", Some(Unfit::Plain)),
+        ("https://siem.example", Some(Unfit::Authorities)),
+        ("http://[::ffff:169.254.0.1]", Some(Unfit::LinkLocal)),
+        ("http://localhost@siem.example", Some(Unfit::Url)),
+        ("http://localhost:99999", Some(Unfit::Url)),
+        ("http://localhost/\r\nx: y", Some(Unfit::Url)),
+        ("ftp://localhost", Some(Unfit::Url)),
+        ("localhost:9", Some(Unfit::Url)),
+    ] {
+        assert_eq!(
+            Url::parse(url, Some("no PEM"), &hosts).and_then(Url::private).err(),
+            unfit,
+            "{url}"
+        );
+    }
+}
+
+#[test]
+fn no_path_and_no_link_leads_out_of_the_folder() {
+    let (dir, outside) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let file = |path: &str| LogFile::new(&folder(dir.path()), path, (1 << 20, 1), 0);
+    let victim = outside.path().join("a");
+    for path in ["", "../a", "a/../../b", "a/", "a\nb", victim.to_str().unwrap()] {
+        assert_eq!(file(path).err(), Some(Unfit::Outside), "{path:?}");
+    }
+    let paths = ["folder/a", "soft", "hard"];
+    let checked = paths.map(|path| file(path).unwrap());
+    fs::write(&victim, "").unwrap();
+    symlink(outside.path(), dir.path().join("folder")).unwrap();
+    symlink(outside.path().join("b"), dir.path().join("soft")).unwrap();
+    fs::hard_link(&victim, dir.path().join("hard")).unwrap();
+    for (path, checked) in paths.into_iter().zip(checked) {
+        assert_eq!(file(path).err(), Some(Unfit::NoFile), "{path}");
+        assert!(
+            matches!(checked.append(&batch(0..1)), Err(Undelivered::Unfit(Unfit::NoFile))),
+            "{path}"
+        );
+    }
+    assert_eq!((fs::read_dir(outside.path()).unwrap().count(), leaves_in(&victim)), (1, vec![]));
+}
+
+#[test]
+fn a_file_is_rotated_and_has_each_leaf_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let (three, at) = (batch(0..3).lines().len() as u64, |name| dir.path().join("sub").join(name));
+    let file = |folder: &Folder, pass| LogFile::new(folder, "sub/log", (three, 2), pass).unwrap();
+    let folder = folder(dir.path());
+    for leaves in [0..4, 2..3, 3..10] {
+        file(&folder, 1).append(&batch(leaves)).unwrap();
+    }
+    assert_eq!(
+        ["log.2", "log.1", "log"].map(|name| leaves_in(&at(name))),
+        [vec![3, 4, 5], vec![6, 7, 8], vec![9]]
+    );
+    assert!(!at("log.3").exists());
+
+    fs::write(at("log"), "{\"leaf\":").unwrap();
+    file(&folder, 2).append(&batch(0..1)).unwrap();
+    assert_eq!(leaves_in(&at("log")), [0], "set back, and behind a line that was cut off");
+    let full = file(&Folder { free_min: u64::MAX, ..folder }, 2).append(&batch(1..2));
+    assert!(matches!(full, Err(Undelivered::NoRoom)));
+}
+
+#[test]
+fn a_syslog_message_is_one_short_line_of_ascii() {
+    for keys in [1, 1_000] {
+        let leaf = Leaf {
+            action: "decrypt".into(),
+            request_id: "\u{1f511}\n".into(),
+            keys: vec![KeyUse::default(); keys],
+            ..Leaf::default()
+        };
+        let frame = syslog::frame("n1", &record(7, leaf));
+        let (length, message) = frame.split_once(' ').unwrap();
+        assert!(
+            length.parse() == Ok(message.len()) && message.len() <= 8_096 && message.is_ascii()
+        );
+        let json = message
+            .strip_prefix("<110>1 1970-01-01T00:00:00.000Z n1 strongroom - decrypt - ")
+            .expect(message);
+        let entry: Value = serde_json::from_str(json).unwrap();
+        assert_eq!(
+            (entry["request_id"].as_str(), entry["truncated"] == true),
+            (Some("\u{1f511}\n"), keys > 1)
+        );
+    }
+}
+
+#[tokio::test]
+async fn a_syslog_receiver_that_ends_early_or_answers_has_got_nothing() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let outlet = Outlet::Syslog(
+        Remote::parse(&listener.local_addr().unwrap().to_string(), &Hosts(None)).unwrap(),
+    );
+    let dies = async { listener.accept().await.unwrap().0.read_u8().await.unwrap() };
+    assert!(tokio::join!(outlet.send(batch(0..9), None), dies).0.is_err());
+    let is_another = async {
+        let mut stream = listener.accept().await.unwrap().0;
+        stream.read_to_end(&mut Vec::new()).await.unwrap();
+        stream.write_all(b"HTTP/1.1 400").await.unwrap();
+    };
+    assert!(matches!(
+        tokio::join!(outlet.send(batch(0..9), None), is_another).0,
+        Err(Undelivered::NoSyslog)
+    ));
+}
+
+#[test]
+fn a_file_with_other_content_is_left_alone() {
+    let dir = tempfile::tempdir().unwrap();
+    let folder = folder(dir.path());
+    fs::create_dir_all(&folder.home).unwrap();
+    fs::write(folder.home.join("notes"), "precious").unwrap();
+    let file = LogFile::new(&folder, "notes", (1, 1), 1).unwrap();
+    assert!(matches!(file.append(&batch(0..9)), Err(Undelivered::ForeignFile)));
+    assert_eq!(fs::read(folder.home.join("notes")).unwrap(), b"precious");
+}
+
+#[tokio::test]
+async fn the_answers_of_a_witness_are_told_apart_through_a_proxy() {
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = Url::parse("http://w.invalid/a/", None, &Hosts(None))
+        .unwrap()
+        .through(Some(proxy.local_addr().unwrap().to_string()));
+    for (status, body, expected) in [
+        (200, "line", "Ok(Cosigned(\"line\"))"),
+        (200, &"x".repeat(70_000), "Ok(Cosigned(\"\"))"),
+        (409, "9\n", "Ok(Knows(9))"),
+        (409, "", "Err(Forked)"),
+        (404, "", "Err(UnknownLog)"),
+        (307, "", "Err(Refused { status: 307, retry_after: Some(3s) })"),
+    ] {
+        let serves = async {
+            let (mut stream, mut heard) = (proxy.accept().await.unwrap().0, Vec::new());
+            let answer = format!("HTTP/1.0 {status} X\r\nRetry-After: 3\r\n\r\n{body}");
+            for (end, answer) in
+                [("\r\n\r\n", "HTTP/1.1 200 OK\r\n\r\n"), ("old 5\n\nnote", &answer)]
+            {
+                while !heard.ends_with(end.as_bytes()) {
+                    heard.push(stream.read_u8().await.unwrap());
+                }
+                drop(stream.write_all(answer.as_bytes()).await);
+            }
+            String::from_utf8(heard).unwrap()
+        };
+        let (added, heard) = tokio::join!(add_checkpoint(&url, 5, &[], "note"), serves);
+        assert_eq!(format!("{added:?}"), expected);
+        assert!(
+            heard.starts_with("CONNECT w.invalid:80 ") && heard.contains("POST /a/add-checkpoint "),
+            "{heard}"
+        );
+    }
+}
+
+#[test]
+fn records_that_a_collector_drops_are_counted() {
+    let partly = |count| format!("{{\"partialSuccess\":{{\"rejectedLogRecords\":{count}}}}}");
+    assert_eq!(
+        [&partly("\"2\""), &partly("3"), "{}", ""].map(|answer| otlp::rejected(answer.as_bytes())),
+        [2, 3, 0, 0]
+    );
+}
