@@ -37,6 +37,7 @@ pub struct Target {
     pub processes: Vec<u32>,
     pub token: String,
     protocol: Protocol,
+    expects_refusals: bool,
     tls: Arc<ClientConfig>,
 }
 
@@ -93,7 +94,14 @@ impl Target {
             .with_root_certificates(roots)
             .with_no_client_auth();
         let (protocol, tls) = (Protocol::Http1, Arc::new(config));
-        Self { addresses, processes, token: token.to_owned(), protocol, tls }
+        Self {
+            addresses,
+            processes,
+            token: token.to_owned(),
+            protocol,
+            expects_refusals: false,
+            tls,
+        }
     }
 
     /// The same, over HTTP/2.
@@ -102,6 +110,12 @@ impl Target {
         let mut tls = ClientConfig::clone(&self.tls);
         tls.alpn_protocols = vec![b"h2".to_vec()];
         Self { protocol: Protocol::Http2, tls: Arc::new(tls), ..self.clone() }
+    }
+
+    /// The same for callers without a token, over HTTP/1.1. Every answer must be 401.
+    #[must_use]
+    pub fn for_strangers(&self) -> Self {
+        Self { token: String::new(), expects_refusals: true, ..self.clone() }
     }
 
     /// The same, with all connections to one of its addresses.
@@ -258,7 +272,9 @@ impl Connection {
         let tls = TlsConnector::from(Arc::clone(&target.tls));
         let stream = tls.connect(name, stream).await.expect("it is the one we trust");
         match target.protocol {
-            Protocol::Http1 => Self::Http1(Box::new(http1::Connection::new(stream))),
+            Protocol::Http1 => {
+                Self::Http1(Box::new(http1::Connection::new(stream, target.expects_refusals)))
+            }
             Protocol::Http2 => Self::Http2(http2::Connection::new(stream).await),
         }
     }

@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use domain::{
-    Authority, Change, Command, CreateKey, Initialise, Member, NewEpoch, Principal, RotateKey,
-    Standing, Target, Tick, Token, Traits, Wrapped,
+    AUDIT_FORMAT, Authority, BeginAudit, Change, Command, CreateKey, Initialise, Member, NewEpoch,
+    Principal, RotateKey, Standing, SwitchFormat, Target, Tick, Token, Traits, Wrapped,
 };
 use peers::testing::{FixedRoster, SoftwareIdentity};
 use peers::{CancellationToken, Identity, Options, Peers};
@@ -184,6 +184,13 @@ pub fn rotate_key(number: u64, key: u64, from: u32) -> Command {
     let target = Target { namespace: Namespace::default(), name: name(key), revision: None };
     let wrapped = Wrapped { epoch: Epoch(1), blob: blob(key, from + 1) };
     told(number, Change::from(RotateKey { target, from: Version(from), wrapped }))
+}
+
+/// From then on each change has a leaf.
+pub fn begin_audit() -> [Command; 2] {
+    let begin = BeginAudit { name: "strongroom".into(), segment_level: 16 };
+    [SwitchFormat { to: AUDIT_FORMAT }.into(), begin.into()]
+        .map(|change| Command { by: Principal::Cluster, ..told(u64::MAX, change) })
 }
 
 /// Carries the log's clock to now.

@@ -72,6 +72,7 @@ impl DevCluster {
         command.arg("dev").arg("--data-dir").arg(&data);
         command.args(["--nodes", &plan.nodes.to_string(), "--hsm", plan.hsm.word()]);
         command.args(["--base-port", &ports.base.to_string()]);
+        command.args(["--audit-segment-leaves", &plan.segment_leaves.to_string()]);
         if let Some(advertised) = ports.advertised_base {
             command.args(["--peer-advertise-base-port", &advertised.to_string()]);
         }
@@ -246,6 +247,15 @@ impl DevCluster {
     pub async fn restart(&mut self, node: usize) {
         self.start_again(node).await;
         self.await_serving(node).await;
+    }
+
+    /// Kills it, and restarts it with its configuration changed.
+    pub async fn reconfigure(&mut self, node: usize, change: impl FnOnce(String) -> String) {
+        let config = &self.nodes[node].config;
+        fs::write(config, change(fs::read_to_string(config).expect("a configuration")))
+            .expect("written");
+        self.kill(node);
+        self.restart(node).await;
     }
 
     /// Restarts it as an operator would, with `strongroom server --config F`.

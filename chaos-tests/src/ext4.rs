@@ -143,7 +143,10 @@ impl Ext4 {
         let free = free.f_bavail * free.f_frsize;
         let take = free.saturating_sub(leave << 20).to_string();
         let made = run(Command::new("fallocate").args(["-l", &take]).arg(&ballast));
-        made.unwrap_or_else(|why| panic!("{why}"));
+        // To the last block it races with other writers, and keeps what it got.
+        if let Err(why) = made {
+            assert!(leave == 0 && why.to_string().contains("No space"), "{why}");
+        }
     }
 
     fn witness(&self) -> PathBuf {

@@ -25,6 +25,9 @@ pub struct Operation {
     pub called: Nanos,
     pub returned: Nanos,
     pub outcome: Outcome,
+    /// `X-Strongroom-Audit`
+    #[serde(default)]
+    pub receipt: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Hash, PartialEq, Serialize)]
@@ -183,6 +186,7 @@ mod tests {
                     called: n,
                     returned: n + 5,
                     outcome,
+                    receipt: Some(n),
                 })
                 .collect(),
         );

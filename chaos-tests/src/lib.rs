@@ -3,7 +3,7 @@
 //! A story (`tests/cluster.rs`) starts a cluster ([`dev_cluster`]), runs clients against it
 //! ([`workload`]), joins nodes ([`newcomer`]), injects faults ([`dev_cluster`], [`proxy`],
 //! [`bad_disk`], [`ext4`], [`quirks`]) and passes what the clients saw ([`history`]) to the
-//! checkers ([`checker`], [`revocation`]). The harness knows nothing of the service's internals: it
+//! checkers ([`checker`], [`revocation`], [`receipts`]). The harness knows nothing of the service's internals: it
 //! sees processes, sockets and answers, as a client does.
 
 #![forbid(unsafe_code)]
@@ -24,6 +24,7 @@ pub mod program;
 pub mod proxy;
 pub mod quirks;
 pub mod random;
+pub mod receipts;
 pub mod revocation;
 pub mod surface;
 pub mod terminal;

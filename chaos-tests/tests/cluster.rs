@@ -5,8 +5,13 @@
 //! beside the build and the cluster's folder with its logs.
 
 mod stories {
+    mod audit_copies;
+    mod audit_disks;
     mod audit_history;
     mod audit_log;
+    mod audit_sinks;
+    mod audit_witnesses;
+    mod auditor;
     mod backup;
     mod bad_disk;
     mod bad_input;
@@ -36,6 +41,7 @@ mod stories {
     mod mixed_slots;
     mod mutations;
     mod openapi;
+    mod outside;
     mod partition;
     mod power;
     mod python_client;

@@ -14,6 +14,21 @@ pub(crate) fn build_server(profile: &str) -> Outcome<PathBuf> {
     Ok(target_directory()?.join(folder).join("strongroom"))
 }
 
+/// The build without an audit log. It does not stay where a release would be looked for.
+pub(crate) fn build_unaudited() -> Outcome<PathBuf> {
+    let mut build = cargo(&["build", "--workspace", "--bin", "strongroom", "--release"]);
+    run(build
+        .args(["--features", "strongroom/bench-unaudited"])
+        .env("STRONGROOM_NOT_FOR_RELEASE", "1"))?;
+    let built = target_directory()?.join("release/strongroom");
+    let aside = built.with_file_name("strongroom-unaudited");
+    if aside.exists() {
+        std::fs::remove_file(&aside)?;
+    }
+    std::fs::rename(built, &aside)?;
+    Ok(aside)
+}
+
 /// Where cargo builds this checkout.
 pub(crate) fn target_directory() -> Outcome<PathBuf> {
     let metadata = read(&mut cargo(&["metadata", "--no-deps", "--format-version", "1"]))?;

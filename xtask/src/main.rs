@@ -6,6 +6,7 @@
 
 #![forbid(unsafe_code)]
 
+mod bugs;
 mod build;
 mod check;
 mod engine;
@@ -55,6 +56,11 @@ enum Command {
     Kryoptic,
     /// Builds the program that counts as released, once: the tests upgrade clusters of it
     Released,
+    /// Puts the bugs of xtask/bugs.toml into a copy of the source; a test must find each
+    Bugs {
+        /// Only these
+        names: Vec<String>,
+    },
     /// Runs a proof at full size and records its figures in docs/proofs.md
     Prove {
         /// Shows the proofs that there are
@@ -72,6 +78,7 @@ fn main() -> ExitCode {
         Command::Fix { steps } => check::fix(&steps),
         Command::Test { arguments } => test::test(&arguments),
         Command::Engine { command } => engine::install_and_run(&command),
+        Command::Bugs { names } => bugs::find(&names),
         Command::Kryoptic => tools::kryoptic().map(|module| println!("{}", module.display())),
         Command::Released => released::strongroom()
             .map(|program| program.iter().for_each(|program| println!("{}", program.display()))),

@@ -15,7 +15,7 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use self::record::Entry;
-use crate::build::build_server;
+use crate::build::{build_server, build_unaudited};
 use crate::engine::Engine;
 use crate::shell::{Failure, Outcome, cargo, program, read, root, run_seeing};
 use crate::test::Counts;
@@ -49,6 +49,10 @@ enum Need {
     Engine,
     /// What generates clients of the `OpenAPI` document, and what judges it.
     Openapi,
+    /// Verifiers, a witness and receivers for the audit log.
+    AuditReaders,
+    /// The build without an audit log, named to the proof as `STRONGROOM_UNAUDITED`.
+    Unaudited,
 }
 
 pub(crate) fn list() -> Outcome {
@@ -78,12 +82,11 @@ pub(crate) fn prove(name: &str, overrides: &[String]) -> Outcome {
     // Read before the run, because the sources may change meanwhile.
     let commit = commit()?;
     tools::system_packages()?;
-    let binary = build_server("release")?;
 
     let mut figures = Vec::new();
     let mut counts = Counts::default();
     let mut command = cargo(&[]);
-    command.args(&proof.cargo).envs(&proof.sizes).env("STRONGROOM_BIN", binary);
+    command.args(&proof.cargo).envs(&proof.sizes);
     command.env("STRONGROOM_PYTHON", tools::python()?);
     let mut engine = None;
     for need in &proof.needs {
@@ -97,8 +100,12 @@ pub(crate) fn prove(name: &str, overrides: &[String]) -> Outcome {
             }
             Need::Engine => command.envs(engine.insert(Engine::start()?).environment()),
             Need::Openapi => command.envs(openapi::tools()?),
+            Need::AuditReaders => command.envs(tools::audit_readers()?),
+            Need::Unaudited => command.env("STRONGROOM_UNAUDITED", build_unaudited()?),
         };
     }
+    // Last, because other builds of it are written to the same place.
+    command.env("STRONGROOM_BIN", build_server("release")?);
     let start = Instant::now();
     run_seeing(&mut command, |line| {
         counts.add(line);
@@ -191,7 +198,10 @@ mod tests {
     #[test]
     fn every_story_that_is_to_prove_something_exists() {
         for (name, proof) in proofs().expect("xtask/proofs.toml is part of the checkout") {
-            assert!(proof.cargo.iter().any(|word| word == "--release"), "{name}");
+            assert!(
+                proof.cargo.iter().any(|word| word == "--release" || word == "xtask"),
+                "{name}"
+            );
             for story in proof.cargo.iter().filter_map(|word| word.strip_prefix("stories::")) {
                 let (module, test) = story.split_once("::").expect("stories::module::test");
                 let file = root().join(format!("chaos-tests/tests/stories/{module}.rs"));

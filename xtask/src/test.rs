@@ -15,7 +15,7 @@ pub(crate) fn test(arguments: &[String]) -> Outcome {
     command.args(arguments).env("STRONGROOM_BIN", binary);
     command.env("STRONGROOM_PYTHON", tools::python()?);
     command.env("STRONGROOM_CLIENT_PYTHON", tools::client_python()?);
-    command.env("STRONGROOM_TLOG_PYTHON", tools::tlog_python()?);
+    command.envs(tools::audit_readers()?);
     command.envs(released.map(|program| ("STRONGROOM_RELEASED", program)));
     command.envs(tools::kryoptic_if_built()?.map(|module| ("KRYOPTIC_MODULE", module)));
     let engine = engine::start_if_possible();

@@ -87,12 +87,23 @@ pub(crate) fn python() -> Outcome<PathBuf> {
     venv_of("venv", &["helm/requirements.txt", "chaos-tests/tours/python/requirements.txt"])
 }
 
-/// The same with another verifier of the audit log.
-pub(crate) fn tlog_python() -> Outcome<PathBuf> {
-    venv_with("venv-tlog", &["chaos-tests/tlog/requirements.txt"], &["--ignore-requires-python"])
+/// Other people's verifiers, witness and parsers for the audit log, as the variables that name them to tests.
+pub(crate) fn audit_readers() -> Outcome<[(&'static str, PathBuf); 2]> {
+    let python = venv_with(
+        "venv-tlog",
+        &["chaos-tests/tlog/requirements.txt"],
+        &["--ignore-requires-python"],
+    )?;
+    let target = cache()?.join("tools/check-tiles");
+    let build = ["build", "--locked", "--manifest-path", "chaos-tests/tlog/tiles/Cargo.toml"];
+    run(cargo(&build).env("CARGO_TARGET_DIR", &target))?;
+    Ok([
+        ("STRONGROOM_TLOG_PYTHON", python),
+        ("STRONGROOM_TLOG_TILES", target.join("debug/check-tiles")),
+    ])
 }
 
-/// The same for the client's own checks and tests.
+/// The Python for the client's own checks and tests.
 pub(crate) fn client_python() -> Outcome<PathBuf> {
     venv_of("venv-client", &["clients/python/requirements.txt"])
 }

@@ -20,7 +20,7 @@ use benches::etcd::{self, Etcd};
 use benches::load::{Load, Pace, Round, Target};
 use benches::report::{Row, Spread, load_cpu_us, rate, server_cpu_us, table};
 use benches::scrape;
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, Wire};
+use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
 use wire::{Bytes64, Ciphertext, Decrypt, Encrypt, ListKeys, Plaintext, SecretBase64};
 
 const OURS: &str = "create, three nodes";
@@ -46,7 +46,7 @@ async fn main() {
     let bytes = size("BENCH_BYTES", 512);
 
     let hsm = Hsm::from_environment();
-    let plan = Plan { nodes: 3, hsm, zones: &[], wire: Wire::Direct };
+    let plan = Plan { nodes: 3, hsm, ..Plan::default() };
     let (ours, etcd) = (DevCluster::start(&plan).await, Etcd::start().await);
     let (leader, etcd_leader) = (ours.leader().await, etcd.leader().expect("it has one"));
     let device = |folder| fs::metadata(folder).expect("it is there").dev();

@@ -11,7 +11,7 @@ use benches::bare::{self, Bare};
 use benches::cluster::{create, size, target};
 use benches::load::{Load, Pace, Round, Target};
 use benches::report::{Row, Spread, rate, server_cpu_us, table};
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, Wire};
+use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
 use wire::{Bytes64, Ciphertext, CreateKey, Decrypt, Encrypt, Key, Plaintext, SecretBase64};
 
 /// The bare handler is this program: it gets the allocator that the service has.
@@ -131,5 +131,5 @@ async fn uses(target: &Target, bytes: usize) -> (Load, Load) {
 }
 
 fn plan(nodes: usize) -> Plan {
-    Plan { nodes, hsm: Hsm::Embedded, zones: &[], wire: Wire::Direct }
+    Plan { nodes, hsm: Hsm::Embedded, ..Plan::default() }
 }

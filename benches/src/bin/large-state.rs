@@ -17,7 +17,7 @@ use std::time::Duration;
 use benches::cluster::size;
 use benches::memory::{on_disk, resident};
 use benches::replica::{
-    Meeting, Node, create_key, in_time, initialise, now, rotate_key, tick, version,
+    Meeting, Node, begin_audit, create_key, in_time, initialise, now, rotate_key, tick, version,
 };
 use benches::report::Spread;
 use hdrhistogram::Histogram;
@@ -225,7 +225,9 @@ async fn everyone(
 async fn fill(meeting: &Meeting, sizes: &Sizes) {
     let (node, _) = Node::start(meeting, 1, adjust(sizes)).await;
     node.replica.initialise().await.expect("it is initialised");
-    done(&node, initialise()).await;
+    for command in [initialise()].into_iter().chain(begin_audit()) {
+        done(&node, command).await;
+    }
     let node = Arc::new(node);
     let took = everyone(&node, "create", sizes.keys, |key| create_key(key, key)).await;
     let status = node.replica.status();
@@ -423,7 +425,7 @@ async fn rotate(meeting: &Meeting, sizes: &Sizes) {
         now().0,
         status.state_bytes >> 20
     );
-    for part in ["log", "state", "snapshots", "quarantine"] {
+    for part in ["log", "state", "snapshots", "audit", "quarantine"] {
         println!("{part}: {} MiB", on_disk(&node.dir.join(part)) >> 20);
     }
     figure("disk_to_live_after_rotations", disk_to_live(&node));

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use benches::cluster::size;
 use benches::report::Spread;
 use benches::token::{Blob, Subject, ask, ask_rate, open, put_kek, seal};
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, Wire};
+use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
 use chaos_tests::newcomer::Home;
 use crypto::{Sealed, SecretBytes};
 use hsm::{KekId, Rewrap};
@@ -42,7 +42,7 @@ async fn main() {
         return;
     }
     for (word, kind) in [("embedded", Hsm::Embedded), ("SoftHSM", Hsm::SoftHsm)] {
-        let plan = Plan { nodes: 1, hsm: kind, zones: &[], wire: Wire::Direct };
+        let plan = Plan { nodes: 1, hsm: kind, ..Plan::default() };
         let cluster = DevCluster::start(&plan).await;
         create(&cluster, keys).await;
         let off = SettingsPatch { rewrap_rate: Patch::Set(0), ..SettingsPatch::default() };

@@ -12,11 +12,12 @@ use super::request::Request;
 pub(super) struct Connection {
     stream: TlsStream<TcpStream>,
     answer: Vec<u8>,
+    expects_refusals: bool,
 }
 
 impl Connection {
-    pub(super) fn new(stream: TlsStream<TcpStream>) -> Self {
-        Self { stream, answer: Vec::with_capacity(16 * 1024) }
+    pub(super) fn new(stream: TlsStream<TcpStream>, expects_refusals: bool) -> Self {
+        Self { stream, expects_refusals, answer: Vec::with_capacity(16 * 1024) }
     }
 
     pub(super) async fn exchange(&mut self, request: &Request) -> Vec<u8> {
@@ -30,7 +31,11 @@ impl Connection {
                 break body;
             }
         };
-        let good = self.answer.starts_with(b"HTTP/1.1 20");
+        let good = self.answer.starts_with(if self.expects_refusals {
+            b"HTTP/1.1 401"
+        } else {
+            b"HTTP/1.1 20"
+        });
         assert!(good, "it answers {}", String::from_utf8_lossy(&self.answer));
         self.answer[body].to_vec()
     }

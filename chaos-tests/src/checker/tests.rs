@@ -34,6 +34,7 @@ fn story(lines: &[(Nanos, Nanos, Action, Outcome)]) -> History {
             called,
             returned,
             outcome,
+            receipt: None,
         }
     };
     History(lines.iter().map(operation).collect())
@@ -266,7 +267,16 @@ impl Simulation {
             let outcome = if lost { Outcome::Unknown } else { answer };
             let client = u32::try_from(client).expect("few clients");
             let key = "k".to_owned();
-            history.0.push(Operation { client, node: 0, key, action, called, returned, outcome });
+            history.0.push(Operation {
+                client,
+                node: 0,
+                key,
+                action,
+                called,
+                returned,
+                outcome,
+                receipt: None,
+            });
         }
         history
     }

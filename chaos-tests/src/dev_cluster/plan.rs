@@ -9,6 +9,8 @@ pub struct Plan {
     pub zones: &'static [&'static str],
     /// Whether the peers are connected through a [`PeerWire`](crate::proxy::PeerWire).
     pub wire: Wire,
+    /// Of the audit log.
+    pub segment_leaves: usize,
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -45,6 +47,12 @@ impl Hsm {
 
 impl Default for Plan {
     fn default() -> Self {
-        Self { nodes: 3, hsm: Hsm::from_environment(), zones: &[], wire: Wire::Direct }
+        Self {
+            nodes: 3,
+            hsm: Hsm::from_environment(),
+            zones: &[],
+            wire: Wire::Direct,
+            segment_leaves: 1 << 16,
+        }
     }
 }

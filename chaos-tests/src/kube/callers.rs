@@ -273,6 +273,7 @@ impl Caller {
             called,
             returned: shared.recorder.now(),
             outcome,
+            receipt: None,
         });
         shared.done.fetch_add(1, Ordering::Relaxed);
     }

@@ -4,12 +4,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use client::{Client, Error};
-use wire::{Bytes64, Code, CreateKey, Decrypt, Encrypt, Key, KeyState, ScheduleDestruction};
+use client::{Client, Error, Repeat, Request};
+use http::Method;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use wire::{Bytes64, Ciphertext, Code, CreateKey, Decrypt, Encrypt, Key, KeyState, Plaintext};
 
 use super::ledger::Value;
 use crate::dev_cluster::DevCluster;
-use crate::history::{Action, Answer, Nanos, Operation, Outcome, Phase, Recorder};
+use crate::history::{Action, Answer, Operation, Outcome, Phase, Recorder};
 use crate::random::Random;
 
 /// A cluster as its callers know it, wherever its nodes run.
@@ -49,37 +53,30 @@ impl Caller {
     }
 
     pub async fn create(&self, node: usize, key: &str) -> Outcome {
-        let called = self.recorder.now();
         let body = CreateKey { name: key.to_owned(), ..CreateKey::default() };
-        let outcome = outcome(self.nodes[node].create_key(&body).await, |key| told(&key));
-        self.record(node, key, Action::Create, called, outcome)
+        self.call(node, key, Action::Create, post("", &body), |key| told(&key)).await
     }
 
     /// Reads or changes an existing key or version.
     pub async fn act(&self, node: usize, key: &str, action: Action) -> Outcome {
-        let called = self.recorder.now();
-        let client = &self.nodes[node];
-        let default = ScheduleDestruction::default();
-        let answer = match action {
-            Action::Describe => client.key(key).await.map(|key| told(&key)),
-            Action::Rotate => client.rotate_key(key).await.map(|key| told(&key)),
-            Action::Enable => client.enable_key(key).await.map(|key| told(&key)),
-            Action::Disable => client.disable_key(key).await.map(|key| told(&key)),
-            Action::ScheduleDestruction => {
-                client.schedule_destruction(key, &default).await.map(|key| told(&key))
-            }
-            Action::CancelDestruction => client.cancel_destruction(key).await.map(|key| told(&key)),
-            Action::EnableVersion(version) => {
-                client.enable_version(key, version).await.map(|_| Answer::Done)
-            }
-            Action::DisableVersion(version) => {
-                client.disable_version(key, version).await.map(|_| Answer::Done)
-            }
+        let change = |verb: &str| post(&format!("/{key}/{verb}"), &json!({}));
+        let request = match action {
+            Action::Describe => Request::get(format!("/v1/keys/{key}")),
+            Action::Rotate => change("rotate"),
+            Action::Enable => change("enable"),
+            Action::Disable => change("disable"),
+            Action::ScheduleDestruction => change("schedule-destruction"),
+            Action::CancelDestruction => change("cancel-destruction"),
+            Action::EnableVersion(version) => change(&format!("versions/{version}/enable")),
+            Action::DisableVersion(version) => change(&format!("versions/{version}/disable")),
             Action::Create | Action::Encrypt | Action::Decrypt(_) => {
                 unreachable!("{action:?} has a method of its own")
             }
         };
-        self.record(node, key, action, called, outcome(answer, |answer| answer))
+        if let Action::EnableVersion(_) | Action::DisableVersion(_) = action {
+            return self.call(node, key, action, request, |_: wire::Version| Answer::Done).await;
+        }
+        self.call(node, key, action, request, |key| told(&key)).await
     }
 
     pub async fn encrypt(
@@ -91,39 +88,44 @@ impl Caller {
         let seed = self.random.draw();
         let aad: Bytes64 = key.to_owned().into_bytes().into();
         let item = Encrypt { plaintext: Value::plaintext(seed, len).into(), aad };
-        let called = self.recorder.now();
         let mut value = None;
-        let outcome = outcome(self.nodes[node].encrypt(key, &item).await, |made| {
-            let version = made.version;
-            let Bytes64(ciphertext) = made.ciphertext;
+        let keep = |Ciphertext { ciphertext: Bytes64(ciphertext), version, .. }| {
             value = Some(Value { key: key.to_owned(), version, ciphertext, seed, len });
             Answer::Used { version }
-        });
-        (self.record(node, key, Action::Encrypt, called, outcome), value)
+        };
+        (
+            self.call(node, key, Action::Encrypt, post(&format!("/{key}/encrypt"), &item), keep)
+                .await,
+            value,
+        )
     }
 
     pub async fn decrypt(&self, node: usize, value: &Value) -> Outcome {
         let item = Decrypt { ciphertext: value.ciphertext.clone().into(), aad: value.aad() };
-        let called = self.recorder.now();
-        let outcome = outcome(self.nodes[node].decrypt(&value.key, &item).await, |opened| {
+        let compare = |opened: Plaintext| {
             let expected = Value::plaintext(value.seed, value.len);
             if opened.plaintext.expose(|bytes| bytes == expected) {
                 Answer::Used { version: opened.version }
             } else {
                 Answer::Wrong("other bytes than were encrypted".into())
             }
-        });
-        self.record(node, &value.key, Action::Decrypt(value.version), called, outcome)
+        };
+        let request = post(&format!("/{}/decrypt", value.key), &item);
+        self.call(node, &value.key, Action::Decrypt(value.version), request, compare).await
     }
 
-    fn record(
+    async fn call<T: DeserializeOwned>(
         &self,
         node: usize,
         key: &str,
         action: Action,
-        called: Nanos,
-        outcome: Outcome,
+        request: Request,
+        answer: impl FnOnce(T) -> Answer,
     ) -> Outcome {
+        let called = self.recorder.now();
+        let response = self.nodes[node].send(request).await;
+        let receipt = response.as_ref().ok().and_then(|response| response.head().leaf);
+        let outcome = outcome(response.and_then(|response| response.json()), answer);
         self.recorder.record(Operation {
             client: self.number,
             node: u32::try_from(node).expect("few nodes"),
@@ -132,9 +134,16 @@ impl Caller {
             called,
             returned: self.recorder.now(),
             outcome: outcome.clone(),
+            receipt,
         });
         outcome
     }
+}
+
+fn post(below_keys: &str, body: &impl Serialize) -> Request {
+    Request::new(Method::POST, format!("/v1/keys{below_keys}"), Repeat::Never)
+        .json(body)
+        .expect("it is JSON")
 }
 
 /// What a caller may conclude from one attempt.

@@ -4,50 +4,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
-use client::{Client, Request};
+use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, Wire};
+use chaos_tests::proxy::Link;
+use chaos_tests::quirks::Quirks;
 use http::Method;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use wire::AuditEntry;
 
+use super::auditor::{await_copies, change, each_entry, encrypt};
 use super::support::{clients, figure, size, turn, until};
-
-/// The answer to a change, and its receipt.
-pub(crate) async fn change(
-    client: &Client,
-    method: Method,
-    path: &str,
-    body: Value,
-) -> (Value, u64) {
-    let request = Request::change(method, path).unwrap();
-    let request = if body.is_null() { request } else { request.json(&body).unwrap() };
-    let answered = client.call::<Value>(request).await.unwrap();
-    (answered.value, answered.head.leaf.expect("a change has a receipt"))
-}
-
-pub(crate) fn encrypt() -> Request {
-    Request::usage("/v1/keys/k/encrypt")
-        .json(&json!({"plaintext": "aGk=", "aad": "dGVuYW50"}))
-        .unwrap()
-}
-
-async fn each_entry(client: &Client, mut look: impl FnMut(AuditEntry)) {
-    let mut token = None;
-    loop {
-        let query = [
-            ("order", Some("oldest".into())),
-            ("page_size", Some("1000".into())),
-            ("page_token", token),
-        ];
-        let page = client.audit_entries(&query).await.unwrap();
-        page.entries.into_iter().for_each(&mut look);
-        token = page.next_page_token;
-        if token.is_none() {
-            return;
-        }
-    }
-}
 
 #[derive(Default)]
 struct Seen {
@@ -66,13 +32,11 @@ struct Callers(Arc<Mutex<Seen>>, JoinSet<()>);
 
 impl Callers {
     async fn start(cluster: &DevCluster) -> Self {
-        change(
-            &cluster.client(),
-            Method::POST,
-            "/v1/keys",
-            json!({"name": "k", "algorithm": "aes-256-gcm"}),
-        )
-        .await;
+        Self::of_key(cluster, json!({"name": "k", "algorithm": "aes-256-gcm"})).await
+    }
+
+    async fn of_key(cluster: &DevCluster, key: Value) -> Self {
+        change(&cluster.client(), Method::POST, "/v1/keys", key).await;
         let (seen, mut tasks) = (
             Arc::new(Mutex::new(Seen { token: cluster.token.clone(), ..Seen::default() })),
             JoinSet::new(),
@@ -126,6 +90,7 @@ impl Callers {
         self.seen().stop = true;
         self.1.join_all().await;
         let seen = std::mem::take(&mut *self.0.lock().unwrap());
+        await_copies(cluster).await;
         let (mut released, mut unknown) = (BTreeMap::new(), 0);
         each_entry(&cluster.client(), |entry| {
             if entry.action == "encrypt" && !entry.details.contains_key("count") {
@@ -162,7 +127,6 @@ async fn every_acknowledged_use_has_one_leaf_through_leader_kills() {
         cluster.restart(leader).await;
     }
     callers.judge(&cluster, |_| {}).await;
-    assert_eq!(cluster.client().audit().await.unwrap().copies, 3);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -262,4 +226,39 @@ async fn no_released_leaf_stands_behind_a_revocation() {
     callers.judge(&cluster, look).await;
     figure("uses that a revocation overtook", superseded);
     assert!(superseded > 0, "no use raced a revocation, so nothing is shown");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_attempt_that_outlives_its_link_is_not_released_twice() {
+    let _turn = turn().await;
+    let mut cluster =
+        DevCluster::start(&Plan { hsm: Hsm::SoftHsm, wire: Wire::Proxied, ..Plan::default() })
+            .await;
+    let slot = Quirks::install(&cluster.nodes[2].config);
+    cluster.kill(2);
+    cluster.restart(2).await;
+    cluster.lead(2).await;
+    // No cache has such a key, so each use waits for the slot.
+    let callers = Callers::of_key(
+        &cluster,
+        json!({"name": "k", "algorithm": "aes-256-gcm", "protection": "hsm"}),
+    )
+    .await;
+    slot.set("slow=15");
+    let wire = cluster.wire.as_ref().unwrap();
+    for cut in 0..size("CHAOS_CUTS", 4) {
+        callers.are_served().await;
+        let served = callers.seen().acknowledged.len();
+        wire.set(cut % 2, 2, Link::CUT);
+        until("others are served", Duration::from_mins(1), || {
+            callers.seen().acknowledged.len() > served + 1
+        })
+        .await;
+        wire.heal();
+    }
+    callers.are_served().await;
+    let mut repeated = 0;
+    callers.judge(&cluster, |entry| repeated += usize::from(entry.again.is_some())).await;
+    figure("uses whose first attempt was released behind a cut link", repeated);
+    assert!(repeated > 0, "no attempt outlived its link, so nothing is shown");
 }

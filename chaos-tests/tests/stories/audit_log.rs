@@ -2,52 +2,14 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::Plan;
 use client::Request;
-use futures_util::{StreamExt, stream};
 use http::Method;
 use serde_json::{Value, json};
 
-use super::audit_history::{change, encrypt};
+use super::auditor::{change, encrypt, eventually, typed, with_uses};
 use super::support::{half_turn, turn};
-
-/// Types a command in the cluster's folder. Returns all that it printed.
-#[track_caller]
-fn typed(cluster: &DevCluster, line: &str, code: i32) -> String {
-    let mut command = Command::new(chaos_tests::dev_cluster::binary());
-    command
-        .args(line.split(' '))
-        .current_dir(cluster.folder())
-        .env("STRONGROOM_ADDR", &cluster.nodes[1].address);
-    let output = command
-        .env("STRONGROOM_TOKEN", &cluster.token)
-        .env("STRONGROOM_CACERT", &cluster.ca)
-        .output()
-        .unwrap();
-    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{line}: {printed}");
-    printed
-}
-
-async fn with_uses(uses: usize) -> DevCluster {
-    let cluster = DevCluster::start(&Plan::default()).await;
-    typed(&cluster, "key create k", 0);
-    let client = cluster.client().starting_at(cluster.leader().await);
-    let used = stream::iter(0..uses)
-        .for_each_concurrent(100, async |_| drop(client.call::<Value>(encrypt()).await.unwrap()));
-    used.await;
-    cluster
-}
-
-async fn eventually(what: &str, holds: impl AsyncFn() -> bool) {
-    let give_up = Instant::now() + Duration::from_mins(1);
-    while !holds().await {
-        assert!(Instant::now() < give_up, "{what}");
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-}
 
 /// All three members of a cluster that succeeds another get its audit log, and sign it under a new origin.
 pub(crate) async fn is_continued(client: &client::Client, cause: &str) {
@@ -70,7 +32,7 @@ pub(crate) async fn is_continued(client: &client::Client, cause: &str) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refusals_have_records_and_strangers_are_counted() {
     let _turn = half_turn().await;
-    let cluster = with_uses(1).await;
+    let cluster = with_uses(&Plan::default(), 1).await;
     let client = cluster.direct((cluster.leader().await + 1) % 3);
     let (token, _) =
         change(&client, Method::POST, "/v1/tokens", json!({"name": "t", "roles": ["officer"]}))
@@ -130,6 +92,14 @@ async fn refusals_have_records_and_strangers_are_counted() {
     let counted =
         client.audit_entries(&[("principal", Some("stranger".into()))]).await.unwrap().entries;
     assert!((1..=2).contains(&counted.len()), "{counted:?}");
+    let leader = &cluster.nodes[cluster.leader().await];
+    let mut plain = std::net::TcpStream::connect(&leader.address).unwrap();
+    std::io::Write::write_all(&mut plain, b"GET / HTTP/1.0\r\n\r\n").unwrap();
+    eventually("a failed handshake is counted", async || {
+        let counted = client.audit_entries(&[("principal", Some("stranger".into()))]).await;
+        counted.unwrap().entries.iter().any(|entry| entry.edge == leader.id)
+    })
+    .await;
 
     typed(&cluster, "cluster settings --development false --audit-retention forever", 0);
     assert!(typed(&cluster, "cluster settings --audit-retention 400d", 2).contains("signatures"));
@@ -143,7 +113,7 @@ async fn refusals_have_records_and_strangers_are_counted() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     let _turn = half_turn().await;
-    let cluster = with_uses(600).await;
+    let cluster = with_uses(&Plan::default(), 600).await;
     let write = |name: &str, text: &str| fs::write(cluster.folder().join(name), text).unwrap();
     let earlier = cluster.client().cosigned_checkpoint().await.unwrap();
     write("earlier", &earlier.replace('\n', "\r\n"));
@@ -169,6 +139,11 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     );
     other.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tlog/check.py")).current_dir(cluster.folder());
     assert!(other.status().unwrap().success());
+    let mut third =
+        Command::new(std::env::var("STRONGROOM_TLOG_TILES").expect("`cargo xtask test` builds it"));
+    assert!(third.current_dir(cluster.folder()).status().unwrap().success());
+    write("tiles/tile/1/000.p/2", &"x".repeat(64));
+    assert!(typed(&cluster, "audit verify tiles", 1).contains("tile/1/000.p/2"));
 
     let log = fs::read_to_string(cluster.folder().join("log")).unwrap();
     let lines: Vec<&str> = log.lines().collect();
@@ -201,7 +176,7 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     let _turn = turn().await;
-    let mut cluster = with_uses(2 << 16).await;
+    let mut cluster = with_uses(&Plan::default(), 2 << 16).await;
     let files = cluster.nodes[1].data_dir.join("replica/audit");
     cluster.terminate(1);
     cluster.await_end(1).await;
@@ -216,10 +191,7 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     assert!(typed(&cluster, "audit search --action create_key", 0).contains("k v1"));
 
     for node in [1, 2] {
-        let config = &cluster.nodes[node].config;
-        fs::write(config, fs::read_to_string(config).unwrap().replace("2GiB", "1MiB")).unwrap();
-        cluster.kill(node);
-        cluster.restart(node).await;
+        cluster.reconfigure(node, |config| config.replace("2GiB", "1MiB")).await;
     }
     eventually("it is pruned", async || {
         client.audit().await.unwrap().minimum == 1 << 16 && !first.exists()

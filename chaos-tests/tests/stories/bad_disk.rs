@@ -11,6 +11,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 use wire::{Code, Snapshot};
 
+use super::auditor::judge_receipts;
 use super::support::{clients, figure, judge, lost, size, turn, until};
 
 /// What happens to whose disk, and what comes of it.
@@ -158,6 +159,7 @@ async fn a_bad_disk_stops_its_node_and_nothing_else() {
     figure("values acknowledged", load.ledger.size().1);
     figure("acknowledged and lost", lost);
     judge("bad-disk", seed, &load.recorder.history());
+    judge_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost, 0);
 }
 

@@ -10,6 +10,7 @@ use chaos_tests::workload::{Amount, Caller, Load, Value};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use super::auditor::judge_receipts;
 use super::support::{clients, figure, judge, lost, size, turn, until};
 
 /// Kills from which the median is judged: as many as a proof makes.
@@ -62,6 +63,7 @@ async fn the_leader_is_killed_under_load() {
     figure("failover median", format!("{} ms", median.as_millis()));
     figure("failover worst", format!("{} ms", worst.as_millis()));
     judge("leader-kill", seed, &load.recorder.history());
+    judge_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost, 0, "acknowledged keys and values must be good through every node");
     // The median of a sample's few kills says little on a busy machine; that of a proof counts.
     if failovers.len() >= MEDIAN_OF {

@@ -7,6 +7,7 @@ use chaos_tests::random::Random;
 use chaos_tests::workload::Load;
 use tokio::time::{Instant, sleep};
 
+use super::auditor::judge_receipts;
 use super::support::{clients, figure, judge, lost, size, turn, until};
 
 /// What counts as the first moments of a start, or of its recovery.
@@ -69,6 +70,7 @@ async fn nodes_are_killed_again_and_again() {
     figure("acknowledged and lost", lost);
     figure("time", format!("{} s", began.elapsed().as_secs()));
     judge("kill-rounds", seed, &load.recorder.history());
+    judge_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost, 0, "what was acknowledged must outlive the nodes that are killed");
     assert!(early * 3 + 3 >= kill, "a third of the kills come early: {early} of {kill}");
 }

@@ -13,6 +13,7 @@ use chaos_tests::workload::Load;
 use tokio::time::{Instant, sleep};
 use wire::{NodeRecovery, RecoveryPath};
 
+use super::auditor::judge_receipts;
 use super::support::{clients, figure, judge, lost, metric, size, turn, until};
 
 const LIMIT: Duration = Duration::from_mins(1);
@@ -47,6 +48,7 @@ async fn what_a_disk_lost_is_built_anew_or_refused() {
     figure("acknowledged and lost", lost);
     figure("time", format!("{} s", began.elapsed().as_secs()));
     judge("lost-state", seed, &load.recorder.history());
+    judge_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost, 0, "what was acknowledged must outlive what a disk loses");
 }
 

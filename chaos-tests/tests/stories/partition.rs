@@ -9,6 +9,7 @@ use chaos_tests::random::Random;
 use chaos_tests::workload::Load;
 use tokio::time::Instant;
 
+use super::auditor::judge_receipts;
 use super::revocation::{refused_everywhere, revocable, revoke};
 use super::support::{clients, figure, judge, size, turn};
 
@@ -56,6 +57,7 @@ async fn a_leader_cut_off_from_its_peers_serves_nothing() {
     figure("partitions of the leader", partitions);
     figure("longest time to heal", format!("{} ms", heals[heals.len() - 1].as_millis()));
     judge("partition", seed, &load.recorder.history());
+    judge_receipts(&cluster, &load.recorder.history()).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

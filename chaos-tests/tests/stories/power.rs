@@ -9,6 +9,7 @@ use chaos_tests::random::Random;
 use chaos_tests::workload::Load;
 use tokio::time::{Instant, sleep};
 
+use super::auditor::judge_receipts;
 use super::support::{clients, figure, judge, lost, size, turn, until};
 
 /// Of a node's file system: the image is sparse.
@@ -80,6 +81,7 @@ async fn the_power_fails_for_all_nodes_at_once() {
     figure("from power to the first change, median", format!("{} ms", median.as_millis()));
     figure("from power to the first change, worst", format!("{} ms", worst.as_millis()));
     judge("power-loss", seed, &load.recorder.history());
+    judge_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost + lost_in_rounds, 0, "what was acknowledged must outlive a loss of power");
     drop(cluster);
 }

@@ -11,6 +11,7 @@ use chaos_tests::workload::{Caller, Load, Value};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
+use super::auditor::judge_receipts;
 use super::support::{clients, figure, judge, size, turn};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -46,6 +47,7 @@ async fn a_paused_leader_honours_what_was_revoked_meanwhile() {
     }
     load.stop().await;
     let rule = judge("paused-leader", seed, &load.recorder.history());
+    judge_receipts(&cluster, &load.recorder.history()).await;
     figure("leaders paused", pauses);
     figure("revocations acknowledged", rule.revocations);
     figure("uses called after a revocation", rule.probes);

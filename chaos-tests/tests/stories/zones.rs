@@ -8,6 +8,7 @@ use chaos_tests::random::Random;
 use chaos_tests::workload::{Amount, Load};
 use tokio::time::{Instant, sleep};
 
+use super::auditor::judge_receipts;
 use super::revocation::revocable;
 use super::support::{clients, figure, judge, size, turn, until};
 
@@ -50,6 +51,7 @@ async fn any_one_zone_may_be_lost() {
     load.stop().await;
     figure("zones lost, and until everything worked through every node left", outages.join(", "));
     judge("zones", seed, &load.recorder.history());
+    judge_receipts(&cluster, &load.recorder.history()).await;
 }
 
 async fn survives_a_zone(cluster: &DevCluster) {

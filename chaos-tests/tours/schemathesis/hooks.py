@@ -20,6 +20,7 @@ REASONS = [
     ("invalid_argument", r"`(ttl|after|page_token|rotation\.period)`|must be from \d+s|statement|X25519|`recipients\["),
     ("invalid_argument", "invisible character"),
     ("invalid_argument", r"`certificate_names\[|bytes, at most \d+ are kept"),
+    ("invalid_argument", r"`(options\.|filter\.|witnesses\[|audit\.\w+_interval|position`|before`|from`)|at most \d+ sinks"),
     ("cryptographic_failure", ""),
     ("idempotency_key_reused", ""),
     ("revision_mismatch", ""),
@@ -49,6 +50,10 @@ def before_call(_context: Any, case: Any, _kwargs: Any) -> None:
         path["id"] = "0" * 32
     if operation in ("cordon_node", "remove_node") and str(path.get("id")) in QUORUM:
         path["id"] = 1 << 40
+    options = case.body.get("options") if isinstance(case.body, dict) else None
+    if isinstance(options, dict) and isinstance(options.get("path"), str):
+        # A cluster for development would write it anywhere on this machine.
+        options["path"] = options["path"].replace("/", "-")
     if is_valid(case):
         case.body = as_written(case.body)
         # Some headers are made of letters and digits only, whatever their pattern says.

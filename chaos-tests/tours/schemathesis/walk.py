@@ -119,6 +119,15 @@ def audit(walk: Walk) -> None:
     walk.ask("show_tile", tile="0/000.p/1")
     walk.ask("tag_text", {"text": "tenant"})
     walk.ask("list_seen_tokens", id=SPARE)
+    sink = walk.ask("create_audit_sink", {"kind": "file", "options": {"path": "tour"}})["id"]
+    walk.ask("update_audit_sink", {"filter": {"outcome": "denied"}, "options": {"keep": None}}, id=sink)
+    walk.ask("show_audit_sink", id=sink)
+    walk.ask("list_audit_sinks")
+    walk.ask("show_audit")
+    walk.ask("delete_audit_sink", id=sink)
+    walk.ask("update_audit_witnesses", {"witnesses": []})
+    walk.ask("list_audit_witnesses")
+    walk.ask("prune_audit", {"before": 1})
 
 
 def authority(walk: Walk) -> None:

@@ -1,0 +1,164 @@
+//! What the audit log costs: encrypt on three nodes, in turns with the build that has none, which
+//! `STRONGROOM_UNAUDITED` names. Then what a dead webhook costs, and what a flood of strangers leaves.
+//!
+//! Sizes come from the environment: `BENCH_SECONDS` a measurement, `BENCH_ROUNDS`, `BENCH_OUTAGE_SECONDS`,
+//! `BENCH_FLOOD_SECONDS`. It fails when a bar is missed.
+
+use std::net::TcpListener;
+use std::path::PathBuf;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use benches::cluster::{metrics, size, target};
+use benches::load::{Load, Pace, Round, Target};
+use benches::report::{Row, Spread, rate, server_cpu_us};
+use benches::scrape::{buckets, median};
+use chaos_tests::dev_cluster::released::Start;
+use chaos_tests::dev_cluster::{DevCluster, binary};
+use serde_json::{Value, json};
+use wire::Bytes64;
+
+/// On a slower disk the callers of a closed loop wait for it, whatever the program does.
+const SYNC_US_MAX: f64 = 500.0;
+
+type Bar = (&'static str, bool);
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    let audited = start(binary()).await;
+    let mut bars = Vec::from(cost_of_records(&audited).await);
+    bars.push(cost_of_a_dead_webhook(&audited).await);
+    bars.push(flood(&audited).await);
+    for (bar, holds) in &bars {
+        println!("{}: {bar}", if *holds { "holds" } else { "MISSED" });
+    }
+    if bars.iter().all(|(_, holds)| *holds) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+async fn cost_of_records(audited: &DevCluster) -> [Bar; 4] {
+    let program =
+        std::env::var_os("STRONGROOM_UNAUDITED").expect("`cargo xtask prove audit-cost` builds it");
+    let unaudited = start(program.into()).await;
+    assert!(unaudited.client().audit().await.is_err(), "it has an audit log");
+    let (pair, rounds) = ([target(audited), target(&unaudited)], size("BENCH_ROUNDS", 1));
+    let few = compare("64 callers", &pair, Pace::Closed, 64, rounds).await;
+    let [sync_us, round_us] = ["wal_sync", "audit_commit"].map(|name| {
+        1e6 * median(&buckets(&metrics(audited), &format!("strongroom_{name}_seconds")))
+    });
+    println!(
+        "FIGURE 64 callers: p50 of fdatasync, of a commit round = {sync_us:.0} us, {round_us:.0} us"
+    );
+    let many = compare("256 callers", &pair, Pace::Closed, 256, rounds).await;
+    for per_second in [1_000, 4_000] {
+        compare(&format!("{per_second}/s"), &pair, Pace::Open(per_second), 64, rounds.div_ceil(5))
+            .await;
+    }
+    [
+        ("64 callers: 0.75 by CPU second", few.by_cpu >= 0.75),
+        ("64 callers: 0.6 by rate, on a fast disk", few.by_rate >= 0.6 || sync_us >= SYNC_US_MAX),
+        ("64 callers: at most a commit round is added", few.added_us <= round_us),
+        ("256 callers: 0.85 by CPU second", many.by_cpu >= 0.85),
+    ]
+}
+
+/// One takes connections and says nothing, one refuses them.
+async fn cost_of_a_dead_webhook(without: &DevCluster) -> Bar {
+    let with = start(binary()).await;
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
+    let refusing = tokio::net::TcpSocket::new_v4().expect("a socket");
+    refusing.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    for address in [silent.local_addr(), refusing.local_addr()] {
+        let options =
+            json!({"url": format!("http://{}", address.expect("it is bound")), "secret": "s"});
+        let _: Value = target(&with)
+            .ask("/v1/audit/sinks", &json!({"kind": "webhook", "options": options}))
+            .await;
+    }
+    let rounds =
+        Duration::from_secs(size("BENCH_OUTAGE_SECONDS", 1)).as_millis() / span().as_millis();
+    let cost =
+        compare("dead webhooks", &[target(&with), target(without)], Pace::Closed, 64, rounds).await;
+    let sinks = with.client().sinks().await.expect("it answers").sinks;
+    println!("FIGURE dead webhooks: leaves that wait = {}", sinks[0].lag);
+    ("dead webhooks: less than 5 %", cost.by_rate.min(cost.by_cpu) > 0.95)
+}
+
+async fn flood(cluster: &DevCluster) -> Bar {
+    let (strangers, seconds) = (target(cluster).for_strangers(), size("BENCH_FLOOD_SECONDS", 2));
+    let round = strangers
+        .drive(&encrypt(&strangers), Pace::Open(20_000), 64, Duration::from_secs(seconds))
+        .await;
+    let query = [("principal", Some("stranger".into())), ("order", Some("oldest".into()))];
+    let mut leaves = cluster.client().audit_entries(&query).await.expect("it answers").entries;
+    println!("FIGURE strangers: requests/s for {seconds} s = {:.0}", rate(&round));
+    println!("FIGURE strangers: leaves of three nodes = {}", leaves.len());
+    leaves.sort_by_key(|leaf| leaf.edge);
+    let are_spaced = leaves
+        .windows(2)
+        .all(|two| two[0].edge != two[1].edge || two[0].at.0 + 10_000 <= two[1].at.0);
+    (
+        "20,000 strangers a second: a leaf a node and 10 s",
+        are_spaced && leaves.len() >= 3 && rate(&round) > 19_800.0,
+    )
+}
+
+/// Medians of the rounds.
+struct Compared {
+    by_rate: f64,
+    by_cpu: f64,
+    added_us: f64,
+}
+
+/// The first of the pair against the second. They take turns to begin a round.
+async fn compare(
+    name: &str,
+    pair: &[Target; 2],
+    pace: Pace,
+    connections: usize,
+    rounds: u128,
+) -> Compared {
+    let mut measured = [Vec::new(), Vec::new()];
+    for round in 0..rounds {
+        for side in if round % 2 == 0 { [0, 1] } else { [1, 0] } {
+            measured[side]
+                .push(pair[side].drive(&encrypt(&pair[side]), pace, connections, span()).await);
+        }
+        eprint!("\r{name}: round {} of {rounds} ", round + 1);
+    }
+    eprintln!();
+    for (side, rounds) in ["with", "without"].into_iter().zip(&measured) {
+        let Row { rate, server_cpu_us, p50_us, .. } = Row::new(side, rounds);
+        println!(
+            "FIGURE {name}, {side}: requests/s, CPU us/request, p50 us = {:.0}, {:.1}, {p50_us}",
+            rate.median, server_cpu_us.median
+        );
+    }
+    let [with, without] = &measured;
+    let p50 = |round: &Round| {
+        1e6 * Duration::from_micros(round.latency_us.value_at_quantile(0.5)).as_secs_f64()
+    };
+    let (by_rate, by_cpu) =
+        (Spread::of_ratios(with, without, rate), Spread::of_ratios(without, with, server_cpu_us));
+    let added =
+        Spread::of(with.iter().zip(without).map(|(with, without)| p50(with) - p50(without)));
+    println!("FIGURE {name}: ratio by rate = {}", by_rate.show(3));
+    println!("FIGURE {name}: ratio by CPU second = {}", by_cpu.show(3));
+    println!("FIGURE {name}: added p50, us = {}", added.show(0));
+    Compared { by_rate: by_rate.median, by_cpu: by_cpu.median, added_us: added.median }
+}
+
+async fn start(program: PathBuf) -> DevCluster {
+    let cluster = DevCluster::start_of(&Start::of(&program)).await;
+    let _: Value = target(&cluster)
+        .ask("/v1/keys", &json!({"name": "bench", "algorithm": "aes-256-gcm"}))
+        .await;
+    cluster
+}
+
+fn encrypt(target: &Target) -> Load {
+    Load::same(target, "/v1/keys/bench/encrypt", &json!({"plaintext": Bytes64(vec![7; 64])}))
+}
+
+fn span() -> Duration {
+    Duration::from_secs_f64(size("BENCH_SECONDS", 1.0))
+}

@@ -1,0 +1,132 @@
+//! `bugs`: tests the tests. A copy of the source gets the bugs of `xtask/bugs.toml`, each behind a switch, so
+//! that one build does for all. A bug is found if its test passes without it and fails with it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::build::target_directory;
+use crate::shell::{Failure, Outcome, cargo, program, read, root, run_quietly_seeing};
+use crate::tools;
+
+const SWITCH: &str = "CHAOS_BUG";
+const STORIES: &str = "chaos-tests";
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Bug {
+    file: String,
+    find: String,
+    put: String,
+    package: Option<String>,
+    test: String,
+    #[serde(default)]
+    sizes: BTreeMap<String, String>,
+}
+
+/// Tries these bugs, or all.
+pub(crate) fn find(names: &[String]) -> Outcome {
+    let bugs = bugs()?;
+    if let Some(unknown) = names.iter().find(|name| !bugs.contains_key(*name)) {
+        return Err(Failure(format!("xtask/bugs.toml has no {unknown}")));
+    }
+    tools::system_packages()?;
+    let (source, readers) = (copy(&bugs)?, tools::audit_readers()?);
+    let (server, tests) = build(&source)?;
+    // Where the test failed, if it did.
+    let run = |bug: &Bug, switch: &str| -> Outcome<Option<String>> {
+        let folder = source.join(bug.package.as_deref().unwrap_or(STORIES));
+        let mut test = program(&tests[&folder], &["--exact", &bug.test]);
+        test.current_dir(folder).envs(&bug.sizes).envs(readers.clone());
+        let ran = test.env("STRONGROOM_BIN", &server).env(SWITCH, switch).output()?;
+        let said = String::from_utf8_lossy(&ran.stdout);
+        let place = said.split_once("panicked at ").and_then(|(_, rest)| rest.lines().next());
+        Ok((!ran.status.success()).then(|| place.unwrap_or("?").trim_end_matches(':').to_owned()))
+    };
+    let (mut sound, mut faults) = (BTreeSet::new(), Vec::new());
+    for (name, bug) in bugs.iter().filter(|(name, _)| names.is_empty() || names.contains(name)) {
+        if sound.insert((&bug.test, &bug.sizes))
+            && let Some(place) = run(bug, "")?
+        {
+            faults.push(format!("{} fails without a bug, at {place}", bug.test));
+        } else if let Some(place) = run(bug, name)? {
+            println!("FIGURE {name} = found at {place}");
+        } else {
+            faults.push(format!("{name} is not found by {}", bug.test));
+        }
+    }
+    if faults.is_empty() { Ok(()) } else { Err(Failure(faults.join("\n"))) }
+}
+
+fn bugs() -> Outcome<BTreeMap<String, Bug>> {
+    toml::from_str(&fs::read_to_string(root().join("xtask/bugs.toml"))?)
+        .map_err(|error| Failure(format!("xtask/bugs.toml: {error}")))
+}
+
+/// A file of the checkout with its bugs.
+fn spoiled(file: &str, bugs: &BTreeMap<String, Bug>) -> Outcome<Vec<u8>> {
+    let mut bytes = fs::read(root().join(file))?;
+    for (name, Bug { find, put, .. }) in bugs.iter().filter(|(_, bug)| bug.file == file) {
+        let text = String::from_utf8_lossy(&bytes);
+        if text.matches(find).count() != 1 {
+            return Err(Failure(format!(
+                "xtask/bugs.toml, {name}: {file} must have `{find}` once"
+            )));
+        }
+        let is_on = format!("std::env::var({SWITCH:?}).is_ok_and(|it| it == {name:?})");
+        bytes = text.replace(find, &put.replace("BUG", &is_on).replace("SAME", find)).into_bytes();
+    }
+    Ok(bytes)
+}
+
+/// Leaves unchanged files alone, so that cargo does not build them again.
+fn copy(bugs: &BTreeMap<String, Bug>) -> Outcome<PathBuf> {
+    let source = tools::cache()?.join("bugs");
+    let files = read(&mut program("git", &["ls-files", "-co", "--exclude-standard"]))?;
+    for file in files.lines().filter(|file| root().join(file).is_file()) {
+        let (bytes, to) = (spoiled(file, bugs)?, source.join(file));
+        if !fs::read(&to).is_ok_and(|there| there == bytes) {
+            fs::create_dir_all(to.parent().expect("it is in the copy"))?;
+            fs::write(to, bytes)?;
+        }
+    }
+    Ok(source.canonicalize()?)
+}
+
+/// The server, and the tests by the folder of their package. The dependencies are those of this checkout.
+/// Unoptimised, our own crates get other file names, so cargo never takes them for the checkout's.
+fn build(source: &Path) -> Outcome<(PathBuf, BTreeMap<PathBuf, PathBuf>)> {
+    let (target, mut tests) = (target_directory()?, BTreeMap::new());
+    let mut build = cargo(&["build", "--workspace", "--bin", "strongroom", "--tests", "--locked"]);
+    build.arg("--message-format=json-render-diagnostics").current_dir(source);
+    build.env("CARGO_TARGET_DIR", &target).env("CARGO_PROFILE_DEV_OPT_LEVEL", "0");
+    run_quietly_seeing(build.env("CARGO_PROFILE_DEV_DEBUG", "0"), |line| {
+        let made: Value = serde_json::from_str(line).unwrap_or_default();
+        let folder = made["manifest_path"].as_str().and_then(|it| Path::new(it).parent());
+        if let Some((folder, test)) = folder.zip(made["executable"].as_str())
+            && made["target"]["kind"][0] == if folder.ends_with(STORIES) { "test" } else { "lib" }
+        {
+            tests.insert(folder.to_owned(), test.into());
+        }
+    })?;
+    let (built, server) = (target.join("debug/strongroom"), source.join("strongroom"));
+    fs::copy(&built, &server)?;
+    fs::remove_file(built)?;
+    Ok((server, tests))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_bug_still_has_its_place() {
+        let bugs = bugs().unwrap();
+        for (name, bug) in &bugs {
+            assert!(String::from_utf8(spoiled(&bug.file, &bugs).unwrap()).unwrap().contains(name));
+        }
+    }
+}
