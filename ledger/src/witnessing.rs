@@ -12,6 +12,7 @@ use tokio::time::sleep;
 
 use crate::ledger::{Ledger, soon};
 use crate::messages::Outside;
+use crate::metrics::WITNESSES_FAILING;
 use crate::proofs;
 use crate::workers::{Attempts, Failure, LOOK, Workers};
 
@@ -21,6 +22,7 @@ const EVERY: Span = Span(60_000);
 impl Ledger {
     /// Runs until it is dropped.
     pub(crate) async fn keep_witnesses(&self) {
+        WITNESSES_FAILING.set(0_u64);
         let mut workers = Workers::new();
         loop {
             let all = self.read(|view| view::witnesses(view)).unwrap_or_default().into_iter();

@@ -41,9 +41,8 @@ impl AuditFiles {
         Stretches { files: self, range }
     }
 
-    /// What is kept of each segment, the newest first.
-    pub fn segments(&self) -> impl Iterator<Item = Range<u64>> {
-        let mut left = self.kept();
+    /// A range, segment by segment, the newest first.
+    pub fn segments(&self, mut left: Range<u64>) -> impl Iterator<Item = Range<u64>> {
         std::iter::from_fn(move || {
             let start = self.segment_of(left.clone().next_back()?).start.max(left.start);
             Some(start..std::mem::replace(&mut left.end, start))

@@ -6,6 +6,7 @@
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 
 use domain::{Broken, Changes, Records};
@@ -81,9 +82,12 @@ impl Survivor {
         halves.iter().map(|half| half.iter().copied().map(NodeId).collect()).collect()
     }
 
-    /// With the leaves of its whole log.
-    pub fn audit(&self) -> AuditFiles {
-        AuditFiles(Arc::clone(&self.store))
+    /// With the leaves of its whole log, and their range: its state knows of fewer.
+    pub fn audit(&self) -> Result<(AuditFiles, Range<u64>), Broken> {
+        let files = AuditFiles(Arc::clone(&self.store));
+        let all =
+            files.kept().start..domain::view::audit_head(self)?.map_or(0, |head| head.tree.size());
+        Ok((files, all))
     }
 
     /// Closes the state and the log.

@@ -176,6 +176,9 @@ async fn a_node_sends_leaves_that_it_has_no_room_to_keep() {
     let _turn = half_turn().await;
     let mut cluster = with_uses(&small_segments(), 1_000).await;
     cluster.reconfigure(0, |it| it.replace("2GiB", "1KiB")).await;
+    // A snapshot has the leaves written.
+    cluster.lead(0).await;
+    cluster.client().snapshot().await.unwrap();
     eventually("it drops its copies", async || {
         cluster.direct(0).audit_tile("entries/000").await.is_err()
             && cluster.client().audit().await.unwrap().copies == 2

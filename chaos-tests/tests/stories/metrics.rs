@@ -11,8 +11,9 @@ use super::support::{metric, metrics, turn};
 
 const SHOWN_MAX: Duration = Duration::from_mins(1);
 
-/// What these measure did not happen yet: a restore, a day, a backup.
-const LATER: [&str; 5] = [
+/// What these measure did not happen yet: a restore, a day, a backup, a sink.
+const LATER: [&str; 6] = [
+    "strongroom_audit_sink_lag_leaves",
     "strongroom_backup_interval_seconds",
     "strongroom_backup_last_verified_timestamp_seconds",
     "strongroom_scrub_finished_timestamp_seconds",

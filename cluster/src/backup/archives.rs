@@ -58,7 +58,7 @@ impl Folder<'_> {
             self.files.list(&folder)?.iter().filter_map(|name| Archive::parse(name)).collect();
         let free_min = 2 * backup_bytes + FREE_MIN.min(DiskSpace.total_bytes(&folder)? / 4);
         let mut outcome = Ok(());
-        for leaves in log.segments() {
+        for leaves in log.segments(log.kept()) {
             let Range { start: first, end } = log.segment_of(leaves.start);
             let (complete, part) =
                 (Archive { first, is_complete: true }, Archive { first, is_complete: false });

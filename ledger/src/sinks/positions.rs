@@ -11,7 +11,7 @@ use terms::{NodeId, Revision};
 use super::delivery::deliver;
 use crate::ledger::{Ledger, lock, soon};
 use crate::messages::Message;
-use crate::metrics::SINK_LAG;
+use crate::metrics::{SINK_LAG, SINKS_FAILING};
 use crate::workers::{LOOK, Workers};
 
 /// How far this node has got with each sink, by [`Sink::positioned`].
@@ -27,6 +27,7 @@ impl Delivering {
 impl Ledger {
     /// Runs until it is dropped.
     pub(crate) async fn keep_sinks(&self, delivering: &Delivering) {
+        SINKS_FAILING.set(0_u64);
         let (mut workers, mut shown) = (Workers::new(), Vec::<Sink>::new());
         loop {
             let sinks = self.read(|view| view::sinks(view)).unwrap_or_default();

@@ -103,9 +103,9 @@ async fn succeed(config: Config, recover: Recover) -> Result<(), Failed> {
         let heir = decide(&config, &keys, &before, wanted, shares)?;
         dir.keep_node_file(&local).map_err(text)?;
         let made = {
-            let files = survivor.audit();
+            let (files, all) = survivor.audit().map_err(text)?;
             let mut leaves =
-                files.segments().flat_map(|it| files.stretches(it).rev().map_while(Result::ok));
+                files.segments(all).flat_map(|it| files.stretches(it).rev().map_while(Result::ok));
             seed_replica(&dir, &config, heir, &survivor, Some(&mut leaves))?
         };
         survivor.close();
