@@ -18,8 +18,9 @@ const IN_FLIGHT_MAX: usize = 4;
 /// Between two batches that are in flight together.
 const SPACING: Duration = Duration::from_micros(500);
 const BUSY_SPACING: Duration = Duration::from_millis(10);
-const BUSY_CALLERS: usize = 16;
-const GATHERED_MAX: usize = 96;
+const BUSY_CALLERS: usize = 32;
+const GATHERED_MAX: usize = 256;
+const GATHERING_MAX: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
@@ -114,9 +115,10 @@ impl<W> Queue<W> {
         self.is_busy = callers >= BUSY_CALLERS;
         // Requests that do not depend on answers pile up in a wait, and would be the reason for the next.
         let is_worth_it = !std::mem::take(&mut self.gathered_in_vain) && self.is_busy;
-        let count = callers.min(GATHERED_MAX);
+        // The last ones keep the processors busy during the commit.
+        let count = (callers - callers / 16).min(GATHERED_MAX);
         self.gathering = (is_worth_it && self.in_flight.is_empty() && self.pending.len() < count)
-            .then(|| (count, now + BUSY_SPACING.min(self.round * 10)));
+            .then(|| (count, now + GATHERING_MAX.min(self.round * 10)));
         self.gathering.map(|(_, until)| until)
     }
 }
@@ -200,19 +202,19 @@ mod tests {
         let (mut queue, mut now) = (Queue::new(1, Instant::now()), Instant::now());
         for (callers, come, waits) in [
             (1, 1, false),
-            (15, 1, false),
-            (64, 64, false),
+            (31, 1, false),
+            (64, 60, false),
             (500, GATHERED_MAX, false),
-            (64, 63, true),
+            (64, 59, true),
             (64, 1, false),
-            (16, 1, true),
+            (32, 1, true),
         ] {
             queue.complete(Some(1), BUSY_SPACING);
             let until = queue.gather(callers, now);
             queue.pending.extend((0..come).map(|_| record(Vec::new())));
             if waits {
                 assert!(queue.seal(now).is_none());
-                now += BUSY_SPACING;
+                now += GATHERING_MAX;
                 assert_eq!(until, Some(now));
             }
             assert_eq!(queue.seal(now).unwrap().1.len(), come);

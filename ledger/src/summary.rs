@@ -32,13 +32,17 @@ impl Summary {
         }
         let first = segment.start.max(kept.start).min(leaf);
         let mut summary = Self { leaves: first..first, ..Self::default() };
+        let lock = || newest.lock().unwrap_or_else(PoisonError::into_inner);
         if segment.end <= kept.end {
+            if let Some(begun) = Some(lock()).filter(|it| it.leaves.start == first) {
+                summary.clone_from(&begun);
+            }
             summary.read(files, segment.end)?;
             // It is made again.
             drop(files.keep_sidecar(segment.start, &trust::encode(&summary)));
             return Ok(summary);
         }
-        let mut newest = newest.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut newest = lock();
         if newest.leaves.start != first {
             *newest = summary;
         }

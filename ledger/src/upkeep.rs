@@ -90,7 +90,8 @@ impl Ledger {
         })
     }
 
-    /// Makes sidecars ahead of the searches that need them.
+    /// Makes sidecars ahead of the searches that need them. It follows the log closely, because leaves that are
+    /// still in memory need not be read and verified.
     async fn summarise(&self) {
         let mut next = 0;
         loop {
@@ -98,11 +99,9 @@ impl Ledger {
             let made = self.with_files(move |files| {
                 let (kept, segment) =
                     (files.kept(), files.segment_of(next.max(files.kept().start)));
-                if segment.end <= kept.end {
-                    // That of a segment with holes is left to the first search.
-                    drop(Summary::of(files, segment.end - 1, &shared.newest));
-                }
-                Ok(Some(segment.end).filter(|end| *end <= kept.end))
+                let end = Some(segment.end.min(kept.end)).filter(|end| *end > next);
+                // That of a segment with holes is left to the first search.
+                Ok(end.inspect(|end| drop(Summary::of(files, end - 1, &shared.newest))))
             });
             let made = made.await.ok().flatten();
             next = made.unwrap_or(next);

@@ -32,7 +32,7 @@ impl Options {
             identity,
             segment_bytes: 64 << 20,
             idle_mark: Duration::from_millis(10),
-            cache_bytes: 32 << 20,
+            cache_bytes: 8 << 20,
             files: Arc::new(RealFiles),
             on_sync: |_| {},
         }

@@ -14,6 +14,12 @@ pub(crate) fn build_server(profile: &str) -> Outcome<PathBuf> {
     Ok(target_directory()?.join(folder).join("strongroom"))
 }
 
+/// `cargo run` would choose other features than the server has, and build all dependencies again.
+pub(crate) fn build_bench(name: &str) -> Outcome<PathBuf> {
+    run(&mut cargo(&["build", "--workspace", "--bin", name, "--release"]))?;
+    Ok(target_directory()?.join("release").join(name))
+}
+
 /// The build without an audit log. It does not stay where a release would be looked for.
 pub(crate) fn build_unaudited() -> Outcome<PathBuf> {
     let mut build = cargo(&["build", "--workspace", "--bin", "strongroom", "--release"]);

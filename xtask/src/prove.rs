@@ -15,7 +15,7 @@ use serde::Deserialize;
 use toml::Spanned;
 
 use self::record::Entry;
-use crate::build::{build_server, build_unaudited};
+use crate::build::{build_bench, build_server, build_unaudited};
 use crate::engine::Engine;
 use crate::shell::{Failure, Outcome, cargo, program, read, root, run_seeing};
 use crate::test::Counts;
@@ -85,8 +85,11 @@ pub(crate) fn prove(name: &str, overrides: &[String]) -> Outcome {
 
     let mut figures = Vec::new();
     let mut counts = Counts::default();
-    let mut command = cargo(&[]);
-    command.args(&proof.cargo).envs(&proof.sizes);
+    let mut command = match proof.cargo.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["run", "--release", "-p", "benches", "--bin", bench] => program(build_bench(bench)?, &[]),
+        ref words => cargo(words),
+    };
+    command.envs(&proof.sizes);
     command.env("STRONGROOM_PYTHON", tools::python()?);
     let mut engine = None;
     for need in &proof.needs {

@@ -12,7 +12,7 @@ use std::time::Duration;
 use benches::cluster::{metrics, size, target};
 use benches::load::{Load, Pace, Round, Target};
 use benches::report::{Row, Spread, rate, server_cpu_us};
-use benches::scrape::{buckets, median};
+use benches::scrape::{buckets, median, sum};
 use chaos_tests::dev_cluster::released::Start;
 use chaos_tests::dev_cluster::{DevCluster, binary};
 use serde_json::{Value, json};
@@ -27,7 +27,7 @@ type Bar = (&'static str, bool);
 async fn main() -> ExitCode {
     let audited = start(binary()).await;
     let mut bars = Vec::from(cost_of_records(&audited).await);
-    bars.push(cost_of_a_dead_webhook(&audited).await);
+    bars.push(cost_of_a_dead_webhook().await);
     bars.push(flood(&audited).await);
     for (bar, holds) in &bars {
         println!("{}: {bar}", if *holds { "holds" } else { "MISSED" });
@@ -48,6 +48,11 @@ async fn cost_of_records(audited: &DevCluster) -> [Bar; 4] {
     println!(
         "FIGURE 64 callers: p50 of fdatasync, of a commit round = {sync_us:.0} us, {round_us:.0} us"
     );
+    // The buckets are wide, and a median between their bounds must not flatter.
+    let [seconds, count] = ["sum", "count"]
+        .map(|it| sum(&metrics(audited), &format!("strongroom_audit_commit_seconds_{it}")));
+    println!("FIGURE 64 callers: mean of a commit round = {:.0} us", 1e6 * seconds / count);
+    let round_us = round_us.min(1e6 * seconds / count);
     let many = compare("256 callers", &pair, Pace::Closed, 256, rounds).await;
     for per_second in [1_000, 4_000] {
         compare(&format!("{per_second}/s"), &pair, Pace::Open(per_second), 64, rounds.div_ceil(5))
@@ -62,8 +67,9 @@ async fn cost_of_records(audited: &DevCluster) -> [Bar; 4] {
 }
 
 /// One takes connections and says nothing, one refuses them.
-async fn cost_of_a_dead_webhook(without: &DevCluster) -> Bar {
-    let with = start(binary()).await;
+async fn cost_of_a_dead_webhook() -> Bar {
+    // Both are new, so that they differ in nothing else.
+    let (with, without) = (start(binary()).await, start(binary()).await);
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
     let refusing = tokio::net::TcpSocket::new_v4().expect("a socket");
     refusing.bind(([127, 0, 0, 1], 0).into()).expect("a port");
@@ -77,7 +83,8 @@ async fn cost_of_a_dead_webhook(without: &DevCluster) -> Bar {
     let rounds =
         Duration::from_secs(size("BENCH_OUTAGE_SECONDS", 1)).as_millis() / span().as_millis();
     let cost =
-        compare("dead webhooks", &[target(&with), target(without)], Pace::Closed, 64, rounds).await;
+        compare("dead webhooks", &[target(&with), target(&without)], Pace::Closed, 64, rounds)
+            .await;
     let sinks = with.client().sinks().await.expect("it answers").sinks;
     println!("FIGURE dead webhooks: leaves that wait = {}", sinks[0].lag);
     ("dead webhooks: less than 5 %", cost.by_rate.min(cost.by_cpu) > 0.95)
