@@ -20,6 +20,8 @@ const SPACING: Duration = Duration::from_micros(500);
 const BUSY_SPACING: Duration = Duration::from_millis(10);
 const BUSY_CALLERS: usize = 32;
 const GATHERED_MAX: usize = 256;
+/// For each record that is missing. Those that come more slowly leave the processors time for small batches.
+const GATHERING_EACH: Duration = Duration::from_micros(100);
 const GATHERING_MAX: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Debug)]
@@ -117,8 +119,9 @@ impl<W> Queue<W> {
         let is_worth_it = !std::mem::take(&mut self.gathered_in_vain) && self.is_busy;
         // The last ones keep the processors busy during the commit.
         let count = (callers - callers / 16).min(GATHERED_MAX);
-        self.gathering = (is_worth_it && self.in_flight.is_empty() && self.pending.len() < count)
-            .then(|| (count, now + GATHERING_MAX.min(self.round * 10)));
+        let missing = u32::try_from(count.saturating_sub(self.pending.len())).unwrap_or(0);
+        self.gathering = (is_worth_it && self.in_flight.is_empty() && missing > 0)
+            .then(|| (count, now + GATHERING_MAX.min(GATHERING_EACH * missing)));
         self.gathering.map(|(_, until)| until)
     }
 }
@@ -214,7 +217,7 @@ mod tests {
             queue.pending.extend((0..come).map(|_| record(Vec::new())));
             if waits {
                 assert!(queue.seal(now).is_none());
-                now += GATHERING_MAX;
+                now += GATHERING_EACH * u32::try_from(callers / 16 * 15).unwrap();
                 assert_eq!(until, Some(now));
             }
             assert_eq!(queue.seal(now).unwrap().1.len(), come);
