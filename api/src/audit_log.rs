@@ -207,5 +207,7 @@ fn optional(call: &Call, name: &str) -> Result<Option<u64>, Refusal> {
 }
 
 fn index(name: &str, text: &str) -> Result<u64, Refusal> {
-    number(text).ok_or_else(|| Refusal::malformed(format!("`{name}` is a number from 0")))
+    number(text)
+        .map(i64::unsigned_abs)
+        .ok_or_else(|| Refusal::malformed(format!("`{name}` is a number from 0 to 2^63 - 1")))
 }

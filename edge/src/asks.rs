@@ -13,7 +13,7 @@ use cluster::{
 use custody::{DecryptItem, EncryptItem, Encrypted, KeyFilter, NewKey, ReencryptItem, SeenVersion};
 use decision::{Changed, Error, Invocation, Page, Seen};
 use domain::{Enrolment, Join, JoinToken, KekEpoch, Key, KeyPatch, KeyVersion, Member, Token};
-use ledger::{NewWitness, Prune, Sink, Witness};
+use ledger::{Prune, Sink, Witness, WitnessConfig};
 use serde::{Deserialize, Serialize};
 use terms::{Action, KeyName, KitId, NodeId, Span, TokenId, TokenRole, Version};
 use trust::KitStatement;
@@ -292,7 +292,7 @@ asks! {
         |services, invocation| services.ledger.delete_sink(invocation, id);
     ListWitnesses {} Read -> Seen<Vec<Witness>> =
         |services, invocation| services.ledger.witnesses(invocation);
-    UpdateWitnesses { witnesses: Vec<NewWitness> } Change -> Changed<Vec<Witness>> =
+    UpdateWitnesses { witnesses: Vec<WitnessConfig> } Change -> Changed<Vec<Witness>> =
         |services, invocation| services.ledger.set_witnesses(invocation, witnesses);
     PruneAudit { prune: Prune } Change -> Changed<u64> =
         |services, invocation| services.ledger.prune(invocation, prune);

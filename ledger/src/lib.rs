@@ -30,4 +30,4 @@ pub use metrics::METRICS;
 pub use prune::Prune;
 pub use reader::Reader;
 pub use search::{Found, Search};
-pub use wire::{CreateSink, NewWitness, Sink, UpdateSink, Witness};
+pub use wire::{CreateSink, Sink, UpdateSink, Witness, WitnessConfig};

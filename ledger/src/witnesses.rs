@@ -5,7 +5,7 @@ use decision::{ChangeCluster, Changed, Error, Invocation, ReadSinks, Seen};
 use domain::{SetWitnesses, Witness, view};
 use outbound::Url;
 use terms::limits::{SINK_TEXT_MAX, WITNESSES_MAX};
-use wire::NewWitness;
+use wire::WitnessConfig;
 
 use crate::ledger::{Ledger, lock};
 use crate::messages::{Outside, Reports};
@@ -24,7 +24,7 @@ impl Ledger {
     pub async fn set_witnesses(
         &self,
         invocation: &Invocation,
-        new: &[NewWitness],
+        new: &[WitnessConfig],
     ) -> Result<Changed<Vec<wire::Witness>>, Error> {
         let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
         self.log()?;
@@ -33,12 +33,12 @@ impl Ledger {
         Ok(done.map(|()| shown))
     }
 
-    fn checked(&self, new: &[NewWitness]) -> Result<Vec<Witness>, Error> {
+    fn checked(&self, new: &[WitnessConfig]) -> Result<Vec<Witness>, Error> {
         if new.len() > WITNESSES_MAX {
             return Err(Error::Invalid(format!("a cluster has at most {WITNESSES_MAX} witnesses")));
         }
         let mut all = Vec::<Witness>::new();
-        for (at, NewWitness { name, url, vkey }) in new.iter().enumerate() {
+        for (at, WitnessConfig { name, url, vkey }) in new.iter().enumerate() {
             let invalid =
                 |field: &str, why: &str| Error::Invalid(format!("`witnesses[{at}].{field}` {why}"));
             let (vkey, url) = (vkey.trim().to_owned(), url.clone());

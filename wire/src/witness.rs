@@ -32,14 +32,14 @@ pub struct Witnesses {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct UpdateWitnesses {
-    pub witnesses: Vec<NewWitness>,
+    pub witnesses: Vec<WitnessConfig>,
 }
 
 /// A witness that knows the origin and the key of this log.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
-pub struct NewWitness {
+pub struct WitnessConfig {
     /// Default: the name in its key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,

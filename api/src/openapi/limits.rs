@@ -57,7 +57,7 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         (_, "statement" | "signature" | "signatures") => json!({"minLength": 4}),
         ("CreateKey", "labels") => labels(&json!("string")),
         ("UpdateKey", "labels") => labels(&json!(["string", "null"])),
-        ("AuditText", "text") | ("SinkOptionsPatch", "ca") | ("NewWitness", "vkey") => {
+        ("AuditText", "text") | ("SinkOptionsPatch", "ca") | ("WitnessConfig", "vkey") => {
             json!({"maxLength": wire::BODY_MAX})
         }
         ("AuditSettingsPatch", "retention") => {
@@ -68,11 +68,11 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         ("CreateSink", "id") => json!({"pattern": PLAIN_NAME}),
         ("SinkOptionsPatch", "url" | "address" | "path" | "secret" | "authorization")
         | ("SinkFilter", _)
-        | ("NewWitness", "url") => json!({"minLength": 1, "maxLength": SINK_TEXT_MAX}),
+        | ("WitnessConfig", "url") => json!({"minLength": 1, "maxLength": SINK_TEXT_MAX}),
         ("SinkOptionsPatch", "rotate_bytes") => json!({"minimum": ROTATE_BYTES_MIN}),
         ("SinkOptionsPatch", "keep") => json!({"minimum": 1, "maximum": KEEP_MAX}),
         ("UpdateWitnesses", "witnesses") => json!({"maxItems": WITNESSES_MAX}),
-        ("NewWitness", "name") => json!({"pattern": "^[!-*,-~]{1,255}$"}),
+        ("WitnessConfig", "name") => json!({"pattern": "^[!-*,-~]{1,255}$"}),
         ("CreateToken", "name") => line(1, TOKEN_NAME_MAX),
         ("CreateJoinToken", "name" | "zone") => node_name(),
         ("CreateJoinToken", "uses") => json!({"minimum": 1, "maximum": JOIN_TOKEN_USES_MAX}),

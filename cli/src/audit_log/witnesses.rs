@@ -2,7 +2,7 @@
 
 use clap::Subcommand;
 use client::Client;
-use wire::{NewWitness, UpdateWitnesses, Witness, Witnesses};
+use wire::{UpdateWitnesses, Witness, WitnessConfig, Witnesses};
 
 use crate::output::{notice, or_dash, rows};
 use crate::page::Table;
@@ -34,16 +34,20 @@ pub enum Command {
 impl Command {
     pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
         let listed = client.witnesses().await?;
-        let without = |goes: &dyn Fn(&Witness) -> bool| -> Vec<NewWitness> {
+        let without = |goes: &dyn Fn(&Witness) -> bool| -> Vec<WitnessConfig> {
             let others = listed.witnesses.iter().filter(|it| !goes(it)).cloned();
             others
-                .map(|Witness { name, url, vkey, .. }| NewWitness { name: Some(name), url, vkey })
+                .map(|Witness { name, url, vkey, .. }| WitnessConfig {
+                    name: Some(name),
+                    url,
+                    vkey,
+                })
                 .collect()
         };
         let witnesses = match self {
             Self::List => return global.show(&listed, table),
             Self::Add { url, vkey, name } => {
-                [without(&|it| it.vkey == vkey.trim()), vec![NewWitness { name, url, vkey }]]
+                [without(&|it| it.vkey == vkey.trim()), vec![WitnessConfig { name, url, vkey }]]
                     .concat()
             }
             Self::Remove { name } if listed.witnesses.iter().all(|it| it.name != name) => {
