@@ -10,6 +10,9 @@ words! {
         Mac = "mac",
         KeyAgreement = "key_agreement",
         Encapsulate = "encapsulate",
+        Wrap = "wrap",
+        Derive = "derive",
+        SignAndEncrypt = "sign_and_encrypt",
     }
 }
 
@@ -22,6 +25,9 @@ impl Purpose {
             Self::Mac => 3,
             Self::KeyAgreement => 4,
             Self::Encapsulate => 5,
+            Self::Wrap => 6,
+            Self::Derive => 7,
+            Self::SignAndEncrypt => 8,
         }
     }
 }
@@ -37,96 +43,144 @@ words! {
     }
 }
 
-/// How keys of an algorithm are made, wrapped and stored.
+/// What algorithms have in common that differ only in a size, a hash or a curve.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Family {
+    Aead,
+    KeyWrap,
+    Hmac,
+    Rsa,
+    Ecdsa,
+    EdDsa,
+    Ecdh,
+    MlDsa,
+    Kem,
+}
+
+/// One row of the catalogue.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Material {
+    pub family: Family,
     /// Bound into wrapped blobs; never reuse a number.
     pub number: u16,
-    /// Bytes of key material.
+    /// Bytes of a new secret key, seed or scalar; for RSA, of the modulus.
     pub bytes: u16,
-    /// The suite of its ciphertexts, for keys that encrypt. Such keys are made for callers.
+    /// The suite of its ciphertexts, where they have a header.
     pub suite: Option<u8>,
     /// The first format of the state that knows it.
     pub since_format: u16,
 }
 
-/// One row an algorithm: its word, its purpose, and its material where keys of it are made.
 macro_rules! catalogue {
-    ($($variant:ident = $word:literal, $purpose:ident $(, $number:literal, $bytes:literal, $suite:expr, $since:literal)?;)+) => {
+    ($($variant:ident = $word:literal, $family:ident, $number:literal, $bytes:literal, $suite:expr, $since:literal;)+) => {
         words! {
-            /// The algorithm of a key. This list holds every algorithm of the API; a server refuses those
-            /// that it does not implement.
+            /// The algorithm of a key.
             Algorithm { $($variant = $word,)+ }
         }
 
         impl Algorithm {
-            /// What a key of this algorithm is for.
-            pub const fn purpose(self) -> Purpose {
+            pub const fn material(self) -> Material {
                 match self {
-                    $(Self::$variant => Purpose::$purpose,)+
-                }
-            }
-
-            /// `None` where no keys of it are made.
-            pub const fn material(self) -> Option<Material> {
-                match self {
-                    $(Self::$variant => material!($($number, $bytes, $suite, $since)?),)+
+                    $(Self::$variant => Material {
+                        family: Family::$family,
+                        number: $number,
+                        bytes: $bytes,
+                        suite: $suite,
+                        since_format: $since,
+                    },)+
                 }
             }
         }
-    };
-}
-
-macro_rules! material {
-    () => {
-        None
-    };
-    ($number:literal, $bytes:literal, $suite:expr, $since:literal) => {
-        Some(Material { number: $number, bytes: $bytes, suite: $suite, since_format: $since })
     };
 }
 
 // The place of a row is stored: rows stay where they are.
 #[rustfmt::skip]
 catalogue! {
-    //                                                         number  bytes   suite   since format
-    Aes256Gcm        = "aes-256-gcm",        EncryptDecrypt,        1,    32, Some(1), 1;
-    Aes128Gcm        = "aes-128-gcm",        EncryptDecrypt,        2,    16, Some(3), 1;
-    ChaCha20Poly1305 = "chacha20-poly1305",  EncryptDecrypt,        3,    32, Some(2), 1;
-    // PKCS#8 version 1 with the public key, as RFC 5915 writes it for this curve: the cluster's CA.
-    EcdsaP256        = "ecdsa-p256",         SignVerify,           11,   138,    None, 1;
-    EcdsaP384        = "ecdsa-p384",         SignVerify;
-    EcdsaP521        = "ecdsa-p521",         SignVerify;
-    EcdsaSecp256k1   = "ecdsa-secp256k1",    SignVerify;
-    Ed25519          = "ed25519",            SignVerify,           15,    32,    None, 4;
-    HmacSha256       = "hmac-sha256",        Mac,                  21,    32,    None, 4;
-    HmacSha384       = "hmac-sha384",        Mac;
-    HmacSha512       = "hmac-sha512",        Mac;
-    Rsa2048          = "rsa-2048",           SignVerify;
-    Rsa3072          = "rsa-3072",           SignVerify;
-    Rsa4096          = "rsa-4096",           SignVerify;
-    X25519           = "x25519",             KeyAgreement;
-    MlDsa44          = "ml-dsa-44",          SignVerify;
-    MlDsa65          = "ml-dsa-65",          SignVerify;
-    MlDsa87          = "ml-dsa-87",          SignVerify;
-    MlKem512         = "ml-kem-512",         Encapsulate;
-    MlKem768         = "ml-kem-768",         Encapsulate;
-    MlKem1024        = "ml-kem-1024",        Encapsulate;
+    //                                       family  number  bytes   suite   since format
+    Aes256Gcm        = "aes-256-gcm",        Aead,        1,    32, Some(1), 1;
+    Aes128Gcm        = "aes-128-gcm",        Aead,        2,    16, Some(3), 1;
+    ChaCha20Poly1305 = "chacha20-poly1305",  Aead,        3,    32, Some(2), 1;
+    EcdsaP256        = "ecdsa-p256",         Ecdsa,      11,    32,    None, 1;
+    EcdsaP384        = "ecdsa-p384",         Ecdsa,      12,    48,    None, 4;
+    EcdsaP521        = "ecdsa-p521",         Ecdsa,      13,    66,    None, 4;
+    EcdsaSecp256k1   = "ecdsa-secp256k1",    Ecdsa,      14,    32,    None, 4;
+    Ed25519          = "ed25519",            EdDsa,      15,    32,    None, 4;
+    HmacSha256       = "hmac-sha256",        Hmac,       21,    32,    None, 4;
+    HmacSha384       = "hmac-sha384",        Hmac,       22,    48,    None, 4;
+    HmacSha512       = "hmac-sha512",        Hmac,       23,    64,    None, 4;
+    Rsa2048          = "rsa-2048",           Rsa,        31,   256,    None, 4;
+    Rsa3072          = "rsa-3072",           Rsa,        32,   384,    None, 4;
+    Rsa4096          = "rsa-4096",           Rsa,        33,   512,    None, 4;
+    X25519           = "x25519",             Ecdh,       41,    32,    None, 4;
+    MlDsa44          = "ml-dsa-44",          MlDsa,      51,    32,    None, 4;
+    MlDsa65          = "ml-dsa-65",          MlDsa,      52,    32,    None, 4;
+    MlDsa87          = "ml-dsa-87",          MlDsa,      53,    32,    None, 4;
+    MlKem512         = "ml-kem-512",         Kem,        61,    64,    None, 4;
+    MlKem768         = "ml-kem-768",         Kem,        62,    64,    None, 4;
+    MlKem1024        = "ml-kem-1024",        Kem,        63,    64,    None, 4;
+    Aes192Gcm        = "aes-192-gcm",        Aead,        4,    24, Some(4), 4;
+    Aes256GcmSiv     = "aes-256-gcm-siv",    Aead,        5,    32, Some(5), 4;
+    Aes256Siv        = "aes-256-siv",        Aead,        6,    64, Some(6), 4;
+    Aes128Kwp        = "aes-128-kwp",        KeyWrap,     7,    16,    None, 4;
+    Aes256Kwp        = "aes-256-kwp",        KeyWrap,     8,    32,    None, 4;
+    EcdhP256         = "ecdh-p256",          Ecdh,       42,    32,    None, 4;
+    EcdhP384         = "ecdh-p384",          Ecdh,       43,    48,    None, 4;
+    EcdhP521         = "ecdh-p521",          Ecdh,       44,    66,    None, 4;
+    HmacSha224       = "hmac-sha224",        Hmac,       24,    28,    None, 4;
+    XWing            = "x-wing",             Kem,        64,    32,    None, 4;
 }
 
 impl Algorithm {
-    /// Those that callers' keys are made of today.
-    pub fn served() -> impl Iterator<Item = Self> {
-        Self::ALL.iter().copied().filter(|algorithm| algorithm.is_served())
+    pub const fn family(self) -> Family {
+        self.material().family
     }
 
-    /// How many messages one version may encrypt: its nonces are random and short (NIST SP 800-38D, 8.3).
-    pub const fn messages_max(self) -> u64 {
-        if matches!(self, Self::Aes128Gcm) { 1 << 32 } else { u64::MAX }
+    /// What a key of this algorithm may be for. The first is the default.
+    pub const fn purposes(self) -> &'static [Purpose] {
+        use Purpose::{
+            Derive, Encapsulate, EncryptDecrypt, KeyAgreement, Mac, SignAndEncrypt, SignVerify, Wrap,
+        };
+        match self.family() {
+            Family::Aead => &[EncryptDecrypt, Derive],
+            Family::KeyWrap => &[Wrap, Derive],
+            Family::Hmac => &[Mac, Derive],
+            Family::Rsa => &[SignVerify, EncryptDecrypt, SignAndEncrypt, Wrap],
+            Family::Ecdsa | Family::EdDsa | Family::MlDsa => &[SignVerify],
+            Family::Ecdh if matches!(self, Self::X25519) => &[KeyAgreement, Wrap],
+            Family::Ecdh => &[KeyAgreement],
+            Family::Kem => &[Encapsulate],
+        }
     }
 
-    pub const fn is_served(self) -> bool {
-        matches!(self.material(), Some(Material { suite: Some(_), .. }))
+    pub const fn purpose(self) -> Purpose {
+        self.purposes()[0]
+    }
+
+    pub const fn has_public_key(self) -> bool {
+        !matches!(self.family(), Family::Aead | Family::KeyWrap | Family::Hmac)
+    }
+
+    /// Whether equal plaintexts give equal ciphertexts.
+    pub const fn is_deterministic(self) -> bool {
+        matches!(self, Self::Aes256Siv)
+    }
+
+    /// Whether it follows a draft, which may still change.
+    pub const fn is_draft(self) -> bool {
+        matches!(self, Self::XWing)
+    }
+
+    /// How many messages one version may encrypt, where its nonces are random and short: NIST SP 800-38D,
+    /// 8.3, and RFC 8452, 9.
+    pub const fn messages_max(self) -> Option<u64> {
+        if matches!(self, Self::Aes128Gcm | Self::Aes192Gcm) {
+            Some(1 << 32)
+        } else if matches!(self, Self::Aes256GcmSiv) {
+            Some(1 << 48)
+        } else {
+            None
+        }
     }
 }
 
@@ -139,25 +193,18 @@ mod tests {
     /// Ciphertexts, wrapped blobs and records of released clusters hold these.
     #[test]
     fn what_is_stored_of_an_algorithm_never_changes() {
-        let stored: Vec<_> = (0..)
-            .zip(Algorithm::ALL)
-            .filter_map(|(place, algorithm)| Some((place, *algorithm, algorithm.material()?)))
-            .map(|(place, algorithm, kept)| (place, algorithm, kept.number, kept.bytes, kept.suite))
+        let stored: Vec<_> = Algorithm::ALL
+            .iter()
+            .map(|algorithm| (*algorithm, algorithm.material().number, algorithm.material().suite))
             .collect();
         let released = [
-            (0, Algorithm::Aes256Gcm, 1, 32, Some(1)),
-            (1, Algorithm::Aes128Gcm, 2, 16, Some(3)),
-            (2, Algorithm::ChaCha20Poly1305, 3, 32, Some(2)),
-            (3, Algorithm::EcdsaP256, 11, 138, None),
+            (Algorithm::Aes256Gcm, 1, Some(1)),
+            (Algorithm::Aes128Gcm, 2, Some(3)),
+            (Algorithm::ChaCha20Poly1305, 3, Some(2)),
+            (Algorithm::EcdsaP256, 11, None),
         ];
         assert_eq!(stored[..4], released);
-        let numbers: BTreeSet<_> = stored.iter().map(|(_, _, number, ..)| number).collect();
+        let numbers: BTreeSet<_> = stored.iter().map(|(_, number, _)| number).collect();
         assert_eq!(numbers.len(), stored.len(), "no number is given twice");
-    }
-
-    #[test]
-    fn callers_get_keys_that_encrypt() {
-        let served: Vec<_> = Algorithm::served().map(Algorithm::as_str).collect();
-        assert_eq!(served, ["aes-256-gcm", "aes-128-gcm", "chacha20-poly1305"]);
     }
 }

@@ -14,13 +14,14 @@ pub mod limits;
 mod names;
 mod retention;
 mod roles;
+mod scheme;
 mod sealing;
 pub mod text;
 mod time;
 mod words;
 
 pub use action::Action;
-pub use algorithm::{Algorithm, Material, Protection, Purpose};
+pub use algorithm::{Algorithm, Family, Material, Protection, Purpose};
 pub use ids::{
     ClusterId, Epoch, KekId, KeyId, KitId, Lineage, NodeId, OperationId, Revision, TokenId, Version,
 };
@@ -28,6 +29,7 @@ pub use label::{Label, LabelError};
 pub use names::{KeyName, KeyNameError, Namespace, NodeName, NodeNameError};
 pub use retention::Retention;
 pub use roles::{MemberRole, TokenRole};
+pub use scheme::{Encoding, HashAlgorithm, KeyFormat, Scheme};
 pub use sealing::sealing_info;
 pub use time::{Span, Time};
 pub use words::UnknownWord;

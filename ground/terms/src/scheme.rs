@@ -1,0 +1,168 @@
+//! How a key is used, where its algorithm leaves a choice.
+
+use crate::{Algorithm, Family, words};
+
+words! {
+    /// A way to sign, to encrypt with RSA, or to wrap a key.
+    Scheme {
+        /// The salt is as long as the digest.
+        RsaPssSha256 = "rsa-pss-sha256",
+        RsaPssSha384 = "rsa-pss-sha384",
+        RsaPssSha512 = "rsa-pss-sha512",
+        RsaPkcs1Sha256 = "rsa-pkcs1-sha256",
+        RsaPkcs1Sha384 = "rsa-pkcs1-sha384",
+        RsaPkcs1Sha512 = "rsa-pkcs1-sha512",
+        EcdsaSha256 = "ecdsa-sha256",
+        EcdsaSha384 = "ecdsa-sha384",
+        EcdsaSha512 = "ecdsa-sha512",
+        Ed25519 = "ed25519",
+        /// Signs the SHA-512 of the message (RFC 8032).
+        Ed25519Ph = "ed25519ph",
+        MlDsa = "ml-dsa",
+        /// MGF1 uses the same hash. The label is empty.
+        RsaOaepSha256 = "rsa-oaep-sha256",
+        RsaOaepSha1 = "rsa-oaep-sha1",
+        RsaOaepSha384 = "rsa-oaep-sha384",
+        RsaOaepSha512 = "rsa-oaep-sha512",
+        /// RFC 5649.
+        AesKwp = "aes-kwp",
+        /// A fresh AES-256 key under `rsa-oaep-sha256`, then the material under that key with `aes-kwp`.
+        RsaAesKwp = "rsa-aes-kwp",
+        /// RFC 9180, base mode: X25519, HKDF-SHA256, AES-256-GCM.
+        HpkeX25519 = "hpke-x25519",
+    }
+}
+
+words! {
+    /// How a signature is written.
+    Encoding {
+        /// An ASN.1 sequence of r and s: for ECDSA only.
+        Der = "der",
+        /// The bytes of the standard; for ECDSA, r and s at full length.
+        Raw = "raw",
+        /// `raw` in base64url without padding, as a JWS ends.
+        Jws = "jws",
+    }
+}
+
+words! {
+    /// A hash function.
+    HashAlgorithm {
+        Sha256 = "sha-256",
+        Sha384 = "sha-384",
+        Sha512 = "sha-512",
+        Sha3_256 = "sha3-256",
+        Sha3_384 = "sha3-384",
+        Sha3_512 = "sha3-512",
+    }
+}
+
+words! {
+    /// The form of key material.
+    #[derive(Default)]
+    KeyFormat {
+        /// The bytes of a secret key, or a seed.
+        #[default]
+        Raw = "raw",
+        /// A private key as PKCS#8 in DER.
+        Pkcs8 = "pkcs8",
+    }
+}
+
+impl HashAlgorithm {
+    /// Of a digest.
+    pub const fn bytes(self) -> usize {
+        match self {
+            Self::Sha256 | Self::Sha3_256 => 32,
+            Self::Sha384 | Self::Sha3_384 => 48,
+            Self::Sha512 | Self::Sha3_512 => 64,
+        }
+    }
+}
+
+impl Scheme {
+    /// Those with which key material may be sent to a cluster.
+    pub const IMPORT: &[Self] = &[Self::HpkeX25519, Self::RsaOaepSha256, Self::RsaAesKwp];
+
+    /// The hash whose digest a signature scheme signs. `None` where it needs the whole message.
+    pub const fn digest(self) -> Option<HashAlgorithm> {
+        match self {
+            Self::RsaPssSha256 | Self::RsaPkcs1Sha256 | Self::EcdsaSha256 => {
+                Some(HashAlgorithm::Sha256)
+            }
+            Self::RsaPssSha384 | Self::RsaPkcs1Sha384 | Self::EcdsaSha384 => {
+                Some(HashAlgorithm::Sha384)
+            }
+            Self::RsaPssSha512 | Self::RsaPkcs1Sha512 | Self::EcdsaSha512 | Self::Ed25519Ph => {
+                Some(HashAlgorithm::Sha512)
+            }
+            Self::Ed25519
+            | Self::MlDsa
+            | Self::RsaOaepSha256
+            | Self::RsaOaepSha1
+            | Self::RsaOaepSha384
+            | Self::RsaOaepSha512
+            | Self::AesKwp
+            | Self::RsaAesKwp
+            | Self::HpkeX25519 => None,
+        }
+    }
+}
+
+/// In each list the first is the default.
+impl Algorithm {
+    pub const fn signing_schemes(self) -> &'static [Scheme] {
+        use Scheme::{EcdsaSha256, EcdsaSha384, EcdsaSha512};
+        match self.family() {
+            Family::Rsa => &[
+                Scheme::RsaPssSha256,
+                Scheme::RsaPssSha384,
+                Scheme::RsaPssSha512,
+                Scheme::RsaPkcs1Sha256,
+                Scheme::RsaPkcs1Sha384,
+                Scheme::RsaPkcs1Sha512,
+            ],
+            Family::Ecdsa => match self.material().bytes {
+                32 => &[EcdsaSha256, EcdsaSha384, EcdsaSha512],
+                48 => &[EcdsaSha384, EcdsaSha256, EcdsaSha512],
+                _ => &[EcdsaSha512, EcdsaSha256, EcdsaSha384],
+            },
+            Family::EdDsa => &[Scheme::Ed25519, Scheme::Ed25519Ph],
+            Family::MlDsa => &[Scheme::MlDsa],
+            Family::Aead | Family::KeyWrap | Family::Hmac | Family::Ecdh | Family::Kem => &[],
+        }
+    }
+
+    /// Empty for symmetric keys, whose algorithm says all.
+    pub const fn encryption_schemes(self) -> &'static [Scheme] {
+        use Scheme::{RsaOaepSha1, RsaOaepSha256, RsaOaepSha384, RsaOaepSha512};
+        if matches!(self.family(), Family::Rsa) {
+            &[RsaOaepSha256, RsaOaepSha1, RsaOaepSha384, RsaOaepSha512]
+        } else {
+            &[]
+        }
+    }
+
+    pub const fn wrapping_schemes(self) -> &'static [Scheme] {
+        match self.family() {
+            Family::KeyWrap => &[Scheme::AesKwp],
+            Family::Rsa => &[Scheme::RsaOaepSha256, Scheme::RsaAesKwp],
+            Family::Ecdh if matches!(self, Self::X25519) => &[Scheme::HpkeX25519],
+            Family::Aead
+            | Family::Hmac
+            | Family::Ecdsa
+            | Family::EdDsa
+            | Family::Ecdh
+            | Family::MlDsa
+            | Family::Kem => &[],
+        }
+    }
+
+    pub const fn encodings(self) -> &'static [Encoding] {
+        if matches!(self.family(), Family::Ecdsa) {
+            &[Encoding::Der, Encoding::Raw, Encoding::Jws]
+        } else {
+            &[Encoding::Raw, Encoding::Jws]
+        }
+    }
+}
