@@ -3,28 +3,40 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use terms::{Algorithm, Protection, Purpose, words};
+use terms::{Algorithm, Export, Origin, Protection, Purpose, words};
 
-use crate::{Patch, Span, Time, Word, distinct};
+use crate::{
+    Compromise, Limits, LimitsPatch, Patch, Span, Time, Transition, Usage, Word, distinct,
+};
 
 words! {
-    /// The state of a key. Only an enabled key can be used.
+    /// The state of a key. Only an enabled key protects; a suspended, deactivated or compromised one still processes.
     KeyState {
         Enabled = "enabled",
         Disabled = "disabled",
         DestructionScheduled = "destruction_scheduled",
         Destroyed = "destroyed",
+        PendingImport = "pending_import",
+        PreActive = "pre_active",
+        Suspended = "suspended",
+        Deactivated = "deactivated",
+        Compromised = "compromised",
         ..Unknown
     }
 }
 
 words! {
-    /// The state of a version. Only an enabled version can be used.
+    /// The state of a version. A use needs both the key and the version to allow it.
     VersionState {
         Enabled = "enabled",
         Disabled = "disabled",
         DestructionScheduled = "destruction_scheduled",
         Destroyed = "destroyed",
+        PendingImport = "pending_import",
+        PreActive = "pre_active",
+        Suspended = "suspended",
+        Deactivated = "deactivated",
+        Compromised = "compromised",
         ..Unknown
     }
 }
@@ -41,7 +53,7 @@ pub struct Key {
     #[cfg_attr(feature = "openapi", schema(value_type = Purpose))]
     pub purpose: Word<Purpose>,
     pub state: KeyState,
-    /// The version that encrypts.
+    /// The version that protects.
     pub primary_version: u32,
     pub created_at: Time,
     pub updated_at: Time,
@@ -59,6 +71,48 @@ pub struct Key {
     #[serde(default = "software", skip_serializing_if = "is_software")]
     #[cfg_attr(feature = "openapi", schema(value_type = Protection))]
     pub protection: Word<Protection>,
+    /// `exportable` is true unless this is `none`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Export>))]
+    pub export: Option<Word<Export>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Origin>))]
+    pub origin: Option<Word<Origin>>,
+    /// The principal that created it. Absent for keys from before format 4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    /// The newest version.
+    #[serde(default)]
+    pub latest_version: u32,
+    /// The oldest version that may process.
+    #[serde(default)]
+    pub decrypt_from: u32,
+    /// The oldest version that may protect.
+    #[serde(default)]
+    pub protect_from: u32,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub activate_at: Option<Time>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deactivate_at: Option<Time>,
+    /// Then the key is destroyed; with deletion protection it is disabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Time>,
+    /// Of the primary version.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub material_expires_at: Option<Time>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compromised: Option<Compromise>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<Limits>,
+    /// What was used within this time is destroyed only with `force`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destruction_unused_for: Option<Span>,
+    /// It changes without a new revision.
+    #[serde(default)]
+    pub usage: Usage,
+    /// The last 16, the oldest first.
+    #[serde(default)]
+    pub transitions: Vec<Transition>,
     /// Increases with every change. The `ETag` is derived from it.
     pub revision: u64,
 }
@@ -77,6 +131,12 @@ fn is_software(protection: &Word<Protection>) -> bool {
 pub struct Rotation {
     pub period: Span,
     pub next_at: Time,
+    /// Each rotation comes earlier by a random time up to this, which is less than `period`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jitter: Option<Span>,
+    /// A version is disabled this long after it was replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retire_after: Option<Span>,
 }
 
 /// An automatic rotation to set up. The first one is a period from now.
@@ -84,8 +144,14 @@ pub struct Rotation {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RotationRequest {
-    /// At least `1h`.
+    /// At least the setting `min_rotation_period`.
     pub period: Span,
+    /// Each rotation comes earlier by a random time up to this, which is less than `period`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jitter: Option<Span>,
+    /// A version is disabled this long after it was replaced.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retire_after: Option<Span>,
     /// Follows from `period`. A request that sets it is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_at: Option<Time>,
@@ -96,10 +162,16 @@ pub struct RotationRequest {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RotationPatch {
-    /// At least `1h`. `null` ends the rotation.
+    /// At least the setting `min_rotation_period`. `null` ends the rotation.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
     pub period: Patch<Span>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
+    pub jitter: Patch<Span>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
+    pub retire_after: Patch<Span>,
     /// Follows from `period`. A request that sets it is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_at: Option<Time>,
@@ -114,7 +186,7 @@ pub struct CreateKey {
     /// `aes-256-gcm` when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub algorithm: Option<Algorithm>,
-    /// The purpose of the algorithm when absent. No other one is possible.
+    /// The default of the algorithm when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purpose: Option<Purpose>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -127,7 +199,7 @@ pub struct CreateKey {
     pub labels: Option<BTreeMap<String, String>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation: Option<RotationRequest>,
-    /// `false` when absent. It can not be changed later.
+    /// `true` means `export: sealed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exportable: Option<bool>,
     /// `software` when absent.
@@ -135,6 +207,26 @@ pub struct CreateKey {
     pub protection: Option<Protection>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_protection: Option<bool>,
+    /// `none` when absent. It can not be changed later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub export: Option<Export>,
+    /// `generated` when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub origin: Option<Origin>,
+    /// Until then the key is `pre_active`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub activate_at: Option<Time>,
+    /// From then on the key is `deactivated`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deactivate_at: Option<Time>,
+    /// Then the key is destroyed; with deletion protection it is disabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Time>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits: Option<Limits>,
+    /// What was used within this time is destroyed only with `force`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destruction_unused_for: Option<Span>,
 }
 
 /// A merge patch (RFC 7396): an absent field keeps its value, `null` clears it.
@@ -155,6 +247,36 @@ pub struct UpdateKey {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
     pub deletion_protection: Patch<bool>,
+    /// Only while the key is not activated. With `null` it waits for `activate`.
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Time>))]
+    pub activate_at: Patch<Time>,
+    /// Only while the key is not deactivated.
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Time>))]
+    pub deactivate_at: Patch<Time>,
+    /// Only to a later time, or `null`.
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Time>))]
+    pub expires_at: Patch<Time>,
+    /// Of the primary version: only to a later time, or `null`.
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Time>))]
+    pub material_expires_at: Patch<Time>,
+    /// The oldest version that may process: at most the primary one.
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u32>))]
+    pub decrypt_from: Patch<u32>,
+    /// The oldest version that may protect: at most the primary one.
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<u32>))]
+    pub protect_from: Patch<u32>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<LimitsPatch>))]
+    pub limits: Patch<LimitsPatch>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
+    pub destruction_unused_for: Patch<Span>,
 }
 
 /// When a key or a version is to be destroyed.
@@ -166,9 +288,12 @@ pub struct ScheduleDestruction {
     /// when it is absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Span>,
+    /// Also if it was used within `destruction_unused_for`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub force: bool,
 }
 
-/// A page of the keys, ordered by name.
+/// A page of the keys.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Keys {
@@ -193,6 +318,16 @@ pub struct Version {
     /// Since when a lost HSM, together with a copy of the log, can open this version. In lists only.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exposed_at: Option<Time>,
+    /// Then imported material is deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub material_expires_at: Option<Time>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compromised: Option<Compromise>,
+    #[serde(default)]
+    pub usage: Usage,
+    /// As in `usage`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_used_at: Option<Time>,
 }
 
 /// A page of the versions of a key.

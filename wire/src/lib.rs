@@ -8,11 +8,13 @@
 
 #![forbid(unsafe_code)]
 
+mod agreement;
 mod audit_entry;
 mod audit_log;
 mod backup;
 mod bytes;
 mod ca;
+mod certificate;
 mod cluster;
 mod distinct;
 mod either;
@@ -24,6 +26,7 @@ mod join_token;
 mod kek;
 mod key;
 mod kit;
+mod lifecycle;
 mod node;
 mod operation;
 mod operators;
@@ -32,19 +35,23 @@ mod patch;
 mod problem;
 pub mod recipient;
 mod settings;
+mod signing;
 mod sink;
 mod succession;
 mod system;
 mod time;
 mod token;
+mod transfer;
 mod witness;
 mod word;
 
+pub use agreement::*;
 pub use audit_entry::*;
 pub use audit_log::*;
 pub use backup::{BackupStatus, MakeBackup, Tombstone, TombstoneState, Tombstones};
 pub use bytes::{Bytes64, NotBase64, SecretBase64};
 pub use ca::{ClusterCa, RotateCa};
+pub use certificate::*;
 pub use cluster::{ClusterStatus, Snapshot, Survives, TransferLeader};
 pub use exposure::{ExposedVersion, ExposedVersions, Exposure};
 pub use format::{FormatSwitch, FormatWait, FormatWaitReason};
@@ -57,6 +64,7 @@ pub use key::{
     UpdateKey, Version, VersionState, Versions,
 };
 pub use kit::{Escrow, PinRecoveryKit, RecoveryKit, RecoveryKitStatus, RecoveryKits};
+pub use lifecycle::*;
 pub use node::{NodeHsm, NodeLeaving, NodeRecovery, NodeStatus, RecoveryPath, StateDigest};
 pub use operation::{
     Answer, Ciphertext, DataKey, DataKeyRequest, Decrypt, DryRun, Encrypt, Input, Items, Outcome,
@@ -67,6 +75,7 @@ pub use page::{Consistency, ListKeys, PAGE_SIZE_DEFAULT, Page};
 pub use patch::Patch;
 pub use problem::{Code, Problem};
 pub use settings::{Settings, SettingsPatch};
+pub use signing::*;
 pub use sink::*;
 pub use succession::{Succession, SuccessionCause};
 pub use system::{
@@ -75,9 +84,13 @@ pub use system::{
 pub use terms::limits::{
     AAD_MAX, BATCH_MAX, BODY_MAX, CIPHERTEXTS_BODY_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, RANDOM_MAX,
 };
-pub use terms::{Algorithm, MemberRole, Protection, Purpose, TokenRole, UnknownWord};
+pub use terms::{
+    Algorithm, Encoding, Export, HashAlgorithm, KeyFormat, KeyOrder, MemberRole, Origin,
+    Protection, Purpose, Scheme, TokenRole, UnknownWord,
+};
 pub use time::{Span, SpanError, Time, TimeError};
 pub use token::{CreateToken, CreatedToken, Token, Tokens};
+pub use transfer::*;
 pub use witness::*;
 pub use word::Word;
 

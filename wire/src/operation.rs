@@ -7,7 +7,7 @@ use serde::de::{Deserialize, Deserializer, IgnoredAny, SeqAccess, Visitor};
 use serde::{Deserialize as DeriveDeserialize, Serialize};
 
 use crate::either::{Either, named_or_fields};
-use crate::{BATCH_MAX, Bytes64, Problem, SecretBase64};
+use crate::{BATCH_MAX, Bytes64, Problem, Scheme, SecretBase64};
 
 /// A request body: one item, or `{"batch": [item, ...]}`.
 #[derive(Debug, Serialize)]
@@ -123,20 +123,32 @@ pub struct Encrypt {
     /// Additional authenticated data, at most 8 KiB. Decryption needs the same bytes.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
+    /// For RSA keys, which take no `aad`: `rsa-oaep-sha256` when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheme: Option<Scheme>,
+    /// For `aes-256-siv`: the primary version when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<u32>,
 }
 
 /// A ciphertext to decrypt.
-#[derive(Clone, Debug, DeriveDeserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, DeriveDeserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Decrypt {
     pub ciphertext: Bytes64,
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheme: Option<Scheme>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<u32>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_compromised: bool,
 }
 
 /// A ciphertext to encrypt anew.
-#[derive(Clone, Debug, DeriveDeserialize, Eq, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, DeriveDeserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Reencrypt {
@@ -150,6 +162,9 @@ pub struct Reencrypt {
     /// The aad of the new ciphertext; the same aad when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_aad: Option<Bytes64>,
+    /// Allows a key or a version that is compromised.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_compromised: bool,
 }
 
 /// An encrypted value. It names its key and version, so keep nothing else.
@@ -160,6 +175,9 @@ pub struct Ciphertext {
     /// The name of the key.
     pub key: String,
     pub version: u32,
+    /// From `reencrypt`: the key or the version of the old ciphertext is compromised.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compromised: bool,
 }
 
 /// A decrypted value.
@@ -170,6 +188,9 @@ pub struct Plaintext {
     /// The name of the key.
     pub key: String,
     pub version: u32,
+    /// The key or the version is compromised: do not trust the result.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compromised: bool,
 }
 
 /// A data key to create.

@@ -1,7 +1,7 @@
 //! Query strings of reads and of lists.
 
 use serde::{Deserialize, Serialize};
-use terms::words;
+use terms::{KeyOrder, words};
 
 use crate::{Algorithm, KeyState};
 
@@ -38,6 +38,10 @@ pub struct ListKeys {
     /// `name:value`
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub order_by: Option<KeyOrder>,
 }
 
 words! {

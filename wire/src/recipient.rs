@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 pub use terms::sealing_info;
 
-use crate::{Bytes64, SecretBase64};
+use crate::{Bytes64, Scheme, SecretBase64};
 
 /// A ciphertext to decrypt.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -21,9 +21,18 @@ pub struct Decrypt {
     /// The additional authenticated data that the value was encrypted with.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
-    /// A raw X25519 public key. The answer is `sealed` to it.
+    /// A raw public key of X25519, ML-KEM or X-Wing. The answer is `sealed` to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
+    /// For RSA keys: `rsa-oaep-sha256` when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheme: Option<Scheme>,
+    /// For RSA keys. When absent, every version that may process is tried, the newest first.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<u32>,
+    /// Allows a key or a version that is compromised.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_compromised: bool,
 }
 
 /// A data key to create.
@@ -39,7 +48,7 @@ pub struct DataKeyRequest {
     /// Leaves the plaintext out of the answer.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wrapped_only: bool,
-    /// A raw X25519 public key. The plaintext is `sealed` to it.
+    /// A raw public key of X25519, ML-KEM or X-Wing. The plaintext is `sealed` to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
@@ -51,7 +60,7 @@ pub struct DataKeyRequest {
 pub struct RandomRequest {
     /// 1 to 65,536.
     pub bytes: u32,
-    /// A raw X25519 public key. The answer is `sealed` to it.
+    /// A raw public key of X25519, ML-KEM or X-Wing. The answer is `sealed` to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
@@ -65,6 +74,9 @@ pub struct Plaintext {
     /// The name of the key.
     pub key: String,
     pub version: u32,
+    /// The key or the version is compromised: do not trust the result.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub compromised: bool,
 }
 
 #[derive(Debug, Serialize)]

@@ -29,6 +29,15 @@ pub struct Settings {
     pub development: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit: Option<AuditSettings>,
+    /// The shortest period of an automatic rotation: `1h`, and `1s` in a cluster for development.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_rotation_period: Option<Span>,
+    /// A key or a version that was used within this time is destroyed only with `force`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destruction_unused_for: Option<Span>,
+    /// Whether algorithms that follow a draft (`x-wing`) are allowed for new keys and as recipients.
+    #[serde(default)]
+    pub draft_algorithms: bool,
 }
 
 impl Settings {
@@ -56,6 +65,9 @@ impl Default for Settings {
             certificate_names: Vec::new(),
             development: false,
             audit: None,
+            min_rotation_period: None,
+            destruction_unused_for: None,
+            draft_algorithms: false,
         }
     }
 }
@@ -92,6 +104,15 @@ pub struct SettingsPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<AuditSettingsPatch>))]
     pub audit: Patch<AuditSettingsPatch>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
+    pub min_rotation_period: Patch<Span>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
+    pub destruction_unused_for: Patch<Span>,
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
+    pub draft_algorithms: Patch<bool>,
     /// What the operators signed; `strongroom cluster settings` makes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub statement: Option<Bytes64>,

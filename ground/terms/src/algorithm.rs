@@ -139,7 +139,8 @@ impl Algorithm {
     /// What a key of this algorithm may be for. The first is the default.
     pub const fn purposes(self) -> &'static [Purpose] {
         use Purpose::{
-            Derive, Encapsulate, EncryptDecrypt, KeyAgreement, Mac, SignAndEncrypt, SignVerify, Wrap,
+            Derive, Encapsulate, EncryptDecrypt, KeyAgreement, Mac, SignAndEncrypt, SignVerify,
+            Wrap,
         };
         match self.family() {
             Family::Aead => &[EncryptDecrypt, Derive],

@@ -9,6 +9,7 @@ mod action;
 mod algorithm;
 pub mod host;
 mod ids;
+mod key;
 mod label;
 pub mod limits;
 mod names;
@@ -25,6 +26,7 @@ pub use algorithm::{Algorithm, Family, Material, Protection, Purpose};
 pub use ids::{
     ClusterId, Epoch, KekId, KeyId, KitId, Lineage, NodeId, OperationId, Revision, TokenId, Version,
 };
+pub use key::{Export, KeyOrder, Origin};
 pub use label::{Label, LabelError};
 pub use names::{KeyName, KeyNameError, Namespace, NodeName, NodeNameError};
 pub use retention::Retention;

@@ -12,6 +12,27 @@ pub const AAD_MAX: usize = 8 * 1024;
 pub const BATCH_MAX: usize = 1_000;
 /// Bytes of one call for random bytes.
 pub const RANDOM_MAX: u32 = 65_536;
+/// Bytes of the context of a signature.
+pub const CONTEXT_MAX: usize = 255;
+/// Bytes of foreign key material that is wrapped.
+pub const KEY_MATERIAL_MAX: usize = 8 * 1024;
+/// Bits of a derived key: all that HKDF-SHA-256 gives.
+pub const DERIVED_BITS_MAX: u32 = 255 * 256;
+/// Versions that are tried where a request names none.
+pub const TRIED_VERSIONS_MAX: u32 = 1_000;
+/// Bytes of the backup of one key: in base64 it fits into a body with ciphertexts.
+pub const KEY_BACKUP_MAX: usize = 1024 * 1024;
+/// Versions in the backup of one key.
+pub const KEY_BACKUP_VERSIONS_MAX: u32 = 1_000;
+/// Bytes of the reason of a compromise.
+pub const REASON_MAX: usize = 256;
+/// Bytes of one record of a stored chain of certificates.
+pub const CHAIN_PART_BYTES: usize = 3_500;
+/// Bytes of a stored chain of certificates, in DER.
+pub const CHAIN_MAX: usize = 8 * CHAIN_PART_BYTES;
+/// Keys that are published as a JWKS, and the newest versions of each that are.
+pub const PUBLISHED_KEYS_MAX: usize = 100;
+pub const PUBLISHED_VERSIONS_MAX: u32 = 16;
 /// Entries of one page.
 pub const PAGE_SIZE_MAX: u32 = 1_000;
 /// Bytes of a key's description.
