@@ -1,6 +1,7 @@
 //! `audit`: reads, exports, verifies and prunes the audit log, and says who else gets it.
 
 mod export;
+mod extent;
 mod header;
 mod prune;
 mod replay;

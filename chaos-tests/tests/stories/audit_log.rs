@@ -129,9 +129,15 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     for form in ["--jsonl log", "--tiles tiles", "--csv sheet", "--jsonl part --from 77 --to 333"] {
         typed(&cluster, &format!("audit export {form}"), 0);
     }
-    for export in ["log --checkpoint earlier", "tiles --checkpoint earlier", "part"] {
+    let part = "part --from 77 --to 333";
+    for export in ["log --checkpoint earlier", "tiles --checkpoint earlier", part] {
         let said = typed(&cluster, &format!("audit verify {export} --operators operators"), 0);
-        assert_eq!(said.contains("only a part"), export == "part", "{said}");
+        assert_eq!(said.contains("only a part"), export == part, "{said}");
+    }
+    // Anybody can make this part from the whole.
+    for (export, said) in [("part", "leaf 0 is missing"), ("part --from 77", "leaf 334 is missing")]
+    {
+        assert!(typed(&cluster, &format!("audit verify {export}"), 1).contains(said), "{said}");
     }
     assert!(fs::read_to_string(cluster.folder().join("sheet")).unwrap().contains(",\"'=1+1\","));
     let mut other = Command::new(

@@ -10,7 +10,7 @@ use audit::{Checkpoint, Leaf, Tile};
 use clap::{ArgGroup, Args, ValueHint};
 use client::Client;
 use indicatif::ProgressBar;
-use wire::{AuditEntry, Bytes64};
+use wire::{AuditEntry, AuditStatus, Bytes64};
 
 use super::header::{BESIDE_TILES, Header};
 use crate::Failure;
@@ -18,6 +18,7 @@ use crate::output::notice;
 use crate::target::Target;
 
 const COLUMNS: &str = "leaf,at,action,outcome,effective,reason,principal,keys,aad,source,request_id,operation,details\r\n";
+const TRIES: usize = 5;
 
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("form").required(true)))]
@@ -64,7 +65,7 @@ impl Export {
 
     async fn header(&self, client: &Client) -> Result<Header, Failure> {
         let strange = || Failure::local("the cluster's checkpoint or proof does not parse");
-        let (checkpoint, log) = (client.cosigned_checkpoint().await?, client.audit().await?);
+        let (checkpoint, log) = signed_log(client).await?;
         let size = Checkpoint::parse(&checkpoint).ok_or_else(strange)?.size;
         let (from, end) = (
             self.from.unwrap_or(log.minimum),
@@ -125,6 +126,18 @@ impl Export {
         }
         target.finish().map_err(|error| Failure::at(file, error))
     }
+}
+
+/// The checkpoint covers the record of the last prune, by which a verifier knows where the log begins.
+async fn signed_log(client: &Client) -> Result<(String, AuditStatus), Failure> {
+    let mut minimum = client.audit().await?.minimum;
+    for _ in 0..TRIES {
+        let (checkpoint, log) = (client.cosigned_checkpoint().await?, client.audit().await?);
+        if std::mem::replace(&mut minimum, log.minimum) == log.minimum {
+            return Ok((checkpoint, log));
+        }
+    }
+    Err(Failure::local("the log is being pruned: export again"))
 }
 
 /// Reads ahead for the leaf that makes another `unknown`. An export says only what its own leaves prove.

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use audit::proof::is_consistent;
-use audit::{Checkpoint, Frontier, Hash, Leaf, Subtree, Tile};
+use audit::{Checkpoint, Frontier, Hash, Leaf, Subtree, Tile, Who};
 use serde_json::Value;
 use wire::AuditEntry;
 
@@ -16,6 +16,8 @@ pub(super) struct Replay {
     earlier: Option<Checkpoint>,
     /// As the last leaf lists them that lists any.
     pub(super) members: BTreeSet<u64>,
+    /// Its leaves say that the cluster has none below this.
+    pub(super) minimum: u64,
     /// Leaves that the export calls `unknown`, and those that its leaves renounce.
     pub(super) unknown: BTreeSet<u64>,
     pub(super) renounced: BTreeSet<u64>,
@@ -40,7 +42,7 @@ impl Replay {
             )));
         }
         let (members, unknown, renounced, tiled) = Default::default();
-        Ok(Self { tree, earlier, members, unknown, renounced, tiled })
+        Ok(Self { tree, earlier, members, minimum: 0, unknown, renounced, tiled })
     }
 
     pub(super) fn fault(&self, why: impl std::fmt::Display) -> Failure {
@@ -80,6 +82,7 @@ impl Replay {
         if let Some(members) = leaf.detail("members") {
             self.members = members.split(',').filter_map(|id| id.parse().ok()).collect();
         }
+        self.minimum = self.minimum.max(minimum_after(&leaf).unwrap_or(0));
         self.renounced.extend(leaf.renounces());
         self.tiled.clear();
         self.tree.push_telling(bytes, |subtree, hash| {
@@ -127,5 +130,34 @@ impl Replay {
             );
         }
         Ok(())
+    }
+}
+
+/// Where the log begins after a prune, or after a restore that did not have all leaves.
+fn minimum_after(leaf: &Leaf) -> Option<u64> {
+    let detail = match leaf.action.as_str() {
+        "pruned" => "before",
+        "succeeded" => "minimum",
+        _ => return None,
+    };
+    leaf.detail(detail).filter(|_| leaf.who == Who::Cluster)?.parse().ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_cluster_says_where_its_log_begins() {
+        for (who, action, detail, minimum) in [
+            (Who::Cluster, "pruned", "before", Some(7)),
+            (Who::Cluster, "succeeded", "minimum", Some(7)),
+            (Who::Cluster, "prune_audit", "before", None),
+            (Who::Token([1; 16]), "pruned", "before", None),
+        ] {
+            let details = vec![("from".into(), "3".into()), (detail.into(), "7".into())];
+            let leaf = Leaf { who, action: action.into(), details, ..Leaf::default() };
+            assert_eq!(minimum_after(&leaf), minimum, "{leaf:?}");
+        }
     }
 }

@@ -12,6 +12,7 @@ use serde::Serialize;
 use trust::{Operators, OperatorsLink, Pinned, Signature, Statement};
 use wire::SignedStatement;
 
+use super::extent::Extent;
 use super::header::{BESIDE_TILES, Header};
 use super::replay::Replay;
 use crate::output::{facts, notice};
@@ -37,6 +38,8 @@ pub struct Verify {
     /// The key of a witness that must have cosigned; repeat it for each
     #[arg(long = "witness", value_name = "VKEY", value_parser = witness)]
     witnesses: Vec<Verifier>,
+    #[command(flatten)]
+    extent: Extent,
 }
 
 #[derive(Serialize)]
@@ -70,6 +73,7 @@ impl Verify {
         let checkpoint = checkpoint
             .ok_or_else(|| Failure::local("the export has no checkpoint of its origin"))?;
         replay.finish(&header, &checkpoint)?;
+        self.extent.check(header.from..header.end, replay.minimum..checkpoint.size)?;
         let log_key = Verifier::parse(self.log_key.as_ref().unwrap_or(&header.log_key).trim());
         if !log_key
             .ok_or_else(|| Failure::local("the log key is not `name+id+key` of Ed25519"))?

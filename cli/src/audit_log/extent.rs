@@ -1,0 +1,64 @@
+//! Which leaves an export must have. Anybody can cut one at either end and make its header fit, so its own
+//! word about its range does not count.
+
+use std::ops::Range;
+
+use clap::Args;
+
+use crate::Failure;
+
+#[derive(Args, Debug)]
+pub(super) struct Extent {
+    /// The first leaf that it must have; default: the oldest that was not pruned
+    #[arg(long, value_name = "LEAF")]
+    from: Option<u64>,
+    /// The last leaf that it must have; default: the last one under its checkpoint
+    #[arg(long, value_name = "LEAF")]
+    to: Option<u64>,
+}
+
+impl Extent {
+    /// `kept` goes from the minimum that the exported leaves record to the size of the checkpoint.
+    pub(super) fn check(&self, exported: Range<u64>, kept: Range<u64>) -> Result<(), Failure> {
+        let Range { start, end } = exported;
+        let (first, last) = (self.from.unwrap_or(kept.start), self.to.unwrap_or(kept.end - 1));
+        let Some(missing) = [first, last.min(end)].into_iter().find(|it| !exported.contains(it))
+        else {
+            return Ok(());
+        };
+        Err(Failure::local(format_args!(
+            "leaf {missing} is missing: the export has only the leaves {start} to {newest} of {size}. If it was cut on purpose, give --from {start} --to {newest}",
+            newest = end - 1,
+            size = kept.end,
+        )))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_export_has_all_that_is_kept_unless_a_part_is_asked_for() {
+        for (exported, kept, from, to, missing) in [
+            (0..100, 0..100, None, None, None),
+            (0..90, 0..100, None, None, Some(90)),
+            (10..100, 0..100, None, None, Some(0)),
+            (10..100, 10..100, None, None, None),
+            (8..100, 10..100, None, None, None),
+            (11..100, 10..100, None, None, Some(10)),
+            (10..90, 0..100, Some(10), Some(89), None),
+            (10..90, 0..100, Some(20), Some(30), None),
+            (10..90, 0..100, Some(10), None, Some(90)),
+            (10..90, 0..100, Some(9), Some(89), Some(9)),
+            (10..90, 0..100, Some(10), Some(5), Some(5)),
+            (0..100, 0..100, None, Some(u64::MAX), Some(100)),
+            (0..100, 0..100, Some(200), None, Some(200)),
+        ] {
+            let case = format!("{exported:?} of {kept:?}, from {from:?} to {to:?}");
+            let refusal = Extent { from, to }.check(exported, kept).err();
+            let named = refusal.map(|why| why.to_string().split(' ').nth(1).unwrap().parse());
+            assert_eq!(named, missing.map(Ok::<u64, _>), "{case}");
+        }
+    }
+}
