@@ -66,12 +66,13 @@ impl Search {
             let segment = files.segment_of(next);
             let part = segment.start.max(found.rest.start)..segment.end.min(found.rest.end);
             looked_at += SIDECAR_COST;
-            if Summary::of(files, next, newest).is_ok_and(|summary| !self.may_be_in(&summary)) {
+            let summary = Summary::of(files, next, newest);
+            if summary.as_ref().is_ok_and(|summary| !self.may_be_in(summary)) {
                 self.pass(&mut found.rest, &part);
                 continue;
             }
             let (renounced, mut stretches) =
-                (renounced(files, part.start, newest)?, files.stretches(part));
+                (renounced(files, part.start, summary, newest)?, files.stretches(part));
             while let Some(stretch) = self.take(&mut stretches).transpose()? {
                 let mut leaves = stretch.leaves().collect::<Vec<_>>().into_iter();
                 while let Some((index, encoded)) = self.take(&mut leaves) {
@@ -133,12 +134,14 @@ impl Search {
 fn renounced(
     files: &AuditFiles,
     leaf: u64,
+    its_summary: Result<Summary, Unheld>,
     newest: &Mutex<Summary>,
 ) -> Result<BTreeSet<u64>, Unheld> {
     let (mut all, mut next, mut ahead, size) = (BTreeSet::new(), leaf, 0, files.kept().end);
+    let mut known = Some(its_summary);
     while next < size && ahead <= 2 * Stamp::WINDOW {
         let end = files.segment_of(next).end.min(size);
-        match Summary::of(files, next, newest) {
+        match known.take().unwrap_or_else(|| Summary::of(files, next, newest)) {
             Ok(summary) => {
                 ahead += if next == leaf { 0 } else { summary.length };
                 all.extend(summary.renounced);
