@@ -7,7 +7,7 @@ use axum::body::Body;
 use decision::Error;
 use edge::asks::PruneAudit;
 use edge::{Edge, Found, Prune, Reader, Search, Services};
-use futures_util::stream;
+use futures_util::{StreamExt, stream};
 use terms::Action;
 use tokio::time::{Instant, sleep};
 
@@ -161,21 +161,23 @@ pub(crate) async fn prune(edge: Edge<Services>, call: Call) -> Answer {
 pub(crate) async fn tail(edge: Edge<Services>, call: Call) -> Result<Streamed, Refusal> {
     let first = first_after(&call)?;
     let reader = edge.audit(&call.request, Action::TailAudit).await?;
-    let (next, until) = (first.unwrap_or(reader.size()?), Instant::now() + TAIL);
-    let lines =
-        stream::try_unfold((edge, reader, next), move |(edge, reader, mut next)| async move {
-            while Instant::now() < until
-                && edge.health().phase != edge::Phase::Draining
-                && reader.may_go_on()
-            {
-                if next < reader.size()? {
-                    return Ok(Some((lines(&reader, &mut next).await?, (edge, reader, next))));
-                }
-                sleep(LOOK).await;
+    let (mut next, until) = (first.unwrap_or(reader.size()?), Instant::now() + TAIL);
+    // A failure can be told only before the answer begins. Later it ends the answer, and the next one tells it.
+    let begun = Some(lines(&reader, &mut next).await?).filter(|lines| !lines.is_empty());
+    let rest = stream::unfold((edge, reader, next), move |(edge, reader, mut next)| async move {
+        while Instant::now() < until
+            && edge.health().phase != edge::Phase::Draining
+            && reader.may_go_on()
+        {
+            if next < reader.size().ok()? {
+                return Some((lines(&reader, &mut next).await.ok()?, (edge, reader, next)));
             }
-            Ok::<_, Error>(None)
-        });
-    Ok(body(wire::JSON_LINES, Body::from_stream(lines)))
+            sleep(LOOK).await;
+        }
+        None
+    });
+    let all = stream::iter(begun).chain(rest).map(Ok::<_, Error>);
+    Ok(body(wire::JSON_LINES, Body::from_stream(all)))
 }
 
 async fn lines(reader: &Reader, next: &mut u64) -> Result<Vec<u8>, Error> {

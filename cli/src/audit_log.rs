@@ -1,5 +1,6 @@
 //! `audit`: reads, exports, verifies and prunes the audit log, and says who else gets it.
 
+mod copies;
 mod export;
 mod extent;
 mod header;
@@ -16,6 +17,7 @@ use clap::{Args, Subcommand};
 use client::{Client, Request};
 use wire::{AuditEntries, AuditEntry, AuditStatus, Time};
 
+use self::copies::from_any;
 use crate::output::{facts, notice, or_dash, rows, write};
 use crate::page::Page;
 use crate::{Failure, Global, printable};
@@ -113,10 +115,12 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
             .when_empty("no record fits")
         }),
         Command::Show { leaf, proof: true } => {
-            write(printable::lines(&client()?.audit_proof(leaf).await?).as_bytes())
+            let proof = from_any(&client()?, async |node| node.audit_proof(leaf).await).await?;
+            write(printable::lines(&proof).as_bytes())
         }
         Command::Show { leaf, proof: false } => {
-            global.show(&client()?.audit_entry(leaf).await?, entry)
+            let found = from_any(&client()?, async |node| node.audit_entry(leaf).await).await?;
+            global.show(&found, entry)
         }
         Command::Tag { text } => {
             global.show(&client()?.audit_tags(text).await?, |it| it.tags.join("\n"))
@@ -145,7 +149,7 @@ impl Search {
                 ("page_size", Some(left.min(wire::PAGE_SIZE_MAX as usize).to_string())),
                 ("page_token", all.next_page_token.take()),
             ];
-            let page = client.audit_entries(&query).await?;
+            let page = from_any(client, async |node| node.audit_entries(&query).await).await?;
             all.entries.extend(page.entries);
             all.next_page_token = page.next_page_token;
             if all.next_page_token.is_none() {
@@ -161,14 +165,18 @@ impl Search {
 async fn tail(client: &Client, after: Option<u64>) -> Result<(), Failure> {
     let mut last = after.unwrap_or(client.audit().await?.size.saturating_sub(1));
     loop {
-        let mut stream =
-            client.download(Request::get("/v1/audit/tail").query("after_leaf", last)).await?;
+        let request = || Request::get("/v1/audit/tail").query("after_leaf", last);
+        let mut stream = from_any(client, async |node| node.download(request()).await).await?;
         let mut unread = Vec::new();
         while let Ok(Some(piece)) = stream.next().await {
             unread.extend_from_slice(&piece);
             let whole = unread.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
             for line in String::from_utf8_lossy(unread.drain(..whole).as_slice()).lines() {
-                last = serde_json::from_str::<AuditEntry>(line).map_err(Failure::local)?.leaf;
+                let leaf = serde_json::from_str::<AuditEntry>(line).map_err(Failure::local)?.leaf;
+                if leaf.saturating_sub(last) > 1 {
+                    notice(format!("warning: leaves {} to {} were pruned", last + 1, leaf - 1));
+                }
+                last = leaf;
                 match writeln!(std::io::stdout(), "{}", printable::json(line)) {
                     Err(error) if error.kind() == std::io::ErrorKind::BrokenPipe => return Ok(()),
                     written => written.map_err(Failure::local)?,

@@ -73,7 +73,12 @@ impl Search {
             }
             let (renounced, mut stretches) =
                 (renounced(files, part.start, summary, newest)?, files.stretches(part));
-            while let Some(stretch) = self.take(&mut stretches).transpose()? {
+            while let Some(stretch) = self.take(&mut stretches) {
+                // The page ends before a hole, and the next one fails.
+                if stretch.is_err() && !found.entries.is_empty() {
+                    return Ok(found);
+                }
+                let stretch = stretch?;
                 let mut leaves = stretch.leaves().collect::<Vec<_>>().into_iter();
                 while let Some((index, encoded)) = self.take(&mut leaves) {
                     self.pass(&mut found.rest, &(index..index + 1));
@@ -146,22 +151,31 @@ fn renounced(
                 ahead += if next == leaf { 0 } else { summary.length };
                 all.extend(summary.renounced);
             }
-            // A hole must not hide the leaves around it.
-            Err(Unheld::Missing(_)) => {
-                for hole in files.holes(next..end).into_iter().chain(std::iter::once(end..end)) {
-                    for stretch in files.stretches(next..hole.start) {
-                        for leaf in
-                            stretch?.leaves().filter_map(|(_, bytes)| Leaf::parse(bytes).ok())
-                        {
-                            all.extend(leaf.renounces());
-                        }
-                    }
-                    next = hole.end;
-                }
-            }
+            Err(Unheld::Missing(_)) => all.extend(renounced_around_holes(files, next..end)?),
             Err(error) => return Err(error),
         }
         next = end;
+    }
+    Ok(all)
+}
+
+/// A hole must not hide the leaves around it, nor must damage that only this read finds.
+fn renounced_around_holes(files: &AuditFiles, mut left: Range<u64>) -> Result<Vec<u64>, Unheld> {
+    let mut all = Vec::new();
+    while let Some(stretch) = files.stretches(left.clone()).next() {
+        left.start = match stretch {
+            Ok(stretch) => {
+                for leaf in stretch.leaves().filter_map(|(_, bytes)| Leaf::parse(bytes).ok()) {
+                    all.extend(leaf.renounces());
+                }
+                stretch.end()
+            }
+            Err(Unheld::Missing(leaf)) => {
+                let hole = files.holes(left.clone()).into_iter().find(|it| it.contains(&leaf));
+                hole.map_or(leaf + 1, |hole| hole.end)
+            }
+            Err(error) => return Err(error),
+        };
     }
     Ok(all)
 }

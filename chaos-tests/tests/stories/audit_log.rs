@@ -8,7 +8,7 @@ use client::Request;
 use http::Method;
 use serde_json::{Value, json};
 
-use super::auditor::{change, encrypt, eventually, typed, with_uses};
+use super::auditor::{change, encrypt, eventually, small_segments, typed, with_uses};
 use super::support::{half_turn, turn};
 
 /// All three members of a cluster that succeeds another get its audit log, and sign it under a new origin.
@@ -207,4 +207,35 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     typed(&cluster, "audit show 5", 2);
     typed(&cluster, "audit export --tiles rest", 0);
     assert!(typed(&cluster, "audit verify rest", 0).contains("leaves 65536 to"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damage_that_nobody_can_repair_hides_no_other_leaf() {
+    let _turn = half_turn().await;
+    let cluster = with_uses(&Plan { nodes: 1, ..small_segments() }, 600).await;
+    let client = cluster.client();
+    let file = |ending: &str| {
+        cluster.nodes[0].data_dir.join(format!("replica/audit/0000000000000100.{ending}"))
+    };
+    // A snapshot has the leaves written.
+    client.snapshot().await.unwrap();
+    eventually("its files", async || file("leaves").exists() && file("idx").exists()).await;
+    let mut segment = fs::read(file("leaves")).unwrap();
+    for leaf in [300, 400] {
+        let bytes = client.audit_entry(leaf).await.unwrap().bytes.0;
+        let at = segment.windows(bytes.len()).position(|found| found == bytes).unwrap();
+        segment[at + 1] ^= 1;
+    }
+    fs::write(file("leaves"), segment).unwrap();
+    fs::remove_file(file("idx")).unwrap();
+
+    assert_eq!(client.audit_entry(256).await.unwrap().leaf, 256);
+    let oldest = ("order", Some("oldest".to_owned()));
+    let query = [oldest.clone(), ("after_leaf", Some("255".into()))];
+    let page = client.audit_entries(&query).await.unwrap();
+    assert!((287..300).contains(&page.entries.last().unwrap().leaf));
+    let next = client.audit_entries(&[oldest, ("page_token", page.next_page_token)]).await;
+    assert_eq!(next.unwrap_err().code(), Some(wire::Code::Internal));
+    let said = typed(&cluster, "audit tail --after-leaf 255", 2);
+    assert!(said.contains("{\"leaf\":287,") && said.contains("audit status"), "{said}");
 }

@@ -184,6 +184,12 @@ async fn a_node_sends_leaves_that_it_has_no_room_to_keep() {
             && cluster.client().audit().await.unwrap().copies == 2
     })
     .await;
+    let (short, other) = (&cluster.nodes[0].address, &cluster.nodes[1].address);
+    assert!(typed(&cluster, &format!("audit show 7 --addr {short}"), 2).contains("audit status"));
+    for command in ["show 7 --proof", "search --action create_key", "export --jsonl all"] {
+        typed(&cluster, &format!("audit {command} --addr {short},{other}"), 0);
+    }
+    assert!(typed(&cluster, "audit verify all", 0).contains("all of"));
     typed(&cluster, "audit sinks add own --kind file --path own --position 7", 0);
     let file = cluster.nodes[0].data_dir.join("audit-files/own");
     eventually("all arrive", async || leaves(&file).range(..1_000).copied().eq(7..1_000)).await;

@@ -12,6 +12,7 @@ use client::Client;
 use indicatif::ProgressBar;
 use wire::{AuditEntry, AuditStatus, Bytes64};
 
+use super::copies::from_any;
 use super::header::{BESIDE_TILES, Header};
 use crate::Failure;
 use crate::output::notice;
@@ -77,7 +78,8 @@ impl Export {
                 log.minimum
             )));
         }
-        let proof = Inclusion::parse(&client.audit_proof(from).await?).ok_or_else(strange)?;
+        let proof = from_any(client, async |node| node.audit_proof(from).await).await?;
+        let proof = Inclusion::parse(&proof).ok_or_else(strange)?;
         let before = Checkpoint::parse(&proof.note)
             .and_then(|its| proof.frontier(its.size))
             .ok_or_else(strange)?;
@@ -86,6 +88,7 @@ impl Export {
         let first =
             if self.tiles.is_some() { start_of_tile(client, from..end).await? } else { from };
         before.truncate(first.count_ones() as usize);
+        let consistency = from_any(client, async |node| node.audit_consistency(end, size).await);
         Ok(Header {
             origin: log.origin,
             log_key: log.log_key,
@@ -94,7 +97,7 @@ impl Export {
             from: first,
             before,
             end,
-            consistency: client.audit_consistency(end, size).await?.hashes,
+            consistency: consistency.await?.hashes,
         })
     }
 
@@ -168,7 +171,7 @@ async fn page(client: &Client, next: u64, end: u64) -> Result<Vec<AuditEntry>, F
         ("after_leaf", next.checked_sub(1).map(|leaf| leaf.to_string())),
         ("page_size", Some((end - next).min(wire::PAGE_SIZE_MAX.into()).to_string())),
     ];
-    let entries = client.audit_entries(&query).await?.entries;
+    let entries = from_any(client, async |node| node.audit_entries(&query).await).await?.entries;
     if entries.first().is_none_or(|first| first.leaf != next) {
         return Err(Failure::local(format_args!("leaf {next} was pruned meanwhile: export again")));
     }
@@ -178,7 +181,7 @@ async fn page(client: &Client, next: u64, end: u64) -> Result<Vec<AuditEntry>, F
 /// A tile is served whole while any of its leaves is kept, unless the others were never here.
 async fn start_of_tile(client: &Client, leaves: std::ops::Range<u64>) -> Result<u64, Failure> {
     let Some(tile) = Tile::over(None, leaves.clone()).next() else { return Ok(leaves.start) };
-    match client.audit_tile(&tile.to_string()).await {
+    match fetch(client, tile).await {
         Err(error) if error.code() == Some(wire::Code::NotFound) => Err(Failure::local(
             "this log begins in the middle of a tile, as after a restore without --audit: use --jsonl",
         )),
@@ -202,12 +205,17 @@ async fn tiles(
     };
     for level in Tile::levels(header.end).map(Some).chain([None]) {
         for tile in Tile::over(level, header.from..header.end) {
-            write(&format!("tile/{tile}"), &client.audit_tile(&tile.to_string()).await?)?;
+            write(&format!("tile/{tile}"), &fetch(client, tile).await?)?;
             progress.inc(tile.width / 2);
         }
     }
     write(BESIDE_TILES, json(header)?.as_bytes())?;
     write("checkpoint", header.checkpoint.as_bytes())
+}
+
+async fn fetch(client: &Client, tile: Tile) -> Result<Vec<u8>, client::Error> {
+    let path = tile.to_string();
+    from_any(client, async |node| node.audit_tile(&path).await).await
 }
 
 fn json(value: &impl serde::Serialize) -> Result<String, Failure> {
