@@ -148,6 +148,13 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     let mut third =
         Command::new(std::env::var("STRONGROOM_TLOG_TILES").expect("`cargo xtask test` builds it"));
     assert!(third.current_dir(cluster.folder()).status().unwrap().success());
+    for tile in ["tile/0/001", "tile/1/000.p/2"] {
+        let path = cluster.folder().join("tiles").join(tile);
+        let good = fs::read(&path).unwrap();
+        fs::write(&path, [&good[..], &[7; 32]].concat()).unwrap();
+        assert!(typed(&cluster, "audit verify tiles", 1).contains(tile), "{tile}");
+        fs::write(&path, good).unwrap();
+    }
     write("tiles/tile/1/000.p/2", &"x".repeat(64));
     assert!(typed(&cluster, "audit verify tiles", 1).contains("tile/1/000.p/2"));
 
@@ -167,6 +174,10 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
         write("changed", &[&lines[..301], &middle, &lines[rest..]].concat().join("\n"));
         assert!(typed(&cluster, "audit verify changed", 1).contains(said), "{said}");
     }
+    let mut no_text = log.clone().into_bytes();
+    no_text[log.find(lines[301]).unwrap() + 40] = 0xff;
+    fs::write(cluster.folder().join("changed"), no_text).unwrap();
+    assert!(typed(&cluster, "audit verify changed", 1).contains("leaf 300 "));
     write(
         "fork",
         &earlier.replace(earlier.lines().nth(2).unwrap(), &format!("{}=", "A".repeat(43))),

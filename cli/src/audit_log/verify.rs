@@ -137,11 +137,12 @@ fn lines(path: &Path, earlier: Option<Checkpoint>) -> Result<(Header, Replay), F
     let file = File::open(path).map_err(unread)?;
     let mut file = BufReader::new(progress(file.metadata().map_err(unread)?.len()).wrap_read(file));
     let mut next = || {
-        let mut line = String::new();
+        let mut line = Vec::new();
         (&mut file)
             .take(LINE_MAX)
-            .read_line(&mut line)
-            .map(|bytes| (bytes > 0).then_some(line))
+            .read_until(b'\n', &mut line)
+            // A byte that is no UTF-8 is damage to the leaf of its line.
+            .map(|bytes| (bytes > 0).then(|| String::from_utf8_lossy(&line).into_owned()))
             .map_err(unread)
     };
     let header = serde_json::from_str(next()?.unwrap_or_default().trim_start_matches('\u{feff}'));
@@ -184,11 +185,16 @@ fn tiles(directory: &Path, earlier: Option<Checkpoint>) -> Result<(Header, Repla
         if leaves.next().is_some() || !bundle::is_whole(&entries) {
             return Err(replay.fault(format_args!("was added to tile/{tile}")));
         }
+        if hashes.next().is_some() {
+            let tile = Tile { level: Some(0), ..tile };
+            return Err(replay.fault(format_args!("was added to tile/{tile}")));
+        }
         for (subtree, hash) in std::mem::take(&mut replay.tiled) {
             let (tile, at) = Tile::with(subtree, header.end);
-            if !fs::read(directory.join(format!("tile/{tile}")))
-                .is_ok_and(|it| it.chunks(32).nth(at) == Some(&hash))
-            {
+            let fits = |hashes: Vec<u8>| {
+                hashes.len() as u64 == 32 * tile.width && hashes.chunks(32).nth(at) == Some(&hash)
+            };
+            if !fs::read(directory.join(format!("tile/{tile}"))).is_ok_and(fits) {
                 let first = subtree.leaves().start;
                 return Err(Failure::local(format_args!(
                     "tile/{tile} is missing, or has another hash for the leaves from {first} on"
