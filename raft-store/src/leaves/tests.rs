@@ -1,11 +1,14 @@
 //! The audit files against the leaves that `apply` made: after a cut, after damage, and filled from a liar.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::ops::Range;
+use std::{fs, io};
 
 use domain::{BeginAudit, Command, SwitchFormat};
 use terms::{ClusterId, Lineage, NodeId};
+use wal::DataFile;
 
+use super::frame::Frame;
 use super::{LeafStore, Stretch, Surplus, Unheld, root_in};
 use crate::Config;
 use crate::tests::commands;
@@ -147,4 +150,49 @@ fn another_history_is_taken_neither_from_a_peer_nor_from_the_disk() {
     }
     joiner.write(&liar);
     assert_eq!(joiner.missing(&joiner.open()), (0..16).collect::<Vec<_>>());
+}
+
+/// A file of which these bytes can not be read.
+#[derive(Debug)]
+struct BadSector(fs::File, Range<u64>);
+
+impl DataFile for BadSector {
+    fn size(&self) -> io::Result<u64> {
+        self.0.size()
+    }
+
+    fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
+        if offset < self.1.end && self.1.start < offset + buffer.len() as u64 {
+            return Err(io::Error::other("a bad sector"));
+        }
+        self.0.read_exact_at(buffer, offset)
+    }
+
+    fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
+        self.0.write_all_at(bytes, offset)
+    }
+
+    fn sync_data(&self) -> io::Result<()> {
+        self.0.sync_data()
+    }
+}
+
+#[test]
+fn a_bad_sector_costs_only_the_frames_in_it() {
+    let file = BadSector(tempfile::tempfile().unwrap(), 8_192..12_288);
+    let (mut before, mut offset, mut spared) = (audit::Frontier::default(), 0, Vec::new());
+    for first in 0..40 {
+        let mut stretch = Stretch { first, before, bundle: Vec::new() };
+        audit::bundle::push(&mut stretch.bundle, &[7; 500]);
+        before = stretch.tree_before(first + 1);
+        let behind = Frame::write(&file, offset, &stretch, before.root()).unwrap().behind();
+        if behind <= file.1.start || file.1.end <= offset {
+            spared.push(first);
+        }
+        offset = behind;
+    }
+    let frames = Frame::scan(&file).unwrap();
+    let read = frames.iter().filter_map(|frame| frame.read(&file, 0));
+    assert_eq!(read.map(|stretch| stretch.first).collect::<Vec<_>>(), spared);
+    assert!((30..40).contains(&spared.len()), "{spared:?}");
 }
