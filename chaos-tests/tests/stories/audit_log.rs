@@ -1,6 +1,7 @@
 //! An auditor exports the log and checks it, with our verifier and with another; nodes keep their copies whole.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
 use chaos_tests::dev_cluster::Plan;
@@ -128,6 +129,10 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
         .unwrap();
     for form in ["--jsonl log", "--tiles tiles", "--csv sheet", "--jsonl part --from 77 --to 333"] {
         typed(&cluster, &format!("audit export {form}"), 0);
+    }
+    for export in ["log", "tiles", "sheet"] {
+        let others = fs::metadata(cluster.folder().join(export)).unwrap().mode() & 0o077;
+        assert_eq!(others, 0, "others can read {export}");
     }
     let part = "part --from 77 --to 333";
     for export in ["log --checkpoint earlier", "tiles --checkpoint earlier", part] {

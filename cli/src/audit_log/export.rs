@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::Write;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use audit::proof::Inclusion;
@@ -198,6 +199,9 @@ async fn tiles(
     if fs::read_dir(directory).is_ok_and(|mut names| names.next().is_some()) {
         return Err(Failure::at(directory, "it is not empty"));
     }
+    // As private as the other forms, unless the directory was made for it.
+    let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
+    made.map_err(|error| Failure::at(directory, error))?;
     let write = |name: &str, bytes: &[u8]| {
         let path = directory.join(name);
         let made = path.parent().map_or(Ok(()), fs::create_dir_all);
