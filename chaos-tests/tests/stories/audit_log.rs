@@ -235,7 +235,7 @@ async fn damage_that_nobody_can_repair_hides_no_other_leaf() {
     };
     // A snapshot has the leaves written.
     client.snapshot().await.unwrap();
-    eventually("its files", async || file("leaves").exists() && file("idx").exists()).await;
+    eventually("its file", async || file("leaves").exists()).await;
     let mut segment = fs::read(file("leaves")).unwrap();
     for leaf in [300, 400] {
         let bytes = client.audit_entry(leaf).await.unwrap().bytes.0;
@@ -243,6 +243,7 @@ async fn damage_that_nobody_can_repair_hides_no_other_leaf() {
         segment[at + 1] ^= 1;
     }
     fs::write(file("leaves"), segment).unwrap();
+    // Those reads made a sidecar. Without it a search reads the whole segment.
     fs::remove_file(file("idx")).unwrap();
 
     assert_eq!(client.audit_entry(256).await.unwrap().leaf, 256);
