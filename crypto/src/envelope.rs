@@ -6,64 +6,20 @@
 //!
 //! The header is authenticated together with the caller's additional data, so a ciphertext can not
 //! be moved to another key or version. Nothing here checks that the caller may use the key, and
-//! nothing counts messages: `aes-128-gcm` is safe for 2^32 of them under one version, and its owner
-//! has to count.
+//! nothing counts messages: a suite with short nonces is safe for `Algorithm::messages_max` of them
+//! under one version, and its owner has to count.
 
-use aes_gcm::Aes128Gcm;
 use aes_gcm::aead::{AeadCore, AeadInOut, KeyInit, Nonce, Tag};
-use chacha20poly1305::XChaCha20Poly1305;
 
-use crate::{CryptoError, CryptographicFailure, SecretBytes, xaes};
+pub use crate::suite::Suite;
+use crate::suite::TAG;
+use crate::{CryptoError, CryptographicFailure, SecretBytes};
 
 const FORMAT: u8 = 1;
-const HEADER: usize = 1 + 1 + 16 + 4;
-const TAG: usize = 16;
+pub(crate) const HEADER: usize = 1 + 1 + 16 + 4;
 
 /// The most plaintext of one message that is accepted; the API's own limit is far below.
 pub const PLAINTEXT_MAX: usize = 1 << 30;
-
-/// Which algorithm encrypts; a number once given out is never reused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[repr(u8)]
-pub enum Suite {
-    /// C2SP XAES-256-GCM: random 192-bit nonces, 2^80 messages.
-    XAes256Gcm = 1,
-    /// XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha-03): random 192-bit nonces.
-    XChaCha20Poly1305 = 2,
-    /// AES-128-GCM (NIST SP 800-38D): random 96-bit nonces, 2^32 messages.
-    Aes128Gcm = 3,
-}
-
-impl Suite {
-    pub const fn key_len(self) -> usize {
-        match self {
-            Self::XAes256Gcm | Self::XChaCha20Poly1305 => 32,
-            Self::Aes128Gcm => 16,
-        }
-    }
-
-    pub const fn nonce_len(self) -> usize {
-        match self {
-            Self::XAes256Gcm | Self::XChaCha20Poly1305 => 24,
-            Self::Aes128Gcm => 12,
-        }
-    }
-
-    /// How many bytes longer than its plaintext a ciphertext is.
-    pub const fn overhead(self) -> usize {
-        HEADER + self.nonce_len() + TAG
-    }
-
-    /// The suite that this number was given out for.
-    pub const fn of_number(number: u8) -> Option<Self> {
-        match number {
-            1 => Some(Self::XAes256Gcm),
-            2 => Some(Self::XChaCha20Poly1305),
-            3 => Some(Self::Aes128Gcm),
-            _ => None,
-        }
-    }
-}
 
 /// Which key made a ciphertext.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,7 +45,7 @@ impl Header {
     }
 }
 
-/// Encrypts a message under a random nonce.
+/// Encrypts a message under a random nonce, where the suite has one.
 pub fn encrypt(
     header: Header,
     key: &SecretBytes,
@@ -110,15 +66,7 @@ pub fn decrypt(
 ) -> Result<SecretBytes, CryptographicFailure> {
     let Parts { header, nonce, bytes, tag } = split(ciphertext)?;
     let aad = authenticated(header, aad);
-    key.expose(|key| match header.suite {
-        Suite::XAes256Gcm => {
-            let key = key.try_into().map_err(|_| CryptographicFailure)?;
-            let nonce = nonce.try_into().map_err(|_| CryptographicFailure)?;
-            SecretBytes::fill(bytes.len(), |to| xaes::open(key, nonce, &aad, bytes, tag, to))
-        }
-        Suite::XChaCha20Poly1305 => open::<XChaCha20Poly1305>(key, nonce, &aad, bytes, tag),
-        Suite::Aes128Gcm => open::<Aes128Gcm>(key, nonce, &aad, bytes, tag),
-    })
+    key.expose(|key| header.suite.open(key, nonce, &aad, bytes, tag))
 }
 
 fn encrypt_with(
@@ -145,15 +93,7 @@ fn encrypt_with(
     let aad = authenticated(header, aad);
     let bytes = &mut message[start..];
     let tag = key
-        .expose(|key| match suite {
-            Suite::XAes256Gcm => {
-                let key = key.try_into().map_err(|_| CryptographicFailure)?;
-                let nonce = nonce.try_into().map_err(|_| CryptographicFailure)?;
-                xaes::seal(key, nonce, &aad, bytes)
-            }
-            Suite::XChaCha20Poly1305 => seal::<XChaCha20Poly1305>(key, nonce, &aad, bytes),
-            Suite::Aes128Gcm => seal::<Aes128Gcm>(key, nonce, &aad, bytes),
-        })
+        .expose(|key| suite.seal(key, nonce, &aad, bytes))
         .expect("lengths were checked above and are the only reason to fail");
     message.extend_from_slice(&tag);
     Ok(message)
@@ -235,7 +175,14 @@ mod tests {
 
     use super::*;
 
-    const SUITES: [Suite; 3] = [Suite::XAes256Gcm, Suite::XChaCha20Poly1305, Suite::Aes128Gcm];
+    const SUITES: [Suite; 6] = [
+        Suite::XAes256Gcm,
+        Suite::XChaCha20Poly1305,
+        Suite::Aes128Gcm,
+        Suite::Aes192Gcm,
+        Suite::Aes256GcmSiv,
+        Suite::Aes256Siv,
+    ];
 
     fn header(suite: Suite) -> Header {
         Header { suite, key: *b"sixteen byte id.", version: 7 }
@@ -259,11 +206,29 @@ mod tests {
         }
     }
 
-    const GOLDEN: [&str; 3] = [
+    const GOLDEN: [&str; 6] = [
         "01017369787465656e20627974652069642e00000007242424242424242424242424242424242424242424242424dd396a71d342ffbf4434c0ec4150919f32b5f808eb886ede0993ca3f60c2",
         "01027369787465656e20627974652069642e00000007242424242424242424242424242424242424242424242424c42aa3040d4f6cc7d60f5b5b79e68a4d10aa87333388f32fd3b2a5321288",
         "01037369787465656e20627974652069642e0000000724242424242424242424242480f42f06786d60c5e41412fbbe15960a4d261cb86a6d564341b6e2264d7d",
+        "01047369787465656e20627974652069642e00000007242424242424242424242424b903139ab3f9f7514ca225f59d60a4a7f9bec3652bf88ca95833d4375b1d",
+        "01057369787465656e20627974652069642e000000072424242424242424242424249f98fe6720d025f1d646de5f707939f6f01dc8e893cca67a19e6f1748845",
+        "01067369787465656e20627974652069642e000000072f098574276ebeaec48339015f6995fc906f819960b788eb9f1740175654",
     ];
+
+    #[test]
+    fn the_suites_are_what_the_catalogue_says() {
+        let mut suites = 0;
+        for algorithm in terms::Algorithm::ALL {
+            let Some(number) = algorithm.material().suite else { continue };
+            let suite = Suite::of_number(number).unwrap();
+            assert_eq!((suite as u8, suite.key_len()), (number, algorithm.material().bytes.into()));
+            let key = key(suite);
+            let again = || encrypt(header(suite), &key, b"aad", b"plain").unwrap();
+            assert_eq!(again() == again(), algorithm.is_deterministic(), "{algorithm}");
+            suites += 1;
+        }
+        assert_eq!(suites, SUITES.len());
+    }
 
     #[test]
     fn a_key_of_the_wrong_length_is_refused() {

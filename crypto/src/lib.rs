@@ -7,12 +7,15 @@ pub mod admission;
 pub mod backup;
 pub mod between_members;
 pub mod canary;
+mod der;
 pub mod digest;
 pub mod envelope;
 mod gcm;
 pub mod installation;
+pub mod key;
 pub mod kit;
 pub mod note;
+mod pem;
 mod random;
 pub mod seal;
 pub mod secret;
@@ -21,9 +24,11 @@ pub mod share;
 pub mod sign;
 pub mod signed;
 pub mod stream;
+mod suite;
 pub mod tag;
 mod vault;
 pub mod wrapped;
+pub mod x509;
 mod xaes;
 
 pub use digest::sha256;
@@ -49,6 +54,10 @@ pub enum CryptoError {
     TooLong { what: &'static str, got: usize, max: usize },
     #[error("{0} is malformed")]
     Malformed(&'static str),
+    #[error("a key of {algorithm} can not {operation}")]
+    Unsupported { algorithm: terms::Algorithm, operation: &'static str },
+    #[error("the cryptographic library failed to {0}")]
+    Library(&'static str),
     #[error("the operating system gives no randomness: {0}")]
     Random(#[from] getrandom::Error),
 }

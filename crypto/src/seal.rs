@@ -1,19 +1,41 @@
-//! Sealing for one recipient: HPKE (RFC 9180), base mode,
-//! DHKEM(X25519, HKDF-SHA256), HKDF-SHA256, AES-256-GCM.
+//! Sealing for one recipient: HPKE (RFC 9180), base mode, HKDF-SHA256, AES-256-GCM. The KEM is
+//! DHKEM(X25519, HKDF-SHA256), or ML-KEM or X-Wing as in draft-ietf-hpke-pq.
 //!
-//! A sealed message is `enc 32 | ciphertext | tag 16`. Base mode does not say who sealed it: that
+//! A sealed message is `enc | ciphertext | tag 16`. Base mode does not say who sealed it: that
 //! takes a signature beside it.
+
+mod schedule;
 
 use hpke::aead::AesGcm256;
 use hpke::kdf::HkdfSha256;
 use hpke::kem::X25519HkdfSha256;
 use hpke::{Deserializable, Kem, OpModeR, OpModeS, Serializable};
-use x25519_dalek::{PublicKey, StaticSecret};
+use terms::Algorithm;
+use x25519_dalek::StaticSecret;
 use zeroize::Zeroizing;
 
+use crate::key::{Key, PublicKey};
 use crate::{CryptoError, CryptographicFailure, SecretBytes};
 
-const ENCAPSULATED: usize = 32;
+const X25519: usize = 32;
+const MALFORMED: CryptoError = CryptoError::Malformed("the public key of the recipient");
+
+/// A KEM whose shared secret HPKE takes as it is.
+struct PostQuantum {
+    algorithm: Algorithm,
+    /// In the registry of HPKE.
+    id: u16,
+    public_bytes: usize,
+    encapsulated_bytes: usize,
+}
+
+#[rustfmt::skip]
+const POST_QUANTUM: [PostQuantum; 4] = [
+    PostQuantum { algorithm: Algorithm::MlKem512,  id: 0x0040, public_bytes:  800, encapsulated_bytes:  768 },
+    PostQuantum { algorithm: Algorithm::MlKem768,  id: 0x0041, public_bytes: 1184, encapsulated_bytes: 1088 },
+    PostQuantum { algorithm: Algorithm::MlKem1024, id: 0x0042, public_bytes: 1568, encapsulated_bytes: 1568 },
+    PostQuantum { algorithm: Algorithm::XWing,     id: 0x647a, public_bytes: 1216, encapsulated_bytes: 1120 },
+];
 
 /// The private half of a recipient.
 pub struct Recipient {
@@ -32,7 +54,9 @@ impl Recipient {
             let bytes: [u8; 32] = bytes
                 .try_into()
                 .map_err(|_| CryptoError::KeyLength { expected: 32, got: bytes.len() })?;
-            Ok::<_, CryptoError>(PublicKey::from(&StaticSecret::from(bytes)).to_bytes())
+            Ok::<_, CryptoError>(
+                x25519_dalek::PublicKey::from(&StaticSecret::from(bytes)).to_bytes(),
+            )
         })?;
         Ok(Self { private, public })
     }
@@ -47,24 +71,7 @@ impl Recipient {
 
     /// Opens what was sealed for this recipient with the same `info`.
     pub fn open(&self, info: &[u8], sealed: &[u8]) -> Result<SecretBytes, CryptographicFailure> {
-        let (encapsulated, ciphertext) =
-            sealed.split_at_checked(ENCAPSULATED).ok_or(CryptographicFailure)?;
-        let private = self
-            .private
-            .expose(<X25519HkdfSha256 as Kem>::PrivateKey::from_bytes)
-            .map_err(|_| CryptographicFailure)?;
-        let encapsulated = <X25519HkdfSha256 as Kem>::EncappedKey::from_bytes(encapsulated)
-            .map_err(|_| CryptographicFailure)?;
-        hpke::single_shot_open::<AesGcm256, HkdfSha256, X25519HkdfSha256>(
-            &OpModeR::Base,
-            &private,
-            &encapsulated,
-            info,
-            ciphertext,
-            b"",
-        )
-        .map(|plaintext| SecretBytes::from_zeroizing(Zeroizing::new(plaintext)))
-        .map_err(|_| CryptographicFailure)
+        open_x25519(&self.private, info, sealed)
     }
 }
 
@@ -74,17 +81,67 @@ impl std::fmt::Debug for Recipient {
     }
 }
 
-/// Seals for a recipient; `info` says what for, and has to be the same when it is opened.
-pub fn seal(recipient: &[u8; 32], info: &[u8], plaintext: &[u8]) -> Result<Vec<u8>, CryptoError> {
-    let recipient = <X25519HkdfSha256 as Kem>::PublicKey::from_bytes(recipient)
-        .map_err(|_| CryptoError::Malformed("the public key of the recipient"))?;
+/// The algorithm of a recipient whose raw public key has so many bytes.
+pub fn recipient_algorithm(length: usize) -> Option<Algorithm> {
+    let kem = POST_QUANTUM.iter().find(|kem| kem.public_bytes == length);
+    kem.map(|kem| kem.algorithm).or((length == X25519).then_some(Algorithm::X25519))
+}
+
+/// Seals for a raw public key; `info` says what for, and has to be the same when it is opened.
+pub fn seal(recipient: &[u8], info: &[u8], plaintext: &[u8]) -> Result<Vec<u8>, CryptoError> {
+    let Some(kem) = POST_QUANTUM.iter().find(|kem| kem.public_bytes == recipient.len()) else {
+        return seal_x25519(recipient, info, plaintext);
+    };
+    let recipient = PublicKey::new(kem.algorithm, recipient.to_vec());
+    let (shared, encapsulated) = recipient.encapsulate().map_err(|_| MALFORMED)?;
+    Ok([encapsulated, schedule::seal(kem.id, &shared, info, plaintext)?].concat())
+}
+
+/// Opens what was sealed for the public half of this key with the same `info`.
+pub fn open(key: &Key, info: &[u8], sealed: &[u8]) -> Result<SecretBytes, CryptographicFailure> {
+    if key.algorithm() == Algorithm::X25519 {
+        return open_x25519(key.stored(), info, sealed);
+    }
+    let kem = POST_QUANTUM.iter().find(|kem| kem.algorithm == key.algorithm());
+    let kem = kem.ok_or(CryptographicFailure)?;
+    let (encapsulated, ciphertext) =
+        sealed.split_at_checked(kem.encapsulated_bytes).ok_or(CryptographicFailure)?;
+    schedule::open(kem.id, &key.decapsulate(encapsulated)?, info, ciphertext)
+}
+
+fn seal_x25519(recipient: &[u8], info: &[u8], plaintext: &[u8]) -> Result<Vec<u8>, CryptoError> {
+    let recipient =
+        <X25519HkdfSha256 as Kem>::PublicKey::from_bytes(recipient).map_err(|_| MALFORMED)?;
     let (encapsulated, ciphertext) = hpke::single_shot_seal::<
         AesGcm256,
         HkdfSha256,
         X25519HkdfSha256,
     >(&OpModeS::Base, &recipient, info, plaintext, b"")
-    .map_err(|_| CryptoError::Malformed("the public key of the recipient"))?;
+    .map_err(|_| MALFORMED)?;
     Ok([encapsulated.to_bytes().as_slice(), &ciphertext].concat())
+}
+
+fn open_x25519(
+    private: &SecretBytes,
+    info: &[u8],
+    sealed: &[u8],
+) -> Result<SecretBytes, CryptographicFailure> {
+    let (encapsulated, ciphertext) = sealed.split_at_checked(X25519).ok_or(CryptographicFailure)?;
+    let private = private
+        .expose(<X25519HkdfSha256 as Kem>::PrivateKey::from_bytes)
+        .map_err(|_| CryptographicFailure)?;
+    let encapsulated = <X25519HkdfSha256 as Kem>::EncappedKey::from_bytes(encapsulated)
+        .map_err(|_| CryptographicFailure)?;
+    hpke::single_shot_open::<AesGcm256, HkdfSha256, X25519HkdfSha256>(
+        &OpModeR::Base,
+        &private,
+        &encapsulated,
+        info,
+        ciphertext,
+        b"",
+    )
+    .map(|plaintext| SecretBytes::from_zeroizing(Zeroizing::new(plaintext)))
+    .map_err(|_| CryptographicFailure)
 }
 
 #[cfg(test)]
@@ -115,5 +172,45 @@ mod tests {
     #[test]
     fn the_all_zero_public_key_is_refused() {
         assert!(seal(&[0; 32], b"", b"secret").is_err());
+    }
+
+    #[test]
+    fn every_kind_of_recipient_is_told_by_its_length_and_opens() {
+        for algorithm in POST_QUANTUM.iter().map(|kem| kem.algorithm).chain([Algorithm::X25519]) {
+            let key = Key::generate(algorithm).unwrap();
+            let public = key.public().unwrap();
+            assert_eq!(recipient_algorithm(public.raw().len()), Some(algorithm));
+            let sealed = seal(public.raw(), b"info", b"secret").unwrap();
+            open(&key, b"info", &sealed).unwrap().expose(|bytes| assert_eq!(bytes, b"secret"));
+            assert!(open(&key, b"other", &sealed).is_err());
+            assert!(open(&Key::generate(algorithm).unwrap(), b"info", &sealed).is_err());
+            for at in (0..sealed.len()).rev().step_by(13) {
+                let mut bad = sealed.clone();
+                bad[at] ^= 1;
+                assert!(open(&key, b"info", &bad).is_err(), "{algorithm}: byte {at}");
+                assert!(open(&key, b"info", &sealed[..at]).is_err(), "{algorithm}: {at} bytes");
+            }
+        }
+    }
+
+    #[test]
+    fn what_is_no_public_key_is_refused() {
+        for length in [0, 31, 33, 65, 1185] {
+            assert_eq!(recipient_algorithm(length), None);
+            assert_eq!(seal(&vec![9; length], b"", b"secret"), Err(MALFORMED));
+        }
+        for kem in POST_QUANTUM {
+            // Every coefficient is above the modulus.
+            assert_eq!(seal(&vec![0xff; kem.public_bytes], b"", b"secret"), Err(MALFORMED));
+        }
+    }
+
+    #[test]
+    fn what_python_s_cryptography_sealed_opens() {
+        let key = Key::new(Algorithm::X25519, SecretBytes::from_zeroizing(vec![0x42; 32].into()));
+        let sealed = "9a2c101cafdffe3e8d19d2487fe5bbdb8bbbe0b0ac6a4f365cd7d48da1797d1c\
+            f56162a8ad9e1175fabd47502c5d7594db9ccb524035e1817f6065e5";
+        let opened = open(&key, b"import", &hex::decode(sealed).unwrap()).unwrap();
+        opened.expose(|bytes| assert_eq!(bytes, b"key material"));
     }
 }

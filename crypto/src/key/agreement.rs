@@ -1,0 +1,50 @@
+//! X25519 (RFC 7748) and ECDH on the NIST curves (SP 800-56A).
+
+use aws_lc_rs::agreement::{self, PrivateKey, UnparsedPublicKey};
+use terms::Algorithm;
+
+use super::{row, secret};
+use crate::SecretBytes;
+
+const GROUPS: [(Algorithm, &agreement::Algorithm); 4] = [
+    (Algorithm::X25519, &agreement::X25519),
+    (Algorithm::EcdhP256, &agreement::ECDH_P256),
+    (Algorithm::EcdhP384, &agreement::ECDH_P384),
+    (Algorithm::EcdhP521, &agreement::ECDH_P521),
+];
+
+pub(super) struct Private {
+    key: PrivateKey,
+    public: agreement::PublicKey,
+}
+
+impl Private {
+    pub(super) fn new(algorithm: Algorithm, scalar: &[u8]) -> Option<Self> {
+        Self::of(PrivateKey::from_private_key(row(&GROUPS, &algorithm)?, scalar).ok()?)
+    }
+
+    pub(super) fn ephemeral_x25519() -> Option<Self> {
+        Self::of(PrivateKey::generate(&agreement::X25519).ok()?)
+    }
+
+    fn of(key: PrivateKey) -> Option<Self> {
+        Some(Self { public: key.compute_public_key().ok()?, key })
+    }
+
+    pub(super) fn public(&self) -> &[u8] {
+        self.public.as_ref()
+    }
+
+    /// The library refuses a point that is not on the curve, and an X25519 result of all zeros.
+    pub(super) fn agree(&self, peer: &[u8]) -> Option<SecretBytes> {
+        let group = self.key.algorithm();
+        // It would also take hybrid points, and SPKI that spells out a curve in place of naming it.
+        let is_raw = if *group == agreement::X25519 {
+            peer.len() == 32
+        } else {
+            matches!(peer, [2..=4, ..])
+        };
+        let peer = is_raw.then(|| UnparsedPublicKey::new(group, peer))?;
+        agreement::agree(&self.key, peer, (), |shared| Ok(secret(shared))).ok()
+    }
+}

@@ -1,0 +1,82 @@
+//! Ed25519 by AWS-LC, and Ed25519ph by `ed25519-dalek` (RFC 8032).
+
+use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
+use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
+use sha2::digest::consts::U64;
+use sha2::digest::{FixedOutput, HashMarker, Output, OutputSizeUser, Update};
+use terms::Scheme;
+
+use super::Signed;
+
+pub(super) struct Private {
+    pure: Ed25519KeyPair,
+    prehashed: SigningKey,
+}
+
+impl Private {
+    pub(super) fn new(seed: &[u8]) -> Option<Self> {
+        let prehashed = SigningKey::from_bytes(seed.try_into().ok()?);
+        Some(Self { pure: Ed25519KeyPair::from_seed_unchecked(seed).ok()?, prehashed })
+    }
+
+    pub(super) fn public(&self) -> &[u8] {
+        self.pure.public_key().as_ref()
+    }
+
+    pub(super) fn sign(
+        &self,
+        scheme: Scheme,
+        signed: Signed<'_>,
+        context: &[u8],
+    ) -> Option<Vec<u8>> {
+        if scheme == Scheme::Ed25519 {
+            return Some(self.pure.try_sign(signed.message()?).ok()?.as_ref().to_vec());
+        }
+        let signature = self.prehashed.sign_prehashed(Finished::of(signed)?, Some(context)).ok()?;
+        Some(signature.to_bytes().to_vec())
+    }
+}
+
+pub(super) fn verify(
+    public: &[u8],
+    scheme: Scheme,
+    signed: Signed<'_>,
+    context: &[u8],
+    signature: &[u8],
+) -> Option<()> {
+    if scheme == Scheme::Ed25519 {
+        return UnparsedPublicKey::new(&ED25519, public).verify(signed.message()?, signature).ok();
+    }
+    let signature = Signature::from_slice(signature).ok()?;
+    let public = VerifyingKey::try_from(public).ok()?;
+    public.verify_prehashed_strict(Finished::of(signed)?, Some(context), &signature).ok()
+}
+
+/// A finished SHA-512 in the shape of a running one: `ed25519-dalek` takes no digest, only a hasher
+/// that it finishes without adding anything.
+#[derive(Default)]
+struct Finished(Output<sha2::Sha512>);
+
+impl Finished {
+    fn of(signed: Signed<'_>) -> Option<Self> {
+        signed.digest(Scheme::Ed25519Ph)?.as_ref().try_into().ok().map(Self)
+    }
+}
+
+impl HashMarker for Finished {}
+
+impl OutputSizeUser for Finished {
+    type OutputSize = U64;
+}
+
+impl Update for Finished {
+    fn update(&mut self, _: &[u8]) {
+        unreachable!("nothing is added to a finished digest");
+    }
+}
+
+impl FixedOutput for Finished {
+    fn finalize_into(self, digest: &mut Output<Self>) {
+        *digest = self.0;
+    }
+}

@@ -1,0 +1,68 @@
+//! What X.509 and JOSE call the algorithms that have a public key.
+
+use terms::Algorithm;
+
+use super::row;
+use crate::der;
+
+/// The names of one algorithm.
+#[derive(Clone, Copy)]
+pub(super) struct Names {
+    oid: &'static [u8],
+    /// A whole element, or nothing.
+    parameters: &'static [u8],
+    /// The `crv` of a curve, the `alg` of a post-quantum key.
+    pub(super) jose: &'static str,
+}
+
+/// 1.2.840.113549.1.1.1 (RFC 8017), with NULL.
+const RSA: Names =
+    Names { oid: b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01", parameters: b"\x05\x00", jose: "RSA" };
+const P256: Names = curve(b"\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07", "P-256");
+const P384: Names = curve(b"\x06\x05\x2b\x81\x04\x00\x22", "P-384");
+const P521: Names = curve(b"\x06\x05\x2b\x81\x04\x00\x23", "P-521");
+
+const NAMES: [(Algorithm, Names); 19] = [
+    (Algorithm::Rsa2048, RSA),
+    (Algorithm::Rsa3072, RSA),
+    (Algorithm::Rsa4096, RSA),
+    (Algorithm::EcdsaP256, P256),
+    (Algorithm::EcdsaP384, P384),
+    (Algorithm::EcdsaP521, P521),
+    (Algorithm::EcdsaSecp256k1, curve(b"\x06\x05\x2b\x81\x04\x00\x0a", "secp256k1")),
+    (Algorithm::EcdhP256, P256),
+    (Algorithm::EcdhP384, P384),
+    (Algorithm::EcdhP521, P521),
+    // 1.3.101.110 and 112 (RFC 8410).
+    (Algorithm::X25519, plain(b"\x2b\x65\x6e", "X25519")),
+    (Algorithm::Ed25519, plain(b"\x2b\x65\x70", "Ed25519")),
+    // 2.16.840.1.101.3.4.3.17 to 19.
+    (Algorithm::MlDsa44, plain(b"\x60\x86\x48\x01\x65\x03\x04\x03\x11", "ML-DSA-44")),
+    (Algorithm::MlDsa65, plain(b"\x60\x86\x48\x01\x65\x03\x04\x03\x12", "ML-DSA-65")),
+    (Algorithm::MlDsa87, plain(b"\x60\x86\x48\x01\x65\x03\x04\x03\x13", "ML-DSA-87")),
+    // 2.16.840.1.101.3.4.4.1 to 3.
+    (Algorithm::MlKem512, plain(b"\x60\x86\x48\x01\x65\x03\x04\x04\x01", "ML-KEM-512")),
+    (Algorithm::MlKem768, plain(b"\x60\x86\x48\x01\x65\x03\x04\x04\x02", "ML-KEM-768")),
+    (Algorithm::MlKem1024, plain(b"\x60\x86\x48\x01\x65\x03\x04\x04\x03", "ML-KEM-1024")),
+    // 1.3.6.1.4.1.62253.25722 (draft-connolly-cfrg-xwing-kem).
+    (Algorithm::XWing, plain(b"\x2b\x06\x01\x04\x01\x83\xe6\x2d\x81\xc8\x7a", "X-Wing")),
+];
+
+/// 1.2.840.10045.2.1 with a named curve (RFC 5480).
+const fn curve(parameters: &'static [u8], jose: &'static str) -> Names {
+    Names { oid: b"\x2a\x86\x48\xce\x3d\x02\x01", parameters, jose }
+}
+
+const fn plain(oid: &'static [u8], jose: &'static str) -> Names {
+    Names { oid, parameters: b"", jose }
+}
+
+pub(super) fn names(algorithm: Algorithm) -> Option<Names> {
+    row(&NAMES, &algorithm)
+}
+
+/// The content of the `AlgorithmIdentifier` of a key.
+pub(crate) fn identifier(algorithm: Algorithm) -> Option<Vec<u8>> {
+    let Names { oid, parameters, .. } = names(algorithm)?;
+    Some([&der::element(der::OID, &[oid]), parameters].concat())
+}

@@ -1,0 +1,142 @@
+//! The forms in which keys come and go: raw bytes, seeds and PKCS#8 (RFC 5958).
+
+use std::ops::RangeInclusive;
+
+use terms::{Algorithm, Family, KeyFormat};
+use zeroize::Zeroizing;
+
+use super::ecdsa::{self, Curve};
+use super::{Key, identifier, mldsa, mlkem, rsa, secret};
+use crate::der::{self, OCTET_STRING, Reader, SEQUENCE};
+use crate::{CryptographicFailure, SecretBytes};
+
+const HMAC_BYTES: RangeInclusive<usize> = 16..=1024;
+/// The tag of a seed among the private keys of ML-DSA and ML-KEM.
+const SEED: u8 = der::primitive(0);
+
+impl Key {
+    /// Takes what a caller brings, and checks that it is one whole key of this algorithm: raw bytes,
+    /// a seed, or PKCS#8 DER. A post-quantum key without its seed is refused.
+    pub fn import(
+        algorithm: Algorithm,
+        material: &SecretBytes,
+    ) -> Result<Self, CryptographicFailure> {
+        let is_raw = if algorithm.family() == Family::Hmac {
+            HMAC_BYTES.contains(&material.len())
+        } else {
+            has_raw_form(algorithm) && material.len() == usize::from(algorithm.material().bytes)
+        };
+        material.expose(|material| {
+            if is_raw {
+                return Ok(Self::new(algorithm, secret(material)));
+            }
+            Self::from_pkcs8(algorithm, material).ok_or(CryptographicFailure)
+        })
+    }
+
+    /// `None` where the form does not exist: raw for RSA and the NIST and SEC curves, PKCS#8 for
+    /// symmetric keys. PKCS#8 is of version 1 and holds only the seed of a post-quantum key.
+    pub fn export(&self, format: KeyFormat) -> Option<SecretBytes> {
+        self.stored.expose(|stored| match format {
+            KeyFormat::Raw => has_raw_form(self.algorithm).then(|| secret(stored)),
+            KeyFormat::Pkcs8 => {
+                let private = match Packing::of(self.algorithm)? {
+                    Packing::Rsa | Packing::Bare => stored.to_vec().into(),
+                    Packing::Curve(_) => ecdsa::sec1(stored, Some(self.public().ok()?.raw())),
+                    Packing::Octets => der::element(OCTET_STRING, &[stored]).into(),
+                    Packing::Lattice => der::element(SEED, &[stored]).into(),
+                };
+                pkcs8(self.algorithm, &private).map(SecretBytes::from_zeroizing)
+            }
+        })
+    }
+
+    fn from_pkcs8(algorithm: Algorithm, pkcs8: &[u8]) -> Option<Self> {
+        let Pkcs8 { private, public } = Pkcs8::parse(algorithm, pkcs8)?;
+        let stored = match Packing::of(algorithm)? {
+            Packing::Rsa => rsa::is_sound(algorithm, private).then(|| secret(private))?,
+            Packing::Curve(curve) => curve.scalar_of_sec1(private)?,
+            Packing::Octets => secret(der::content(OCTET_STRING, private)?),
+            Packing::Lattice => secret(lattice_seed(algorithm, private)?),
+            Packing::Bare => secret(private),
+        };
+        let key = Self::new(algorithm, stored);
+        let ours = key.public().ok()?;
+        public.is_none_or(|theirs| theirs == ours.raw()).then_some(key)
+    }
+}
+
+fn has_raw_form(algorithm: Algorithm) -> bool {
+    !matches!(Packing::of(algorithm), Some(Packing::Rsa | Packing::Curve(_)))
+}
+
+/// What the `privateKey` of PKCS#8 holds.
+enum Packing {
+    /// `RSAPrivateKey` (RFC 8017).
+    Rsa,
+    /// `ECPrivateKey` (RFC 5915).
+    Curve(&'static Curve),
+    /// The seed in an octet string (RFC 8410).
+    Octets,
+    /// A choice of the seed, the expanded key, or both.
+    Lattice,
+    /// The seed itself.
+    Bare,
+}
+
+impl Packing {
+    fn of(algorithm: Algorithm) -> Option<Self> {
+        match algorithm.family() {
+            Family::Aead | Family::KeyWrap | Family::Hmac => None,
+            Family::Rsa => Some(Self::Rsa),
+            Family::Ecdsa | Family::Ecdh | Family::EdDsa => {
+                Some(Curve::of(algorithm).map_or(Self::Octets, Self::Curve))
+            }
+            Family::Kem if algorithm == Algorithm::XWing => Some(Self::Bare),
+            Family::Kem | Family::MlDsa => Some(Self::Lattice),
+        }
+    }
+}
+
+/// The seed alone, or beside an expanded key that must follow from it.
+fn lattice_seed(algorithm: Algorithm, private: &[u8]) -> Option<&[u8]> {
+    let Some(mut both) = Reader::of_sequence(private) else {
+        return der::content(SEED, private);
+    };
+    let (seed, theirs) = (both.take(OCTET_STRING)?, both.take(OCTET_STRING)?);
+    let ours = if algorithm.family() == Family::MlDsa {
+        mldsa::expanded(algorithm, seed)?
+    } else {
+        mlkem::expanded(algorithm, seed)?
+    };
+    (both.is_empty() && ours.expose(|ours| crate::digest::equal(ours, theirs))).then_some(seed)
+}
+
+pub(super) fn pkcs8(algorithm: Algorithm, private: &[u8]) -> Option<Zeroizing<Vec<u8>>> {
+    let identifier = der::sequence(&[&identifier(algorithm)?]);
+    let private = Zeroizing::new(der::element(OCTET_STRING, &[private]));
+    Some(der::sequence(&[&der::unsigned(&[0]), &identifier, &private]).into())
+}
+
+pub(super) struct Pkcs8<'a> {
+    pub(super) private: &'a [u8],
+    public: Option<&'a [u8]>,
+}
+
+impl<'a> Pkcs8<'a> {
+    pub(super) fn parse(algorithm: Algorithm, bytes: &'a [u8]) -> Option<Self> {
+        let mut reader = Reader::of_sequence(bytes)?;
+        let version = reader.unsigned()?;
+        if reader.take(SEQUENCE)? != identifier(algorithm)? {
+            return None;
+        }
+        let private = reader.take(OCTET_STRING)?;
+        let _attributes = reader.take(der::constructed(0));
+        let public = match (version, reader.take(der::primitive(1))) {
+            ([] | [1], None) => None,
+            ([1], Some([0, public @ ..])) => Some(public),
+            _ => return None,
+        };
+        reader.is_empty().then_some(Self { private, public })
+    }
+}

@@ -1,0 +1,65 @@
+//! ML-KEM (FIPS 203).
+//!
+//! `aws-lc-rs` can not make a key from a seed, so the crate `ml-kem` expands it. AWS-LC encapsulates
+//! and decapsulates.
+
+use aws_lc_rs::kem::{self, DecapsulationKey, EncapsulationKey};
+use ml_kem::{EncodedSizeUser, KemCore, MlKem512, MlKem768, MlKem1024};
+use terms::Algorithm;
+use zeroize::Zeroize;
+
+use super::{row, secret};
+use crate::SecretBytes;
+
+/// Gives the decapsulation key and the encapsulation key of a seed.
+type Expand = fn(&[u8]) -> Option<(SecretBytes, Vec<u8>)>;
+
+const PARAMETERS: [(Algorithm, (&kem::Algorithm, Expand)); 3] = [
+    (Algorithm::MlKem512, (&kem::ML_KEM_512, expand::<MlKem512>)),
+    (Algorithm::MlKem768, (&kem::ML_KEM_768, expand::<MlKem768>)),
+    (Algorithm::MlKem1024, (&kem::ML_KEM_1024, expand::<MlKem1024>)),
+];
+
+pub(super) struct Private {
+    key: DecapsulationKey,
+    public: Vec<u8>,
+}
+
+impl Private {
+    pub(super) fn new(algorithm: Algorithm, seed: &[u8]) -> Option<Self> {
+        let (parameters, expand) = row(&PARAMETERS, &algorithm)?;
+        let (private, public) = expand(seed)?;
+        let key = private.expose(|private| DecapsulationKey::new(parameters, private)).ok()?;
+        Some(Self { key, public })
+    }
+
+    pub(super) fn public(&self) -> &[u8] {
+        &self.public
+    }
+
+    pub(super) fn decapsulate(&self, ciphertext: &[u8]) -> Option<SecretBytes> {
+        Some(secret(self.key.decapsulate(ciphertext.into()).ok()?.as_ref()))
+    }
+}
+
+pub(super) fn encapsulate(algorithm: Algorithm, public: &[u8]) -> Option<(SecretBytes, Vec<u8>)> {
+    let (parameters, _) = row(&PARAMETERS, &algorithm)?;
+    let (ciphertext, shared) =
+        EncapsulationKey::new(parameters, public).ok()?.encapsulate().ok()?;
+    Some((secret(shared.as_ref()), ciphertext.as_ref().to_vec()))
+}
+
+/// The decapsulation key as FIPS 203 encodes it.
+pub(super) fn expanded(algorithm: Algorithm, seed: &[u8]) -> Option<SecretBytes> {
+    let (_, expand) = row(&PARAMETERS, &algorithm)?;
+    expand(seed).map(|(private, _)| private)
+}
+
+fn expand<K: KemCore>(seed: &[u8]) -> Option<(SecretBytes, Vec<u8>)> {
+    let (d, z) = seed.split_at_checked(32)?;
+    let (private, public) = K::generate_deterministic(d.try_into().ok()?, z.try_into().ok()?);
+    let mut encoded = private.as_bytes();
+    let private = secret(&encoded);
+    encoded.as_mut_slice().zeroize();
+    Some((private, public.as_bytes().to_vec()))
+}

@@ -1,0 +1,76 @@
+//! Wrapping foreign key material, in the forms that other systems read.
+
+use terms::{Algorithm, Scheme};
+
+use super::{Key, PublicKey, rsa, symmetric};
+use crate::{CryptoError, CryptographicFailure, SecretBytes, seal};
+
+const OPERATION: &str = "wrap with this scheme";
+/// Of the fresh AES key of `rsa-aes-kwp`.
+const AES_BYTES: usize = 32;
+
+impl Key {
+    /// Only HPKE looks at `info`.
+    pub fn wrap(
+        &self,
+        scheme: Scheme,
+        info: &[u8],
+        material: &SecretBytes,
+    ) -> Result<Vec<u8>, CryptoError> {
+        if !self.algorithm.wrapping_schemes().contains(&scheme) {
+            Err(CryptoError::Unsupported { algorithm: self.algorithm, operation: OPERATION })
+        } else if scheme == Scheme::AesKwp {
+            symmetric::wrap(&self.stored, material)
+        } else {
+            self.public()?.wrap(scheme, info, material)
+        }
+    }
+
+    pub fn unwrap(
+        &self,
+        scheme: Scheme,
+        info: &[u8],
+        wrapped: &[u8],
+    ) -> Result<SecretBytes, CryptographicFailure> {
+        if !self.algorithm.wrapping_schemes().contains(&scheme) {
+            Err(CryptographicFailure)
+        } else if scheme == Scheme::AesKwp {
+            symmetric::unwrap(&self.stored, wrapped).ok_or(CryptographicFailure)
+        } else if scheme == Scheme::HpkeX25519 {
+            seal::open(self, info, wrapped)
+        } else if scheme == Scheme::RsaAesKwp {
+            self.unwrap_rsa_aes(wrapped).ok_or(CryptographicFailure)
+        } else {
+            self.decrypt_oaep(scheme, wrapped)
+        }
+    }
+
+    fn unwrap_rsa_aes(&self, wrapped: &[u8]) -> Option<SecretBytes> {
+        let (block, wrapped) = wrapped.split_at_checked(self.algorithm.material().bytes.into())?;
+        let aes = self.decrypt_oaep(Scheme::RsaOaepSha256, block).ok()?;
+        symmetric::unwrap(Some(&aes).filter(|aes| aes.len() == AES_BYTES)?, wrapped)
+    }
+}
+
+impl PublicKey {
+    /// Wraps for the holder of the private key. Only HPKE looks at `info`.
+    pub fn wrap(
+        &self,
+        scheme: Scheme,
+        info: &[u8],
+        material: &SecretBytes,
+    ) -> Result<Vec<u8>, CryptoError> {
+        let oaep =
+            |secret: &[u8]| rsa::encrypt(self, Scheme::RsaOaepSha256, "the key material", secret);
+        if !self.algorithm.wrapping_schemes().contains(&scheme) {
+            Err(self.unsupported(OPERATION))
+        } else if self.algorithm == Algorithm::X25519 {
+            material.expose(|material| seal::seal(self.raw(), info, material))
+        } else if scheme == Scheme::RsaAesKwp {
+            let aes = SecretBytes::random(AES_BYTES)?;
+            Ok([aes.expose(oaep)?, symmetric::wrap(&aes, material)?].concat())
+        } else {
+            material.expose(oaep)
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! The key schedule of HPKE's base mode (RFC 9180, 5.1) with HKDF-SHA256 and AES-256-GCM, for one
+//! message without additional data.
+//!
+//! The crate `hpke` has no ML-KEM-512, and would not use AWS-LC for the other sizes.
+
+use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
+use hkdf::Hkdf;
+use sha2::Sha256;
+use zeroize::Zeroizing;
+
+use crate::suite::TAG;
+use crate::{CryptoError, CryptographicFailure, SecretBytes};
+
+const VERSION: &[u8] = b"HPKE-v1";
+const MODE_BASE: u8 = 0;
+const KDF_ID: [u8; 2] = [0, 1];
+const AEAD_ID: [u8; 2] = [0, 2];
+
+/// Gives `ciphertext | tag 16`.
+pub(super) fn seal(
+    kem: u16,
+    shared: &SecretBytes,
+    info: &[u8],
+    plaintext: &[u8],
+) -> Result<Vec<u8>, CryptoError> {
+    let (key, nonce) = schedule(kem, shared, info);
+    let mut sealed = Vec::with_capacity(plaintext.len() + TAG);
+    sealed.extend_from_slice(plaintext);
+    key.seal_in_place_append_tag(nonce, Aad::empty(), &mut sealed)
+        .map_err(|_| CryptoError::Library("seal"))?;
+    Ok(sealed)
+}
+
+pub(super) fn open(
+    kem: u16,
+    shared: &SecretBytes,
+    info: &[u8],
+    sealed: &[u8],
+) -> Result<SecretBytes, CryptographicFailure> {
+    let (ciphertext, tag) = sealed.split_last_chunk::<TAG>().ok_or(CryptographicFailure)?;
+    let (key, nonce) = schedule(kem, shared, info);
+    SecretBytes::fill(ciphertext.len(), |plaintext| {
+        key.open_separate_gather(nonce, Aad::empty(), ciphertext, tag, plaintext)
+            .map_err(|_| CryptographicFailure)
+    })
+}
+
+fn schedule(kem: u16, shared: &SecretBytes, info: &[u8]) -> (LessSafeKey, Nonce) {
+    let suite = [b"HPKE".as_slice(), &kem.to_be_bytes(), &KDF_ID, &AEAD_ID].concat();
+    let extract = |salt: &[u8], label: &[u8], input: &[u8]| {
+        Hkdf::<Sha256>::extract(Some(salt), &[VERSION, &suite, label, input].concat())
+    };
+    let (psk_id_hash, _) = extract(b"", b"psk_id_hash", b"");
+    let (info_hash, _) = extract(b"", b"info_hash", info);
+    let (_, secret) = shared.expose(|shared| extract(shared, b"secret", b""));
+    let expand = |label: &[u8], output: &mut [u8]| {
+        let length = u16::try_from(output.len()).expect("a key or a nonce").to_be_bytes();
+        let info: [&[u8]; 7] =
+            [&length, VERSION, &suite, label, &[MODE_BASE], &psk_id_hash, &info_hash];
+        secret.expand_multi_info(&info, output).expect("one block of HKDF is enough");
+    };
+    let (mut key, mut nonce) = (Zeroizing::new([0; 32]), [0; 12]);
+    expand(b"key", &mut *key);
+    expand(b"base_nonce", &mut nonce);
+    let key = UnboundKey::new(&AES_256_GCM, &*key).expect("the key has 32 bytes");
+    (LessSafeKey::new(key), Nonce::assume_unique_for_key(nonce))
+}

@@ -1,0 +1,174 @@
+//! Certificate requests (RFC 2986), self-signed certificates (RFC 5280), and chains that callers bring.
+//!
+//! Nothing here judges trust: the signatures, order and dates of a chain are not checked.
+
+mod alternative;
+mod chain;
+mod subject;
+
+use std::ops::Range;
+
+use terms::{Algorithm, Encoding, Family, Scheme};
+use x509_parser::time::ASN1Time;
+
+pub use self::chain::Chain;
+pub use self::subject::Subject;
+use crate::der::{self, constructed, element, sequence};
+use crate::key::{Key, Signed, identifier};
+use crate::{CryptoError, pem};
+
+const CERTIFICATE: &str = "CERTIFICATE";
+const TRUE: &[u8] = &[der::BOOLEAN, 1, 0xff];
+
+/// 1.2.840.113549.1.9.14
+const EXTENSION_REQUEST: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x09\x0e";
+// Extensions, under 2.5.29.
+const SUBJECT_KEY_IDENTIFIER: &[u8] = b"\x55\x1d\x0e";
+const KEY_USAGE: &[u8] = b"\x55\x1d\x0f";
+const SUBJECT_ALTERNATIVE_NAME: &[u8] = b"\x55\x1d\x11";
+const BASIC_CONSTRAINTS: &[u8] = b"\x55\x1d\x13";
+
+/// The content of the `AlgorithmIdentifier` of a signature (RFC 4055, RFC 5758). Ed25519 and ML-DSA use
+/// that of their keys.
+const SIGNATURES: [(Scheme, &[u8]); 4] = [
+    (Scheme::RsaPkcs1Sha256, b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0b\x05\x00"),
+    (Scheme::EcdsaSha256, b"\x06\x08\x2a\x86\x48\xce\x3d\x04\x03\x02"),
+    (Scheme::EcdsaSha384, b"\x06\x08\x2a\x86\x48\xce\x3d\x04\x03\x03"),
+    (Scheme::EcdsaSha512, b"\x06\x08\x2a\x86\x48\xce\x3d\x04\x03\x04"),
+];
+
+/// What is wrong with a name or a chain. Callers read it. Places count from 1.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum X509Error {
+    #[error("{what} has {got} {unit}, at most {max} are allowed")]
+    TooLong { what: &'static str, unit: &'static str, got: usize, max: usize },
+    #[error("part {0} of the subject is not TYPE=value; a subject looks like CN=name,O=company")]
+    NoAttribute(usize),
+    #[error(
+        "the subject has the unknown type {0:?}; known are CN, O, OU, C, ST, L, DC, emailAddress and serialNumber"
+    )]
+    UnknownAttribute(String),
+    #[error("{attribute} in the subject {rule}")]
+    Attribute { attribute: &'static str, rule: &'static str },
+    #[error("alternative name {place} {rule}")]
+    AlternativeName { place: usize, rule: &'static str },
+    #[error("there is no certificate; expected PEM that begins with -----BEGIN CERTIFICATE-----")]
+    NoCertificate,
+    #[error("PEM block {place} is labelled {label:?}; only certificates are accepted")]
+    OtherBlock { place: usize, label: String },
+    #[error("PEM block {0} is cut off or is not base64")]
+    Pem(usize),
+    #[error("certificate {0} is not an X.509 certificate in DER")]
+    Certificate(usize),
+}
+
+/// A certificate request in PEM.
+pub fn csr(key: &Key, subject: &Subject) -> Result<String, CryptoError> {
+    let signer = Signer::of(key)?;
+    let requested = alternative_names(subject).map(|names| {
+        let extensions = element(der::SET, &[&sequence(&[&names])]);
+        sequence(&[&element(der::OID, &[EXTENSION_REQUEST]), &extensions])
+    });
+    let request = sequence(&[
+        &der::unsigned(&[0]),
+        &subject.name,
+        &key.public()?.spki(),
+        &element(constructed(0), &[&requested.unwrap_or_default()]),
+    ]);
+    Ok(pem::encode("CERTIFICATE REQUEST", &signer.sign(&request)?))
+}
+
+/// A certificate in PEM, with a random serial number. The ends of `valid` are seconds since 1970, and
+/// become `notBefore` and `notAfter`.
+pub fn self_signed(
+    key: &Key,
+    subject: &Subject,
+    valid: Range<u64>,
+    is_ca: bool,
+) -> Result<String, CryptoError> {
+    let (signer, public) = (Signer::of(key)?, key.public()?);
+    let (from, until) = time(valid.start)
+        .zip(time(valid.end))
+        .filter(|_| !valid.is_empty())
+        .ok_or(CryptoError::Malformed("a validity that is empty or ends after the year 9999"))?;
+    let mut serial = [0; 16];
+    crate::random(&mut serial)?;
+
+    // digitalSignature, and for a CA keyCertSign and cRLSign. The first byte counts unused bits.
+    let (constraints, usage) = if is_ca { (TRUE, [1, 0x86]) } else { (&[][..], [7, 0x80]) };
+    // RFC 7093, 2, method 1.
+    let key_id = element(der::OCTET_STRING, &[&crate::sha256(public.raw())[..20]]);
+    let extensions = sequence(&[
+        &extension(BASIC_CONSTRAINTS, TRUE, &sequence(&[constraints])),
+        &extension(KEY_USAGE, TRUE, &element(der::BIT_STRING, &[&usage])),
+        &extension(SUBJECT_KEY_IDENTIFIER, &[], &key_id),
+        &alternative_names(subject).unwrap_or_default(),
+    ]);
+    let certificate = sequence(&[
+        &element(constructed(0), &[&der::unsigned(&[2])]),
+        &der::unsigned(&serial),
+        &signer.identifier,
+        &subject.name,
+        &sequence(&[&from, &until]),
+        &subject.name,
+        &public.spki(),
+        &element(constructed(3), &[&extensions]),
+    ]);
+    Ok(pem::encode(CERTIFICATE, &signer.sign(&certificate)?))
+}
+
+struct Signer<'a> {
+    key: &'a Key,
+    scheme: Scheme,
+    identifier: Vec<u8>,
+}
+
+impl<'a> Signer<'a> {
+    fn of(key: &'a Key) -> Result<Self, CryptoError> {
+        let algorithm = key.algorithm();
+        let unsupported = CryptoError::Unsupported { algorithm, operation: "sign" };
+        let (scheme, content) = signature_of(algorithm).ok_or(unsupported)?;
+        Ok(Self { key, scheme, identifier: sequence(&[&content]) })
+    }
+
+    fn sign(&self, signed: &[u8]) -> Result<Vec<u8>, CryptoError> {
+        let signature = self.key.sign(self.scheme, Signed::Message(signed), &[], Encoding::Der)?;
+        Ok(sequence(&[signed, &self.identifier, &der::bit_string(&signature)]))
+    }
+}
+
+fn signature_of(algorithm: Algorithm) -> Option<(Scheme, Vec<u8>)> {
+    // More verifiers of certificates know PKCS#1 v1.5 than PSS.
+    let scheme = if algorithm.family() == Family::Rsa {
+        Scheme::RsaPkcs1Sha256
+    } else {
+        *algorithm.signing_schemes().first()?
+    };
+    match SIGNATURES.iter().find(|(known, _)| *known == scheme) {
+        Some((_, content)) => Some((scheme, content.to_vec())),
+        None => Some((scheme, identifier(algorithm)?)),
+    }
+}
+
+fn alternative_names(subject: &Subject) -> Option<Vec<u8>> {
+    let names = Some(&subject.alternatives).filter(|names| !names.is_empty())?;
+    Some(extension(SUBJECT_ALTERNATIVE_NAME, &[], &sequence(&[names])))
+}
+
+/// DER leaves out a `critical` that is false.
+fn extension(oid: &[u8], critical: &[u8], value: &[u8]) -> Vec<u8> {
+    sequence(&[&element(der::OID, &[oid]), critical, &element(der::OCTET_STRING, &[value])])
+}
+
+/// Years before 2050 have two digits (RFC 5280, 4.1.2.5).
+fn time(seconds: u64) -> Option<Vec<u8>> {
+    let at = ASN1Time::from_timestamp(seconds.try_into().ok()?).ok()?.to_datetime();
+    let (year, month, day) = (at.year(), u8::from(at.month()), at.day());
+    let (hour, minute, second) = at.to_hms();
+    let text = format!("{year}{month:02}{day:02}{hour:02}{minute:02}{second:02}Z").into_bytes();
+    match year {
+        ..2050 => Some(element(der::UTC_TIME, &[&text[2..]])),
+        2050..=9999 => Some(element(der::GENERALIZED_TIME, &[&text])),
+        _ => None,
+    }
+}

@@ -1,0 +1,173 @@
+//! Distinguished names, from and to their text (RFC 4514). The text begins with the last part of the
+//! DER: `CN=a,O=b` is `a` within `b`.
+
+use x509_parser::x509::{AttributeTypeAndValue, X509Name};
+
+use super::{X509Error, alternative};
+use crate::der::{self, IA5_STRING, PRINTABLE_STRING, UTF8_STRING};
+
+const NAME_BYTES_MAX: usize = 1024;
+/// These need a backslash wherever they stand.
+const SPECIAL: &str = "\"+,;<>\\";
+
+struct Attribute {
+    name: &'static str,
+    oid: &'static [u8],
+    tag: u8,
+    /// RFC 5280, appendix A; for DC, a label of the DNS.
+    characters_max: usize,
+}
+
+#[rustfmt::skip]
+const ATTRIBUTES: [Attribute; 9] = [
+    Attribute { name: "CN", oid: b"\x55\x04\x03", tag: UTF8_STRING, characters_max: 64 },
+    Attribute { name: "O", oid: b"\x55\x04\x0a", tag: UTF8_STRING, characters_max: 64 },
+    Attribute { name: "OU", oid: b"\x55\x04\x0b", tag: UTF8_STRING, characters_max: 64 },
+    Attribute { name: "C", oid: b"\x55\x04\x06", tag: PRINTABLE_STRING, characters_max: 2 },
+    Attribute { name: "ST", oid: b"\x55\x04\x08", tag: UTF8_STRING, characters_max: 128 },
+    Attribute { name: "L", oid: b"\x55\x04\x07", tag: UTF8_STRING, characters_max: 128 },
+    Attribute { name: "DC", oid: b"\x09\x92\x26\x89\x93\xf2\x2c\x64\x01\x19", tag: IA5_STRING, characters_max: 63 },
+    Attribute { name: "emailAddress", oid: b"\x2a\x86\x48\x86\xf7\x0d\x01\x09\x01", tag: IA5_STRING, characters_max: 255 },
+    Attribute { name: "serialNumber", oid: b"\x55\x04\x05", tag: PRINTABLE_STRING, characters_max: 64 },
+];
+
+/// Whom a request or a certificate is for.
+#[derive(Clone, Debug)]
+pub struct Subject {
+    /// A `Name` in DER.
+    pub(super) name: Vec<u8>,
+    /// `GeneralName`s in DER, one after another.
+    pub(super) alternatives: Vec<u8>,
+}
+
+impl Subject {
+    /// Takes a name like `CN=a,O=b`, and alternative names that begin with `dns:`, `ip:`, `uri:` or
+    /// `email:`. Blanks around types and values are dropped unless they are escaped.
+    pub fn parse(name: &str, san: &[String]) -> Result<Self, X509Error> {
+        if name.len() > NAME_BYTES_MAX {
+            let (got, max) = (name.len(), NAME_BYTES_MAX);
+            return Err(X509Error::TooLong { what: "the subject", unit: "bytes", got, max });
+        }
+        let mut escaped = false;
+        let is_separator = |character| {
+            let separates = character == ',' && !escaped;
+            escaped = character == '\\' && !escaped;
+            separates
+        };
+        let parts = name.split(is_separator).zip(1..).map(|(part, place)| encode(part, place));
+        let mut parts = parts.collect::<Result<Vec<_>, _>>()?;
+        parts.reverse();
+        Ok(Self {
+            name: der::sequence(&[&parts.concat()]),
+            alternatives: alternative::encode(san)?,
+        })
+    }
+}
+
+/// One `RelativeDistinguishedName`.
+fn encode(part: &str, place: usize) -> Result<Vec<u8>, X509Error> {
+    let (name, value) = part.split_once('=').ok_or(X509Error::NoAttribute(place))?;
+    let name = name.trim();
+    let attribute = ATTRIBUTES
+        .iter()
+        .find(|attribute| attribute.name.eq_ignore_ascii_case(name))
+        .ok_or_else(|| X509Error::UnknownAttribute(name.chars().take(32).collect()))?;
+    let value = attribute.unescape(value.trim_start_matches(' '))?;
+    attribute.check(&value)?;
+    let value = der::element(attribute.tag, &[value.as_bytes()]);
+    let pair = der::sequence(&[&der::element(der::OID, &[attribute.oid]), &value]);
+    Ok(der::element(der::SET, &[&pair]))
+}
+
+impl Attribute {
+    fn unescape(&self, text: &str) -> Result<String, X509Error> {
+        if text.starts_with('#') {
+            return Err(self.breaks("begins with #, which needs a backslash before it"));
+        }
+        let is_special = |byte: &u8| SPECIAL.as_bytes().contains(byte);
+        let (mut rest, mut value) = (text.as_bytes(), Vec::new());
+        while rest.iter().any(|byte| *byte != b' ') {
+            let (byte, length) = match rest {
+                [b'\\', byte, ..] if is_special(byte) || b" #=".contains(byte) => (*byte, 2),
+                [b'\\', digits @ ..] => {
+                    let byte = digits.get(..2).and_then(|digits| hex::decode(digits).ok());
+                    let rule =
+                        "has a backslash before neither a special character nor two hex digits";
+                    (byte.ok_or(self.breaks(rule))?[0], 3)
+                }
+                [byte, ..] if !is_special(byte) => (*byte, 1),
+                _ => return Err(self.breaks("has one of \" + ; < > without a backslash before it")),
+            };
+            value.push(byte);
+            rest = &rest[length..];
+        }
+        String::from_utf8(value).map_err(|_| self.breaks("has escapes that are not UTF-8"))
+    }
+
+    fn check(&self, value: &str) -> Result<(), X509Error> {
+        let is_printable =
+            |byte: u8| byte.is_ascii_alphanumeric() || b" '()+,-./:=?".contains(&byte);
+        let is_country = value.len() == 2 && value.bytes().all(|byte| byte.is_ascii_uppercase());
+        let (got, max) = (value.chars().count(), self.characters_max);
+        if value.is_empty() {
+            Err(self.breaks("is empty"))
+        } else if self.name == "C" && !is_country {
+            Err(self.breaks("must be two capital letters, such as DE"))
+        } else if got > max {
+            Err(X509Error::TooLong { what: self.name, unit: "characters", got, max })
+        } else if value.contains(char::is_control) {
+            Err(self.breaks("has a control character"))
+        } else if self.tag == IA5_STRING && !value.is_ascii() {
+            Err(self.breaks("must be ASCII"))
+        } else if self.tag == PRINTABLE_STRING && !value.bytes().all(is_printable) {
+            Err(self
+                .breaks("may have only ASCII letters, digits, blanks and ' ( ) + , - . / : = ?"))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn breaks(&self, rule: &'static str) -> X509Error {
+        X509Error::Attribute { attribute: self.name, rule }
+    }
+}
+
+/// The text of any name, in one line.
+pub(super) fn text(name: &X509Name<'_>) -> String {
+    let parts = name.iter().map(|part| part.iter().map(pair_text).collect::<Vec<_>>().join("+"));
+    let mut parts: Vec<_> = parts.collect();
+    parts.reverse();
+    parts.join(",")
+}
+
+fn pair_text(pair: &AttributeTypeAndValue<'_>) -> String {
+    let known = ATTRIBUTES.iter().find(|known| known.oid == pair.attr_type().as_bytes());
+    let name = known.map_or_else(|| pair.attr_type().to_id_string(), |known| known.name.to_owned());
+    let value = pair.as_str().map(escape).unwrap_or_else(|_| {
+        let any = pair.attr_value();
+        let tag = any.header.raw_tag().and_then(<[u8]>::first).copied().unwrap_or_default();
+        format!("#{}", hex::encode(der::element(tag, &[any.data])))
+    });
+    format!("{name}={value}")
+}
+
+fn escape(value: &str) -> String {
+    let mut text = String::new();
+    for (at, character) in value.char_indices() {
+        // Marks of direction could make a name read as another.
+        let is_mark = matches!(character, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+        if character.is_control() || is_mark {
+            for byte in character.to_string().bytes() {
+                text.push('\\');
+                text.push_str(&hex::encode([byte]));
+            }
+            continue;
+        }
+        let is_outer_blank = character == ' ' && (at == 0 || at + 1 == value.len());
+        if SPECIAL.contains(character) || is_outer_blank || (character == '#' && at == 0) {
+            text.push('\\');
+        }
+        text.push(character);
+    }
+    text
+}
