@@ -13,6 +13,8 @@ mod mlkem;
 mod public;
 mod rsa;
 mod symmetric;
+#[cfg(test)]
+pub(crate) mod tests;
 mod wrap;
 mod xwing;
 

@@ -5,6 +5,8 @@
 mod alternative;
 mod chain;
 mod subject;
+#[cfg(test)]
+mod tests;
 
 use std::ops::Range;
 

@@ -65,3 +65,35 @@ fn schedule(kem: u16, shared: &SecretBytes, info: &[u8]) -> (LessSafeKey, Nonce)
     let key = UnboundKey::new(&AES_256_GCM, &*key).expect("the key has 32 bytes");
     (LessSafeKey::new(key), Nonce::assume_unique_for_key(nonce))
 }
+
+#[cfg(test)]
+mod tests {
+    use hpke::kem::X25519HkdfSha256;
+    use hpke::{Deserializable, Kem, Serializable};
+
+    use super::*;
+    use crate::key::tests::{bytes, unhex};
+    use crate::seal::Recipient;
+
+    /// From the vectors of RFC 9180: mode 0, KEM 0x20, KDF 1, AEAD 2.
+    #[test]
+    fn the_known_answer_of_rfc_9180_holds() {
+        let shared = unhex("3101c54c3a4f87439eaac080699ed9bbcc726ffe44e860c0424ccb7e3e2ead7b");
+        let (key, nonce) = schedule(0x20, &bytes(&shared), b"Ode on a Grecian Urn");
+        let mut message = b"Beauty is truth, truth beauty".to_vec();
+        key.seal_in_place_append_tag(nonce, Aad::from(b"Count-0"), &mut message).unwrap();
+        let expected = "e5d84cd531cfb583096e7cfa9641bd3079cf3a91cda813c52deb5f512be99319\
+            80a41de125a925cdad859d5b7a";
+        assert_eq!(hex::encode(message), expected);
+    }
+
+    #[test]
+    fn the_crate_hpke_opens_what_this_schedule_sealed() {
+        let recipient = Recipient::generate().unwrap();
+        let public = Deserializable::from_bytes(&recipient.public()).unwrap();
+        let (shared, encapsulated) = X25519HkdfSha256::encap(&public, None).unwrap();
+        let sealed = seal(X25519HkdfSha256::KEM_ID, &bytes(&shared.0), b"info", b"secret").unwrap();
+        let opened = recipient.open(b"info", &[&encapsulated.to_bytes()[..], &sealed].concat());
+        opened.unwrap().expose(|bytes| assert_eq!(bytes, b"secret"));
+    }
+}

@@ -143,12 +143,12 @@ pub(super) fn text(name: &X509Name<'_>) -> String {
 fn pair_text(pair: &AttributeTypeAndValue<'_>) -> String {
     let known = ATTRIBUTES.iter().find(|known| known.oid == pair.attr_type().as_bytes());
     let name = known.map_or_else(|| pair.attr_type().to_id_string(), |known| known.name.to_owned());
-    let value = pair.as_str().map(escape).unwrap_or_else(|_| {
-        let any = pair.attr_value();
-        let tag = any.header.raw_tag().and_then(<[u8]>::first).copied().unwrap_or_default();
-        format!("#{}", hex::encode(der::element(tag, &[any.data])))
-    });
-    format!("{name}={value}")
+    if let Ok(value) = pair.as_str() {
+        return format!("{name}={}", escape(value));
+    }
+    let value = pair.attr_value();
+    let tag = value.header.raw_tag().and_then(<[u8]>::first).copied().unwrap_or_default();
+    format!("{name}=#{}", hex::encode(der::element(tag, &[value.data])))
 }
 
 fn escape(value: &str) -> String {

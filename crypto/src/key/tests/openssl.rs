@@ -1,0 +1,124 @@
+//! Both ways with the command `openssl`, for what version 3.0 knows.
+
+use std::fmt;
+
+use tempfile::NamedTempFile;
+use terms::{Algorithm, Encoding, Family, KeyFormat, Scheme};
+
+use super::{bytes, key, keys, openssl, plain};
+use crate::key::{Key, Signed};
+
+pub(crate) fn known_to_openssl() -> impl Iterator<Item = (Algorithm, &'static Key)> {
+    keys().filter(|(algorithm, _)| {
+        matches!(algorithm.family(), Family::Rsa | Family::Ecdsa | Family::EdDsa | Family::Ecdh)
+    })
+}
+
+/// Shown as its path.
+pub(crate) struct File(NamedTempFile);
+
+impl File {
+    pub(crate) fn of(content: impl AsRef<[u8]>) -> Self {
+        let file = NamedTempFile::new().unwrap();
+        std::fs::write(&file, content).unwrap();
+        Self(file)
+    }
+
+    fn private(key: &Key) -> Self {
+        Self::of(crate::pem::encode("PRIVATE KEY", &plain(&key.export(KeyFormat::Pkcs8).unwrap())))
+    }
+}
+
+impl fmt::Display for File {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.path().display().fmt(f)
+    }
+}
+
+/// The name of the hash of a scheme, as OpenSSL writes it.
+fn hash(scheme: Scheme) -> &'static str {
+    scheme.as_str().rsplit('-').next().unwrap()
+}
+
+#[test]
+fn openssl_reads_our_keys_and_we_read_its() {
+    for (algorithm, key) in known_to_openssl() {
+        let private = File::private(key);
+        let public = openssl(&format!("pkey -in {private} -pubout"), b"");
+        assert_eq!(String::from_utf8(public).unwrap(), key.public().unwrap().pem(), "{algorithm}");
+    }
+    for (algorithm, options) in [
+        (Algorithm::Rsa2048, "RSA -pkeyopt rsa_keygen_bits:2048"),
+        (Algorithm::EcdsaP256, "EC -pkeyopt ec_paramgen_curve:P-256"),
+        (Algorithm::EcdhP384, "EC -pkeyopt ec_paramgen_curve:P-384"),
+        (Algorithm::EcdsaP521, "EC -pkeyopt ec_paramgen_curve:P-521"),
+        (Algorithm::EcdsaSecp256k1, "EC -pkeyopt ec_paramgen_curve:secp256k1"),
+        (Algorithm::Ed25519, "ED25519"),
+        (Algorithm::X25519, "X25519"),
+    ] {
+        let private = openssl(&format!("genpkey -algorithm {options}"), b"");
+        let pkcs8 = openssl("pkcs8 -topk8 -nocrypt -outform DER", &private);
+        let public = Key::import(algorithm, &bytes(&pkcs8)).unwrap().public().unwrap();
+        assert_eq!(public.spki(), openssl("pkey -pubout -outform DER", &private), "{algorithm}");
+    }
+}
+
+#[test]
+fn openssl_verifies_our_signatures_and_we_verify_its() {
+    let (message, signed) = (File::of("message"), Signed::Message(b"message"));
+    let mut schemes = 0;
+    for (algorithm, key) in known_to_openssl() {
+        let private = File::private(key);
+        for &scheme in algorithm.signing_schemes() {
+            let options = match scheme.as_str() {
+                "ed25519ph" => continue,
+                "ed25519" => String::new(),
+                name if name.contains("pss") => format!(
+                    "-digest {} -pkeyopt rsa_padding_mode:pss -pkeyopt rsa_pss_saltlen:digest",
+                    hash(scheme)
+                ),
+                _ => format!("-digest {}", hash(scheme)),
+            };
+            let command = format!("pkeyutl -inkey {private} -rawin -in {message} {options}");
+            let ours = File::of(key.sign(scheme, signed, b"", Encoding::Der).unwrap());
+            openssl(&format!("{command} -verify -sigfile {ours}"), b"");
+            let theirs = openssl(&format!("{command} -sign"), b"");
+            let public = key.public().unwrap();
+            assert!(
+                public.verify(scheme, signed, b"", Encoding::Der, &theirs),
+                "{algorithm} {scheme}"
+            );
+            schemes += 1;
+        }
+    }
+    assert_eq!(schemes, 3 * 6 + 4 * 3 + 1);
+}
+
+fn oaep(key: &Key, scheme: Scheme, direction: &str, input: &[u8]) -> Vec<u8> {
+    let (private, hash) = (File::private(key), hash(scheme));
+    let options = format!("-pkeyopt rsa_padding_mode:oaep -pkeyopt rsa_oaep_md:{hash}");
+    openssl(&format!("pkeyutl {direction} -inkey {private} {options}"), input)
+}
+
+#[test]
+fn openssl_decrypts_our_oaep_and_we_decrypt_its() {
+    let key = key(Algorithm::Rsa2048);
+    for &scheme in Algorithm::Rsa2048.encryption_schemes() {
+        let ours = key.public().unwrap().encrypt_oaep(scheme, b"plain").unwrap();
+        assert_eq!(oaep(key, scheme, "-decrypt", &ours), b"plain");
+        let theirs = oaep(key, scheme, "-encrypt", b"plain");
+        assert_eq!(plain(&key.decrypt_oaep(scheme, &theirs).unwrap()), b"plain");
+    }
+}
+
+#[test]
+fn rsa_aes_kwp_is_an_oaep_block_and_then_rfc_5649() {
+    let (key, material) = (key(Algorithm::Rsa2048), [7; 100]);
+    let ours = key.wrap(Scheme::RsaAesKwp, b"", &bytes(&material)).unwrap();
+    let aes = oaep(key, Scheme::RsaOaepSha256, "-decrypt", &ours[..256]);
+    let wrap = format!("enc -id-aes256-wrap-pad -iv A65959A6 -K {}", hex::encode(&aes));
+    let wrapped = openssl(&wrap, &material);
+    assert_eq!(wrapped, ours[256..]);
+    let theirs = [oaep(key, Scheme::RsaOaepSha256, "-encrypt", &aes), wrapped].concat();
+    assert_eq!(plain(&key.unwrap(Scheme::RsaAesKwp, b"", &theirs).unwrap()), material);
+}

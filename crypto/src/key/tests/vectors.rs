@@ -1,0 +1,91 @@
+//! Project Wycheproof, through the functions that the service calls.
+//!
+//! Vectors with parameters that no scheme has (other nonce lengths, salts, labels) are left out. Each
+//! test says how many it accepted and refused, so that a filter can not quietly leave out all.
+
+mod agreement;
+mod lattice;
+mod rsa;
+mod signatures;
+mod symmetric;
+
+use std::fmt::Debug;
+
+use terms::{Encoding, Scheme};
+use wycheproof::TestResult;
+
+use crate::digest::hash;
+use crate::key::{PublicKey, Signed};
+
+/// What becomes of the vectors that Wycheproof calls acceptable. The first flag that matches decides.
+const ACCEPTABLE: [(&str, Verdict, &str); 7] = [
+    ("ZeroSharedSecret", Verdict::Refuse, "a peer could force the secret (RFC 7748, 6.1)"),
+    ("Twist", Verdict::Accept, "X25519 is defined and safe on the twist (RFC 7748, 7)"),
+    ("NonCanonicalPublic", Verdict::Accept, "RFC 7748, 5 demands it"),
+    ("CompressedPoint", Verdict::Accept, "it is the same point, and is checked like any"),
+    ("UnnamedCurve", Verdict::Refuse, "RFC 5480 allows only named curves"),
+    ("InvalidAsn", Verdict::Refuse, "only DER is read"),
+    ("MissingNull", Verdict::Refuse, "a digest has one encoding (RFC 8017, 9.2)"),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Verdict {
+    Accept,
+    Refuse,
+}
+
+/// How many vectors were accepted, and how many refused.
+#[derive(Debug, Default, PartialEq)]
+struct Tally(usize, usize);
+
+impl Tally {
+    /// `ours` is `None` where we refused. `vector` names it in a failure.
+    fn judge<T: Debug + PartialEq>(
+        &mut self,
+        (vector, result, flags): (String, TestResult, &[impl Debug]),
+        ours: Option<T>,
+        expected: T,
+    ) {
+        let flags: Vec<_> = flags.iter().map(|flag| format!("{flag:?}")).collect();
+        let (verdict, reason) = match result {
+            TestResult::Valid => (Verdict::Accept, "valid"),
+            TestResult::Invalid => (Verdict::Refuse, "invalid"),
+            TestResult::Acceptable => ACCEPTABLE
+                .iter()
+                .find(|(flag, ..)| flags.iter().any(|has| has == flag))
+                .map_or_else(|| panic!("{vector}: {flags:?} is undecided"), |row| (row.1, row.2)),
+        };
+        let expected = (verdict == Verdict::Accept).then_some(expected);
+        assert_eq!(ours, expected, "{vector} {flags:?}: {reason}");
+        *ours.map_or(&mut self.1, |_| &mut self.0) += 1;
+    }
+}
+
+/// Every file has its own type of test, with these fields.
+macro_rules! vector {
+    ($file:expr, $test:expr) => {
+        (format!("{:?} {}", $file, $test.tc_id), $test.result, &$test.flags[..])
+    };
+}
+use vector;
+
+/// Verifies by the message, and by its digest, which has to give the same answer.
+fn verify(
+    public: &PublicKey,
+    (scheme, encoding): (Scheme, Encoding),
+    message: &[u8],
+    signature: &[u8],
+) -> Option<()> {
+    let is_valid = public.verify(scheme, Signed::Message(message), b"", encoding, signature);
+    if let Some(digest) = scheme.digest().map(|function| hash(function, message)) {
+        assert_eq!(
+            public.verify(scheme, Signed::Digest(&digest), b"", encoding, signature),
+            is_valid
+        );
+    }
+    is_valid.then_some(())
+}
+
+fn base64url(bytes: &[u8]) -> String {
+    base64::Engine::encode(&base64::engine::general_purpose::URL_SAFE_NO_PAD, bytes)
+}

@@ -1,0 +1,226 @@
+use proptest::prelude::*;
+use terms::{Algorithm, Encoding, Family, Scheme};
+use x509_parser::parse_x509_certificate;
+
+use super::*;
+use crate::key::tests::{Damage, File, key, keys, known_to_openssl, openssl};
+
+const NAME: &str = r"CN=Müller\, Söhne,OU=a\+b,O=Example,L=Köln,ST=NRW,C=DE,DC=example,emailAddress=me@example.com,serialNumber=42";
+/// From 2020 to 2060.
+const VALID: Range<u64> = 1_577_836_800..2_840_140_800;
+
+fn subject() -> Subject {
+    let san = [
+        "dns:*.example.com",
+        "ip:192.0.2.1",
+        "IP:2001:db8::1",
+        "uri:spiffe://a/b",
+        "email:me@example.com",
+    ];
+    Subject::parse(NAME, &san.map(String::from)).unwrap()
+}
+
+fn certificate(name: &str) -> String {
+    self_signed(key(Algorithm::Ed25519), &Subject::parse(name, &[]).unwrap(), VALID, false).unwrap()
+}
+
+fn shown(words: &str, pem: &str) -> String {
+    String::from_utf8(openssl(words, pem.as_bytes())).unwrap()
+}
+
+#[test]
+fn openssl_verifies_requests_and_certificates_and_reads_what_was_asked_for() {
+    let names = "DNS:*.example.com, IP Address:192.0.2.1, IP Address:2001:DB8:0:0:0:0:0:1, \
+        URI:spiffe://a/b, email:me@example.com";
+    let show = "-noout -text -pubkey -nameopt RFC2253,-esc_msb";
+    for (algorithm, key) in
+        known_to_openssl().filter(|(algorithm, _)| algorithm.family() != Family::Ecdh)
+    {
+        let request = csr(key, &subject()).unwrap();
+        // Version 3.0 of `req -verify` succeeds whatever it finds. `x509 -req` does not.
+        let issuer = File::of(openssl("genpkey -algorithm ED25519", b""));
+        shown(&format!("x509 -req -signkey {issuer}"), &request);
+        let certificate = self_signed(key, &subject(), VALID, true).unwrap();
+        let trusted = File::of(&certificate);
+        shown(&format!("verify -x509_strict -check_ss_sig -CAfile {trusted}"), &certificate);
+
+        let certificate = shown(&format!("x509 {show}"), &certificate);
+        for text in [&shown(&format!("req {show}"), &request), &certificate] {
+            for expected in [&format!("Subject: {NAME}\n"), names, &key.public().unwrap().pem()] {
+                assert!(text.contains(expected), "{algorithm}: no {expected} in {text}");
+            }
+        }
+        for expected in
+            ["Jan  1 00:00:00 2020", "Jan  1 00:00:00 2060", "CA:TRUE", "Certificate Sign"]
+        {
+            assert!(certificate.contains(expected), "{algorithm}: no {expected} in {certificate}");
+        }
+    }
+    let leaf = shown("x509 -noout -text", &certificate("CN=a"));
+    assert!(leaf.contains("CA:FALSE") && leaf.contains("Digital Signature\n"), "{leaf}");
+}
+
+#[test]
+fn every_key_that_signs_makes_a_certificate_of_its_own_and_no_other_key_does() {
+    for (algorithm, key) in keys() {
+        let signs = !algorithm.signing_schemes().is_empty();
+        let pem = self_signed(key, &subject(), VALID, false);
+        assert_eq!((pem.is_ok(), csr(key, &subject()).is_ok()), (signs, signs), "{algorithm}");
+        let Ok(pem) = pem else { continue };
+        let (chain, public) = (Chain::parse_pem(&pem).unwrap(), key.public().unwrap());
+        assert_eq!((&*chain.subject, chain.not_after), (NAME, VALID.end));
+        assert_eq!((chain.pem(), &chain.leaf_spki), (pem, &public.spki()));
+        if algorithm.family() == Family::MlDsa {
+            let (_, parsed) = parse_x509_certificate(&chain.der).unwrap();
+            assert_eq!(parsed.signature_algorithm, parsed.public_key().algorithm);
+            let signed = Signed::Message(parsed.tbs_certificate.as_ref());
+            assert!(public.verify(
+                Scheme::MlDsa,
+                signed,
+                b"",
+                Encoding::Raw,
+                &parsed.signature_value.data
+            ));
+        }
+    }
+}
+
+#[test]
+fn a_validity_ends_between_its_start_and_the_year_9999() {
+    let ends = |end| {
+        let pem = self_signed(key(Algorithm::Ed25519), &subject(), 1..end, false).ok()?;
+        Some(Chain::parse_pem(&pem).unwrap().not_after)
+    };
+    // The last second of 2049, the first of 2050, and the last of 9999.
+    for end in [2, 2_524_607_999, 2_524_608_000, 253_402_300_799] {
+        assert_eq!(ends(end), Some(end));
+    }
+    for end in [0, 1, 253_402_300_800, u64::MAX] {
+        assert_eq!(ends(end), None);
+    }
+}
+
+#[test]
+fn a_name_is_read_with_its_escapes_and_written_with_the_fewest() {
+    for (given, written) in [
+        (" cn = a b , o=c ", "CN=a b,O=c"),
+        (r"CN=\ a\ ,O=\#b#", r"CN=\ a\ ,O=\#b#"),
+        (r"CN=a\\,O=b\=c=d", r"CN=a\\,O=b=c=d"),
+        (r"CN=\c3\A4\2c", r"CN=ä\,"),
+        ("CN=a\u{202e}b", r"CN=a\e2\80\aeb"),
+    ] {
+        assert_eq!(Chain::parse_pem(&certificate(given)).unwrap().subject, written);
+    }
+}
+
+#[test]
+fn a_value_that_is_no_text_is_written_in_hex() {
+    let der = hex::encode(Chain::parse_pem(&certificate("CN=ab")).unwrap().der);
+    let octets = hex::decode(der.replace("5504030c026162", "55040304026162")).unwrap();
+    assert_eq!(Chain::parse_der(&octets).unwrap().subject, "CN=#04026162");
+}
+
+#[test]
+fn a_bad_name_is_told_what_is_wrong() {
+    for (name, expected) in [
+        ("", "part 1 of the subject is not TYPE=value"),
+        ("CN=a,", "part 2 of the subject is not TYPE=value"),
+        ("/CN=a", "unknown type \"/CN\""),
+        ("CN= ", "CN in the subject is empty"),
+        ("CN=a+O=b", "without a backslash"),
+        ("CN=#0c0161", "begins with #"),
+        (r"CN=a\", "has a backslash before neither"),
+        (r"CN=\ff", "not UTF-8"),
+        (r"CN=a\00b", "control character"),
+        ("C=Germany", "two capital letters"),
+        ("DC=ä", "must be ASCII"),
+        ("serialNumber=a_b", "may have only"),
+        (&format!("CN={}", "ä".repeat(65)), "CN has 65 characters, at most 64"),
+        (&"O=a,".repeat(300), "the subject has 1200 bytes, at most 1024"),
+    ] {
+        let error = Subject::parse(name, &[]).unwrap_err().to_string();
+        assert!(error.contains(expected), "{name}: {error}");
+    }
+}
+
+#[test]
+fn a_bad_alternative_name_is_told_by_its_place() {
+    let bad = [
+        "",
+        "example.com",
+        "dns:",
+        "dns:a..b",
+        "dns:a b",
+        "dns:ä.de",
+        "dns:a.*.b",
+        "dns:-a",
+        "ip:1.2.3",
+        "uri:/path",
+        "uri:a:b c",
+        "email:me",
+        "email:@a",
+    ];
+    for name in bad {
+        let error = Subject::parse("CN=a", &["dns:a".into(), name.into()]).unwrap_err();
+        assert!(matches!(error, X509Error::AlternativeName { place: 2, .. }), "{name}: {error}");
+    }
+    let error = |names: &[String]| Subject::parse("CN=a", names).unwrap_err().to_string();
+    assert!(error(&vec!["dns:a".into(); 101]).contains("101 entries, at most 100"));
+    assert!(error(&["a".repeat(8193)]).contains("8193 bytes, at most 8192"));
+}
+
+#[test]
+fn a_chain_is_its_certificates_and_nothing_else() {
+    let private = openssl("genpkey -algorithm ED25519", b"");
+    let file = File::of(&private);
+    let leaf = shown(&format!("req -x509 -key {file} -multivalue-rdn -subj /O=b/CN=a+UID=c"), "");
+    let both = format!("{leaf}{}", certificate("CN=root"));
+    let chain =
+        Chain::parse_pem(&format!("\u{feff}a comment\n{both}").replace('\n', "\r\n")).unwrap();
+    assert_eq!((&*chain.subject, &chain.pem()), ("CN=a+0.9.2342.19200300.100.1.1=c,O=b", &both));
+    assert_eq!(chain.leaf_spki, openssl("pkey -pubout -outform DER", &private));
+    assert_eq!(Chain::parse_der(&chain.der).as_ref(), Ok(&chain));
+
+    let private = String::from_utf8(private).unwrap();
+    for (text, expected) in [
+        (String::new(), X509Error::NoCertificate),
+        (
+            format!("{both}{private}"),
+            X509Error::OtherBlock { place: 3, label: "PRIVATE KEY".into() },
+        ),
+        (
+            format!("{leaf}{}", private.replace("PRIVATE KEY", CERTIFICATE)),
+            X509Error::Certificate(2),
+        ),
+        (both[..both.len() - 30].to_owned(), X509Error::Pem(2)),
+        (pem::encode(CERTIFICATE, &chain.der), X509Error::Certificate(1)),
+    ] {
+        assert_eq!(Chain::parse_pem(&text), Err(expected));
+    }
+    assert_eq!(Chain::parse_der(&[&chain.der[..], &[0]].concat()), Err(X509Error::Certificate(3)));
+}
+
+proptest! {
+    #[test]
+    fn a_name_is_refused_or_comes_back_from_its_certificate(name in r#"(CN|O|DC)=[a ä\\,=+#2c"]{0,8}(,O=.{0,4})?"#) {
+        if let Ok(subject) = Subject::parse(&name, &[]) {
+            let written = Chain::parse_pem(&certificate(&name)).unwrap().subject;
+            prop_assert_eq!(Subject::parse(&written, &[]).unwrap().name, subject.name);
+        }
+    }
+
+    #[test]
+    fn no_alternative_name_panics(name in "(dns|ip|uri|email|):.{0,20}") {
+        let is_ascii = name.is_ascii();
+        prop_assert!(Subject::parse("CN=a", &[name]).is_err() || is_ascii);
+    }
+
+    #[test]
+    fn a_damaged_chain_is_refused_or_kept_as_it_came(damage in Damage::any()) {
+        let pem = certificate(NAME);
+        let _ = Chain::parse_pem(&String::from_utf8_lossy(&damage.to(pem.as_bytes())));
+        if let Ok(chain) = Chain::parse_der(&damage.to(&Chain::parse_pem(&pem).unwrap().der)) {
+            prop_assert_eq!(Chain::parse_pem(&chain.pem()), Ok(chain));
+        }
+    }
+}
