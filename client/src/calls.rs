@@ -3,27 +3,62 @@
 //! Each file below holds the calls about one kind of resource. This file holds what they share: how a
 //! read, a change and a batch are sent.
 
+mod agreement;
 mod audit_log;
 mod backups;
+mod certificates;
 mod cluster;
 mod joins;
 mod keys;
+mod lifecycle;
+mod signing;
 mod sinks;
 mod tokens;
+mod transfer;
 mod trust;
 mod uses;
+
+use std::future::Future;
+use std::pin::Pin;
 
 use http::Method;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use wire::{Answer, Input, Outcome, Page, Problem};
 
 use crate::request::encode;
-use crate::{Client, Error, Repeat, Request};
+use crate::{Answered, Client, Error, Repeat, Request, Response};
 
 /// The result of each item of a batch, in the order of the batch.
 type Results<T> = Vec<Result<T, Problem>>;
 
+/// A call to await. Boxed, so that it is compiled here once, and not by every crate that awaits it.
+pub type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
+
 impl Client {
+    fn value<T: DeserializeOwned>(&self, request: Result<Request, Error>) -> Call<'_, T> {
+        Box::pin(async move { self.response(request?).await?.json() })
+    }
+
+    /// For an answer that may be sealed to a recipient, who needs the id of the request to open it.
+    fn answered<T: DeserializeOwned>(
+        &self,
+        request: Result<Request, Error>,
+    ) -> Call<'_, Answered<T>> {
+        Box::pin(async move {
+            let response = self.response(request?).await?;
+            Ok(Answered { value: response.json()?, head: response.head() })
+        })
+    }
+
+    /// Not generic: all calls share the code that sends and repeats.
+    fn response(&self, request: Request) -> Call<'_, Response> {
+        Box::pin(self.send(request))
+    }
+
+    fn posting(&self, path: String, body: &impl serde::Serialize) -> Result<Request, Error> {
+        self.changing(Method::POST, path)?.json(body)
+    }
+
     async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
         Ok(self.call(Request::get(path)).await?.value)
     }
@@ -96,6 +131,11 @@ impl Client {
 
 fn key_path(name: &str, rest: &str) -> String {
     format!("/v1/keys/{}{rest}", encode(name))
+}
+
+/// A request that uses a key.
+fn using(key: &str, rest: &str, body: &impl serde::Serialize) -> Result<Request, Error> {
+    Request::usage(key_path(key, rest)).json(body)
 }
 
 fn version_path(name: &str, version: u32, verb: &str) -> String {

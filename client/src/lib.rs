@@ -12,10 +12,12 @@
 //! client.create_key(&CreateKey { name: "orders".into(), ..CreateKey::default() }).await?;
 //!
 //! let aad = Bytes64(b"order 17".to_vec());
-//! let item = Encrypt { plaintext: b"4111 1111 1111 1111".to_vec().into(), aad: aad.clone() };
+//! let plaintext = b"4111 1111 1111 1111".to_vec().into();
+//! let item = Encrypt { plaintext, aad: aad.clone(), scheme: None, version: None };
 //! let ciphertext = client.encrypt("orders", &item).await?.ciphertext;
 //!
-//! let opened = client.decrypt("orders", &Decrypt { ciphertext, aad }).await?;
+//! let item = Decrypt { ciphertext, aad, ..Decrypt::default() };
+//! let opened = client.decrypt("orders", &item).await?;
 //! opened.plaintext.expose(|bytes| assert_eq!(bytes, b"4111 1111 1111 1111"));
 //! # Ok(())
 //! # }
@@ -33,7 +35,8 @@
 //!
 //! [`Client`] has one method for each call of the API. Requests and answers are the types of [`wire`],
 //! whose fields are those of the JSON. A batch answers one `Result` an item. [`Client::call`] sends any
-//! [`Request`] and also returns the headers of the answer, such as the `ETag`.
+//! [`Request`] and also returns the headers of the answer, such as the `ETag`. So do the methods whose
+//! request may name a `recipient`: to open what is sealed takes the id of the request.
 //!
 //! Clones share their connections: make one client for a program.
 //!
@@ -66,6 +69,7 @@ mod request;
 mod retry;
 mod trust;
 
+pub use calls::Call;
 pub use connect::{Builder, Client};
 pub use download::Download;
 pub use error::Error;

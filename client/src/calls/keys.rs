@@ -17,7 +17,7 @@ impl Client {
         self.read(&key_path(name, "")).await
     }
 
-    /// One page of the keys that match.
+    /// One page of the keys that match. It may be empty and still have a token.
     pub async fn keys(&self, list: &ListKeys) -> Result<Keys, Error> {
         let page = Page {
             page_size: list.page_size,
@@ -33,6 +33,12 @@ impl Client {
         }
         if let Some(label) = &list.label {
             request = request.query("label", label);
+        }
+        if let Some(owner) = &list.owner {
+            request = request.query("owner", owner);
+        }
+        if let Some(order) = list.order_by {
+            request = request.query("order_by", order);
         }
         Ok(self.call(request).await?.value)
     }

@@ -1,0 +1,53 @@
+//! The steps in the life of a key or a version between its creation and its destruction.
+
+use http::Method;
+use wire::{CompromiseRequest, Key, SetPrimary, Version};
+
+use super::{Call, key_path, version_path};
+use crate::Client;
+
+impl Client {
+    pub fn activate_key(&self, name: &str) -> Call<'_, Key> {
+        self.value(self.changing(Method::POST, key_path(name, "/activate")))
+    }
+
+    /// [`Client::enable_key`] ends the suspension.
+    pub fn suspend_key(&self, name: &str) -> Call<'_, Key> {
+        self.value(self.changing(Method::POST, key_path(name, "/suspend")))
+    }
+
+    pub fn deactivate_key(&self, name: &str) -> Call<'_, Key> {
+        self.value(self.changing(Method::POST, key_path(name, "/deactivate")))
+    }
+
+    /// This is final.
+    pub fn compromise_key(&self, name: &str, body: &CompromiseRequest) -> Call<'_, Key> {
+        self.value(self.posting(key_path(name, "/compromise"), body))
+    }
+
+    /// Chooses the version that protects.
+    pub fn set_primary(&self, name: &str, version: u32) -> Call<'_, Key> {
+        self.value(self.posting(key_path(name, "/primary"), &SetPrimary { version }))
+    }
+
+    pub fn activate_version(&self, name: &str, version: u32) -> Call<'_, Version> {
+        self.value(self.changing(Method::POST, version_path(name, version, "activate")))
+    }
+
+    pub fn suspend_version(&self, name: &str, version: u32) -> Call<'_, Version> {
+        self.value(self.changing(Method::POST, version_path(name, version, "suspend")))
+    }
+
+    pub fn deactivate_version(&self, name: &str, version: u32) -> Call<'_, Version> {
+        self.value(self.changing(Method::POST, version_path(name, version, "deactivate")))
+    }
+
+    pub fn compromise_version(
+        &self,
+        name: &str,
+        version: u32,
+        body: &CompromiseRequest,
+    ) -> Call<'_, Version> {
+        self.value(self.posting(version_path(name, version, "compromise"), body))
+    }
+}

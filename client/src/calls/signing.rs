@@ -1,0 +1,71 @@
+//! Signatures, MACs, hashes and public keys.
+
+use wire::{
+    Digest, HashRequest, Jwks, Mac, MakeMac, PublicKey, Sign, Signature, Verified, Verify,
+    VerifyMac,
+};
+
+use super::{Call, Results, key_path, using};
+use crate::{Client, Request};
+
+impl Client {
+    pub fn sign(&self, key: &str, item: &Sign) -> Call<'_, Signature> {
+        self.value(using(key, "/sign", item))
+    }
+
+    pub fn sign_batch(&self, key: &str, batch: Vec<Sign>) -> Call<'_, Results<Signature>> {
+        let path = key_path(key, "/sign");
+        Box::pin(async move { self.batch(&path, batch).await })
+    }
+
+    /// A wrong signature is no error: look at [`Verified::valid`].
+    pub fn verify(&self, key: &str, item: &Verify) -> Call<'_, Verified> {
+        self.value(using(key, "/verify", item))
+    }
+
+    pub fn verify_batch(&self, key: &str, batch: Vec<Verify>) -> Call<'_, Results<Verified>> {
+        let path = key_path(key, "/verify");
+        Box::pin(async move { self.batch(&path, batch).await })
+    }
+
+    pub fn mac(&self, key: &str, item: &MakeMac) -> Call<'_, Mac> {
+        self.value(using(key, "/mac", item))
+    }
+
+    pub fn mac_batch(&self, key: &str, batch: Vec<MakeMac>) -> Call<'_, Results<Mac>> {
+        let path = key_path(key, "/mac");
+        Box::pin(async move { self.batch(&path, batch).await })
+    }
+
+    /// A wrong MAC is no error: look at [`Verified::valid`].
+    pub fn verify_mac(&self, key: &str, item: &VerifyMac) -> Call<'_, Verified> {
+        self.value(using(key, "/verify-mac", item))
+    }
+
+    pub fn verify_mac_batch(
+        &self,
+        key: &str,
+        batch: Vec<VerifyMac>,
+    ) -> Call<'_, Results<Verified>> {
+        let path = key_path(key, "/verify-mac");
+        Box::pin(async move { self.batch(&path, batch).await })
+    }
+
+    pub fn hash(&self, body: &HashRequest) -> Call<'_, Digest> {
+        self.value(Request::usage("/v1/hash").json(body))
+    }
+
+    /// Of the primary version, unless another one is named.
+    pub fn public_key(&self, key: &str, version: Option<u32>) -> Call<'_, PublicKey> {
+        let mut request = Request::get(key_path(key, "/public-key"));
+        if let Some(version) = version {
+            request = request.query("version", version);
+        }
+        self.value(Ok(request))
+    }
+
+    /// The public keys of the keys with the label `jwks` = `true`. It needs no credential.
+    pub fn jwks(&self) -> Call<'_, Jwks> {
+        self.value(Ok(Request::get("/v1/jwks")))
+    }
+}

@@ -1,0 +1,49 @@
+//! Key material on its way in and out: wrap, import, export, and the backup of one key.
+
+use wire::{
+    BackupRecipient, ExportRequest, Import, ImportParameters, ImportParametersRequest, Key,
+    KeyBackup, KeyBackupRequest, KeyMaterial, RestoreKey, Unwrap, Wrap, Wrapped,
+};
+
+use super::{Call, key_path, using};
+use crate::{Answered, Client, Request};
+
+impl Client {
+    pub fn wrap_key(&self, key: &str, body: &Wrap) -> Call<'_, Wrapped> {
+        self.value(using(key, "/wrap", body))
+    }
+
+    pub fn unwrap_key(&self, key: &str, body: &Unwrap) -> Call<'_, Answered<KeyMaterial>> {
+        self.answered(using(key, "/unwrap", body))
+    }
+
+    /// A public key to seal the material of one import to.
+    pub fn import_parameters(
+        &self,
+        name: &str,
+        body: &ImportParametersRequest,
+    ) -> Call<'_, ImportParameters> {
+        self.value(self.posting(key_path(name, "/import-parameters"), body))
+    }
+
+    pub fn import_key(&self, name: &str, body: &Import) -> Call<'_, Key> {
+        self.value(self.posting(key_path(name, "/import"), body))
+    }
+
+    pub fn export_key(&self, name: &str, body: &ExportRequest) -> Call<'_, Answered<KeyMaterial>> {
+        self.answered(using(name, "/export", body))
+    }
+
+    pub fn backup_key(&self, name: &str, body: &KeyBackupRequest) -> Call<'_, KeyBackup> {
+        self.value(using(name, "/backup", body))
+    }
+
+    pub fn restore_key(&self, body: &RestoreKey) -> Call<'_, Key> {
+        self.value(self.posting("/v1/keys/restore".to_owned(), body))
+    }
+
+    /// What a cluster of another lineage needs to back up a key for this one.
+    pub fn backup_recipient(&self) -> Call<'_, BackupRecipient> {
+        self.value(Ok(Request::get("/v1/backup-recipient")))
+    }
+}
