@@ -203,13 +203,17 @@ async fn prepare(bench: &Bench, client: &Client) -> Result<Load, Failure> {
     } else {
         client.create_key(&CreateKey { name, ..CreateKey::default() }).await?.name
     };
-    let item =
-        || Encrypt { plaintext: SecretBase64::from(vec![7; bench.size]), aad: Bytes64::default() };
+    let item = || Encrypt {
+        plaintext: SecretBase64::from(vec![7; bench.size]),
+        aad: Bytes64::default(),
+        scheme: None,
+        version: None,
+    };
     Ok(Load::Same(match bench.operation {
         Operation::Encrypt => Request::usage(format!("/v1/keys/{key}/encrypt")).json(&item())?,
         Operation::Decrypt => {
             let ciphertext = client.encrypt(&key, &item()).await?.ciphertext;
-            let body = Decrypt { ciphertext, aad: Bytes64::default() };
+            let body = Decrypt { ciphertext, ..Decrypt::default() };
             Request::usage(format!("/v1/keys/{key}/decrypt")).json(&body)?
         }
         Operation::Read | Operation::Create => Request::get(format!("/v1/keys/{key}")),

@@ -1,5 +1,5 @@
 //! `reencrypt` and `data-key`: ciphertexts of the API, in base64. What `encrypt` writes is another format
-//! (docs/file-format.md).
+//! (docs/file-format.md). `reencrypt` hands files that are to be rewritten to [`campaign`].
 
 use std::path::{Path, PathBuf};
 
@@ -9,30 +9,45 @@ use crypto::stream;
 use serde::Serialize;
 use wire::{BATCH_MAX, BODY_MAX, Bytes64, Ciphertext, DataKeyRequest, Problem, Reencrypt as Item};
 
-use crate::output::facts;
+use crate::campaign::{self, Pointer};
+use crate::output::{facts, warn_if_compromised};
 use crate::target::STANDARD;
-use crate::{Failure, Global};
+use crate::{Failure, Global, source};
 
 /// How many lines an error names.
 const NAMED_MAX: usize = 10;
 
 #[derive(Args, Debug)]
 pub struct Reencrypt {
-    /// The name of the key that the ciphertexts are under
-    #[arg(long, short)]
-    key: String,
+    /// The name of the key that the ciphertexts are under; for files that are rewritten, default: every key
+    #[arg(long, short, required_unless_present = "paths")]
+    pub(crate) key: Option<String>,
     /// The key to encrypt under; default: the same key, with its primary version
     #[arg(long, value_name = "KEY")]
-    to_key: Option<String>,
+    pub(crate) to_key: Option<String>,
     /// The additional authenticated data of the ciphertexts
     #[arg(long, default_value = "")]
-    aad: String,
+    pub(crate) aad: String,
     /// The additional authenticated data from now on; default: the same
     #[arg(long, value_name = "AAD")]
-    to_aad: Option<String>,
-    /// A file with ciphertexts of the API in base64, one a line; `-` for stdin
-    #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
-    input: PathBuf,
+    pub(crate) to_aad: Option<String>,
+    /// Rewrite files of JSON lines, which have a ciphertext at this place, such as `/card/number`; repeat it
+    /// for each
+    #[arg(long = "pointer", value_name = "POINTER", requires = "paths")]
+    pub(crate) pointers: Vec<Pointer>,
+    /// The place in each line that has its additional authenticated data: a text or a number
+    #[arg(long, value_name = "POINTER", requires = "pointers", conflicts_with = "aad")]
+    pub(crate) aad_pointer: Option<Pointer>,
+    /// Rewrite nothing, and report what is under old versions
+    #[arg(long, requires = "paths")]
+    pub(crate) dry_run: bool,
+    /// Go on even if the old key or version is compromised
+    #[arg(long)]
+    pub(crate) accept_compromised: bool,
+    /// Encrypted files, files of JSON lines, and directories with them: they are rewritten. Or one file with
+    /// ciphertexts of the API in base64, one a line: the new ones are printed. Default: such lines from stdin
+    #[arg(value_name = "PATH", value_hint = ValueHint::AnyPath)]
+    pub(crate) paths: Vec<PathBuf>,
 }
 
 #[derive(Args, Debug)]
@@ -73,14 +88,32 @@ struct Reencrypted {
     results: Vec<Ciphertext>,
 }
 
-/// Prints either every new ciphertext, in the order of the old ones, or none.
 pub(crate) async fn reencrypt(reencrypt: Reencrypt, global: &Global) -> Result<(), Failure> {
-    let lines = reencrypt.read()?;
+    match (reencrypt.list(), &reencrypt.key) {
+        (None, _) => campaign::run(reencrypt, global).await,
+        (Some(list), Some(key)) => print_anew(&reencrypt, key, &read(list)?, global).await,
+        (Some(list), None) => {
+            read(list).map_err(|why| {
+                Failure::local(format_args!("{why}\ntip: JSON lines need --pointer"))
+            })?;
+            Err(Failure::local("ciphertexts in base64, one a line, need --key"))
+        }
+    }
+}
+
+/// Prints either every new ciphertext, in the order of the old ones, or none.
+async fn print_anew(
+    reencrypt: &Reencrypt,
+    key: &str,
+    lines: &[(usize, Bytes64)],
+    global: &Global,
+) -> Result<(), Failure> {
     let client = global.client()?;
     let mut made = Vec::with_capacity(lines.len());
     let mut failed = Vec::new();
-    for batch in batches(&lines, 2 * reencrypt.aad_length()) {
-        for ((line, _), result) in batch.iter().zip(reencrypt.send(&client, batch).await?) {
+    let overhead = 2 * reencrypt.aad_length();
+    for batch in batches(lines, |(_, ciphertext)| ciphertext.0.len() * 4 / 3 + overhead) {
+        for ((line, _), result) in batch.iter().zip(reencrypt.send(&client, key, batch).await?) {
             match result {
                 Ok(ciphertext) => made.push(ciphertext),
                 Err(problem) => failed.push((*line, problem)),
@@ -90,33 +123,43 @@ pub(crate) async fn reencrypt(reencrypt: Reencrypt, global: &Global) -> Result<(
     if let Some(problem) = refusal(failed) {
         return Err(Error::from(problem).into());
     }
+    warn_if_compromised(made.iter().any(|made| made.compromised), key);
     // A list for one line too: what reads it must not depend on how many there are.
     global.show(&Reencrypted { results: made }, |made| {
         made.results.iter().map(|made| made.ciphertext.to_string()).collect::<Vec<_>>().join("\n")
     })
 }
 
+/// The ciphertexts of a list, with their lines.
+fn read(list: &Path) -> Result<Vec<(usize, Bytes64)>, Failure> {
+    let path = source::named(list);
+    let bytes = files::read(path).map_err(Failure::unread)?;
+    if bytes.starts_with(stream::MAGIC) {
+        let why = "it is a file of `strongroom encrypt`, which is rewritten where it lies: name the file \
+                   in place of a pipe";
+        return Err(Failure::at(path, why));
+    }
+    let text = files::text(bytes).map_err(|why| Failure::unread(why.at(path)))?;
+    let parse = |(line, entry): (usize, &str)| {
+        let wrong = |why| Failure::local(format_args!("{}:{line}: {why}", path.display()));
+        Bytes64::parse(entry).map(|ciphertext| (line, ciphertext)).map_err(wrong)
+    };
+    let lines = files::entries(&text).map(parse).collect::<Result<Vec<_>, _>>()?;
+    if lines.is_empty() {
+        return Err(Failure::unread(files::Refused::Empty.at(path)));
+    }
+    Ok(lines)
+}
+
 impl Reencrypt {
-    /// The ciphertexts, with their lines.
-    fn read(&self) -> Result<Vec<(usize, Bytes64)>, Failure> {
-        let stdin = self.input.as_os_str() == STANDARD;
-        let path = if stdin { Path::new("/dev/stdin") } else { &self.input };
-        let bytes = files::read(path).map_err(Failure::unread)?;
-        if bytes.starts_with(stream::MAGIC) {
-            let why = "it is a file of `strongroom encrypt`, not a ciphertext of the API: decrypt it, and \
-                       encrypt it again";
-            return Err(Failure::at(path, why));
+    /// The list of ciphertexts whose new ones are printed. `None` where files are rewritten.
+    fn list(&self) -> Option<&Path> {
+        match &self.paths[..] {
+            _ if self.dry_run || !self.pointers.is_empty() => None,
+            [] => Some(Path::new(STANDARD)),
+            [path] if path.as_os_str() == STANDARD || !campaign::takes(path) => Some(path),
+            _ => None,
         }
-        let text = files::text(bytes).map_err(|why| Failure::unread(why.at(path)))?;
-        let parse = |(line, entry): (usize, &str)| {
-            let wrong = |why| Failure::local(format_args!("{}:{line}: {why}", path.display()));
-            Bytes64::parse(entry).map(|ciphertext| (line, ciphertext)).map_err(wrong)
-        };
-        let lines = files::entries(&text).map(parse).collect::<Result<Vec<_>, _>>()?;
-        if lines.is_empty() {
-            return Err(Failure::unread(files::Refused::Empty.at(path)));
-        }
-        Ok(lines)
     }
 
     fn aad_length(&self) -> usize {
@@ -126,6 +169,7 @@ impl Reencrypt {
     async fn send(
         &self,
         client: &Client,
+        key: &str,
         batch: &[(usize, Bytes64)],
     ) -> Result<Vec<Result<Ciphertext, Problem>>, Failure> {
         let bytes = |text: &String| Bytes64(text.clone().into_bytes());
@@ -134,25 +178,26 @@ impl Reencrypt {
             aad: bytes(&self.aad),
             to_key: self.to_key.clone(),
             to_aad: self.to_aad.as_ref().map(bytes),
+            accept_compromised: self.accept_compromised,
         };
-        Ok(client.reencrypt_batch(&self.key, batch.iter().map(item).collect()).await?)
+        Ok(client.reencrypt_batch(key, batch.iter().map(item).collect()).await?)
     }
 }
 
-/// Pieces that the API takes; `overhead` comes with each item.
-fn batches(lines: &[(usize, Bytes64)], overhead: usize) -> Vec<&[(usize, Bytes64)]> {
+/// Pieces that the API takes. `size` says how long the values of an item are in base64.
+pub(crate) fn batches<T>(items: &[T], size: impl Fn(&T) -> usize) -> Vec<&[T]> {
     let mut batches = Vec::new();
     let (mut begin, mut bytes) = (0, 0);
-    for (at, (_, ciphertext)) in lines.iter().enumerate() {
-        // Base64 is longer by a third, and the names of the fields need some room.
-        let size = ciphertext.0.len() * 4 / 3 + overhead + 256;
+    for (at, item) in items.iter().enumerate() {
+        // The names of the fields, and that of a key, need some room.
+        let size = size(item) + 256;
         if at > begin && (at - begin == BATCH_MAX || bytes + size > BODY_MAX) {
-            batches.push(&lines[begin..at]);
+            batches.push(&items[begin..at]);
             (begin, bytes) = (at, 0);
         }
         bytes += size;
     }
-    batches.push(&lines[begin..]);
+    batches.push(&items[begin..]);
     batches
 }
 
@@ -180,8 +225,11 @@ mod tests {
         let lines = |count: usize, size: usize| -> Vec<_> {
             (1..=count).map(|line| (line, Bytes64(vec![0; size]))).collect()
         };
-        let sizes = |lines: &[(usize, Bytes64)], overhead| -> Vec<usize> {
-            batches(lines, overhead).into_iter().map(<[_]>::len).collect()
+        let sizes = |lines: &[(usize, Bytes64)], overhead: usize| -> Vec<usize> {
+            batches(lines, |(_, bytes)| bytes.0.len() * 4 / 3 + overhead)
+                .into_iter()
+                .map(<[_]>::len)
+                .collect()
         };
         assert_eq!(sizes(&lines(1, 10), 0), [1]);
         assert_eq!(sizes(&lines(2001, 10), 0), [1000, 1000, 1]);

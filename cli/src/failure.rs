@@ -13,7 +13,7 @@ pub enum Failure {
     Local(String),
     #[error(transparent)]
     Client(#[from] client::Error),
-    /// The answer to `status --check` is no.
+    /// The cluster answered, and the answer is no: to `status --check` or to `verify`, for example.
     #[error("{0}")]
     Unfit(String),
 }

@@ -4,9 +4,7 @@
 //! and writes the wrapped data key in front (docs/file-format.md). Output to a pipe cannot be withdrawn:
 //! what a failed `decrypt` has written there is authentic but incomplete.
 
-use std::fmt::Display;
-use std::fs::{self, File};
-use std::io::{self, Read};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueHint};
@@ -17,6 +15,8 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use wire::{Bytes64, DataKeyRequest, Decrypt as DecryptBody};
 
+use crate::output::warn_if_compromised;
+use crate::source;
 use crate::target::{STANDARD, Target, descriptor};
 use crate::{Failure, Global};
 
@@ -43,6 +43,9 @@ pub struct Decrypt {
     /// The additional authenticated data that was given to `encrypt`
     #[arg(long, default_value = "")]
     aad: String,
+    /// Decrypt even if the key or the version is compromised
+    #[arg(long)]
+    accept_compromised: bool,
     #[command(flatten)]
     files: Files,
 }
@@ -62,7 +65,7 @@ struct Files {
 
 pub(crate) async fn encrypt(encrypt: Encrypt, global: &Global) -> Result<(), Failure> {
     let Encrypt { key, aad, files } = encrypt;
-    let (mut source, bar) = files.open()?;
+    let (mut source, bar) = source::open(&files.input)?;
     let target = files.create(0o666)?;
     if target.is_terminal() {
         return Err(Failure::local("ciphertext cannot go to a terminal: name a file with --out"));
@@ -82,22 +85,24 @@ pub(crate) async fn encrypt(encrypt: Encrypt, global: &Global) -> Result<(), Fai
 }
 
 pub(crate) async fn decrypt(decrypt: Decrypt, global: &Global) -> Result<(), Failure> {
-    let Decrypt { key, aad, files } = decrypt;
-    let (mut source, bar) = files.open()?;
+    let Decrypt { key, aad, accept_compromised, files } = decrypt;
+    let (mut source, bar) = source::open(&files.input)?;
     let client = global.client()?;
     let read = tokio::task::spawn_blocking(move || {
         StreamHeader::read(&mut source).map(|header| (header, source))
     });
     let read = read.await.map_err(Failure::local)?;
-    let (header, mut source) = read.map_err(|error| files.unread(error))?;
+    let (header, mut source) = read.map_err(|error| source::unread(&files.input, error))?;
     // Only the owner may read the plaintext.
     let target = files.create(0o600)?;
     let ciphertext = Bytes64(header.wrapped_key().to_vec());
-    let body = DecryptBody { ciphertext, aad: aad.into_bytes().into() };
+    let aad = aad.into_bytes().into();
+    let body = DecryptBody { ciphertext, aad, accept_compromised, ..DecryptBody::default() };
     let opened = match &key {
         Some(key) => client.decrypt(key, &body).await?,
         None => client.decrypt_any(&body).await?,
     };
+    warn_if_compromised(opened.compromised, &opened.key);
     let data_key = SecretBytes::from_zeroizing(opened.plaintext.into_zeroizing());
     transfer(target, bar, move |target, bar| {
         stream::decrypt(&header, &data_key, &mut source, target, |done| bar.set_position(done))
@@ -106,8 +111,6 @@ pub(crate) async fn decrypt(decrypt: Decrypt, global: &Global) -> Result<(), Fai
     })
     .await
 }
-
-type Source = Box<dyn Read + Send>;
 
 /// Runs blocking work on a thread. Leaves no temporary file when the work fails or is interrupted.
 ///
@@ -141,18 +144,6 @@ pub(crate) async fn transfer(
 }
 
 impl Files {
-    fn open(&self) -> Result<(Source, ProgressBar), Failure> {
-        if self.input.as_os_str() == STANDARD {
-            return Ok((Box::new(io::stdin()), ProgressBar::hidden()));
-        }
-        let file = File::open(&self.input).map_err(|error| self.unread(error))?;
-        let about = file.metadata().map_err(|error| self.unread(error))?;
-        if about.is_dir() {
-            return Err(self.unread("it is a directory"));
-        }
-        Ok((Box::new(file), progress(about.len())))
-    }
-
     fn create(&self, mode: u32) -> Result<Target, Failure> {
         let target = Target::open(&self.out, mode, self.force)?;
         let source = if self.input.as_os_str() == STANDARD {
@@ -167,13 +158,6 @@ impl Files {
             )));
         }
         Ok(target)
-    }
-
-    fn unread(&self, why: impl Display) -> Failure {
-        if self.input.as_os_str() == STANDARD {
-            return Failure::local(format_args!("cannot read stdin: {why}"));
-        }
-        Failure::local(format_args!("cannot read {}: {why}", self.input.display()))
     }
 }
 

@@ -8,13 +8,17 @@
 // They panic when nobody reads: `| head` is no failure.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
+mod agreement;
 mod audit_log;
 pub mod backup;
 mod bench;
+mod brought;
+mod campaign;
 mod choice;
 mod ciphertext;
 mod cluster;
 pub mod consent;
+mod delivery;
 mod enrolment;
 mod failure;
 mod file;
@@ -25,6 +29,7 @@ mod help;
 mod kek;
 mod key;
 pub mod kit;
+mod message;
 mod node;
 mod notice;
 mod operators;
@@ -37,11 +42,15 @@ mod quorum;
 mod random;
 mod removal;
 mod settings;
+mod signing;
+mod source;
 mod status;
 mod target;
 #[cfg(test)]
 mod testing;
 mod token;
+mod values;
+mod wrapping;
 
 use std::future::Future;
 use std::path::PathBuf;
@@ -65,15 +74,39 @@ pub enum Command {
     Status(Status),
     /// Create, show, change and destroy keys
     #[command(subcommand)]
-    Key(key::Command),
+    Key(Box<key::Command>),
     /// Encrypt a file or a pipe of any size
     Encrypt(file::Encrypt),
     /// Decrypt what `encrypt` wrote
     Decrypt(file::Decrypt),
-    /// Encrypt ciphertexts of the API under the newest version of a key, or under another key
+    /// Bring ciphertexts, encrypted files or JSON lines under the primary version of a key, or under another key
     Reencrypt(ciphertext::Reencrypt),
     /// Make a data key, and encrypt it under a key
     DataKey(ciphertext::DataKey),
+    /// Make a key pair, and encrypt its private key under a key
+    DataKeyPair(agreement::DataKeyPair),
+    /// Sign a file or a pipe
+    Sign(signing::Sign),
+    /// Check a signature; ends with 2 if it is not valid
+    Verify(signing::Verify),
+    /// Compute the MAC of a file or a pipe
+    Mac(signing::Mac),
+    /// Check a MAC; ends with 2 if it is not valid
+    VerifyMac(signing::VerifyMac),
+    /// Compute the digest of a file or a pipe
+    Hash(signing::Hash),
+    /// Agree on a secret with the owner of a public key
+    Agree(agreement::Agree),
+    /// Make a shared secret, and the ciphertext from which a key gets it back
+    Encapsulate(agreement::Encapsulate),
+    /// Get a shared secret back from its ciphertext
+    Decapsulate(agreement::Decapsulate),
+    /// Derive a key from a key and a context
+    Derive(agreement::Derive),
+    /// Wrap key material, or a key of the cluster, under a key
+    Wrap(wrapping::Wrap),
+    /// Unwrap key material
+    Unwrap(wrapping::Unwrap),
     /// Create, list and revoke bearer tokens
     #[command(subcommand)]
     Token(token::Command),
@@ -118,11 +151,23 @@ pub fn run(command: Command, global: Global) -> Running {
     Box::pin(async move {
         let outcome = match command {
             Command::Status(status) => status::run(status, None, &global).await,
-            Command::Key(command) => key::run(command, &global).await,
+            Command::Key(command) => key::run(*command, &global).await,
             Command::Encrypt(encrypt) => file::encrypt(encrypt, &global).await,
             Command::Decrypt(decrypt) => file::decrypt(decrypt, &global).await,
             Command::Reencrypt(reencrypt) => ciphertext::reencrypt(reencrypt, &global).await,
             Command::DataKey(data_key) => ciphertext::data_key(data_key, &global).await,
+            Command::DataKeyPair(pair) => agreement::data_key_pair(pair, &global).await,
+            Command::Sign(sign) => signing::sign(sign, &global).await,
+            Command::Verify(verify) => signing::verify(verify, &global).await,
+            Command::Mac(mac) => signing::mac(mac, &global).await,
+            Command::VerifyMac(verify) => signing::verify_mac(verify, &global).await,
+            Command::Hash(hash) => signing::hash(hash, &global).await,
+            Command::Agree(agree) => agreement::agree(agree, &global).await,
+            Command::Encapsulate(new) => agreement::encapsulate(new, &global).await,
+            Command::Decapsulate(old) => agreement::decapsulate(old, &global).await,
+            Command::Derive(derive) => agreement::derive(derive, &global).await,
+            Command::Wrap(wrap) => wrapping::wrap(wrap, &global).await,
+            Command::Unwrap(unwrap) => wrapping::unwrap(unwrap, &global).await,
             Command::Token(command) => token::run(command, &global).await,
             Command::Cluster(command) => cluster::run(*command, &global).await,
             Command::Operator(command) => grant::run(*command),

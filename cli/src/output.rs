@@ -72,6 +72,13 @@ pub(crate) fn count(number: impl Into<u64>, thing: &str) -> String {
     }
 }
 
+/// Takes the field `compromised` of an answer.
+pub(crate) fn warn_if_compromised(compromised: bool, key: &str) {
+    if compromised {
+        notice(format!("warning: {key} is compromised: do not trust the result"));
+    }
+}
+
 /// Asks for a confirmation. Without a terminal, `--yes` must give it.
 pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     if yes { Ok(()) } else { confirm_by(&format!("{question} Type yes"), "yes") }

@@ -5,9 +5,9 @@ use client::Client;
 use wire::{Patch, Settings, SettingsPatch, Span};
 
 use crate::kit::operator_keys;
-use crate::output::facts;
+use crate::output::{facts, or_dash};
 use crate::page::Page;
-use crate::{Failure, Global, consent};
+use crate::{Failure, Global, consent, values};
 
 #[derive(Args, Debug)]
 pub struct SetSettings {
@@ -46,6 +46,15 @@ pub struct SetSettings {
     /// The audit log is degraded when fewer witnesses have cosigned it in the last hour
     #[arg(long, value_name = "NUMBER")]
     audit_witnesses_required: Option<u32>,
+    /// The shortest period of an automatic rotation
+    #[arg(long, value_name = "DURATION")]
+    min_rotation_period: Option<Span>,
+    /// Destroy a key or a version that was used within this time only with `--force`; or `none`
+    #[arg(long, value_name = "DURATION", value_parser = values::span_or_none)]
+    destruction_unused_for: Option<Patch<Span>>,
+    /// Whether to allow algorithms that follow a draft (x-wing)
+    #[arg(long, value_name = "BOOL")]
+    draft_algorithms: Option<bool>,
     #[command(flatten)]
     signers: consent::Signers,
 }
@@ -115,6 +124,9 @@ impl SetSettings {
             kek_wraps_max: self.kek_wraps_max.map_or(Patch::Keep, Patch::Set),
             rewrap_rate: self.rewrap_rate.map_or(Patch::Keep, Patch::Set),
             development: self.development.map_or(Patch::Keep, Patch::Set),
+            min_rotation_period: self.min_rotation_period.into(),
+            destruction_unused_for: self.destruction_unused_for.clone().unwrap_or_default(),
+            draft_algorithms: self.draft_algorithms.into(),
             ..SettingsPatch::default()
         }
     }
@@ -143,7 +155,12 @@ fn table(settings: &Settings) -> Page {
                 ("audit.reads", it.reads.to_string()),
                 ("audit.witnesses_required", it.witnesses_required.to_string()),
             ]
-        })),
+        }))
+        .chain([
+            ("min_rotation_period", or_dash(settings.min_rotation_period)),
+            ("destruction_unused_for", or_dash(settings.destruction_unused_for)),
+            ("draft_algorithms", settings.draft_algorithms.to_string()),
+        ]),
     )
 }
 

@@ -1,4 +1,4 @@
-//! A cluster for tests of texts: three nodes, of which kms-3 has the id 2.
+//! For tests: typed arguments, and a cluster of three nodes, of which kms-3 has the id 2.
 
 use serde_json::json;
 use wire::ClusterStatus;
@@ -25,4 +25,11 @@ pub(crate) fn cluster() -> ClusterStatus {
         "survives": {"nodes": 1, "zones": 1},
     });
     serde_json::from_value(cluster).expect("it is an answer of the API")
+}
+
+/// The arguments of one command.
+pub(crate) fn typed<T: clap::Args>(words: &str) -> T {
+    let command = T::augment_args(clap::Command::new("typed").no_binary_name(true));
+    let matches = command.try_get_matches_from(words.split(' ')).expect("they parse");
+    T::from_arg_matches(&matches).expect("they are its own")
 }

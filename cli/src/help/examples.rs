@@ -25,6 +25,8 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
             "strongroom key create orders",
             "strongroom key create orders --rotation-period 90d --label team=sales",
             "strongroom key create signing-root --protection hsm --deletion-protection",
+            "strongroom key create releases --algorithm ecdsa-p256 --activate-at 2030-01-01T00:00:00Z",
+            "strongroom key create trial --expires-at 30d --max-uses 10000",
         ],
     ),
     (
@@ -32,6 +34,7 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "strongroom key list --label team:sales",
             "strongroom key list --state disabled -o name",
+            "strongroom key list --order-by last_used",
             "strongroom key list -o json > keys.json",
         ],
     ),
@@ -46,6 +49,51 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         &[
             "strongroom key update orders --label tier=gold --remove-label team",
             "strongroom key update orders --deletion-protection false",
+            "strongroom key update orders --decrypt-from 3 --max-uses none",
+        ],
+    ),
+    (
+        "key suspend",
+        &["strongroom key suspend orders", "strongroom key suspend orders --version 2"],
+    ),
+    (
+        "key compromise",
+        &["strongroom key compromise orders --version 2 --reason leaked --occurred-at 3d"],
+    ),
+    ("key primary", &["strongroom key primary orders --version 2"]),
+    (
+        "key public-key",
+        &[
+            "strongroom key public-key releases > releases.pem",
+            "strongroom key public-key releases --form jwk",
+        ],
+    ),
+    (
+        "key import",
+        &[
+            "strongroom key import releases private.pem --algorithm ecdsa-p256",
+            "strongroom key import orders key.hex --hex --new-version",
+        ],
+    ),
+    (
+        "key export",
+        &[
+            "strongroom key export orders --out orders.key",
+            "strongroom key export orders --recipient recipient.pem",
+        ],
+    ),
+    ("key backup", &["strongroom key backup orders --out orders.backup"]),
+    ("key restore", &["strongroom key restore orders.backup"]),
+    (
+        "key csr",
+        &["strongroom key csr shop --subject CN=shop,O=Example --san dns:shop.example > shop.csr"],
+    ),
+    (
+        "key certificate",
+        &[
+            "strongroom key certificate shop --subject CN=shop --self-signed 90d > shop.pem",
+            "strongroom key certificate shop --store chain.pem",
+            "strongroom key certificate shop > chain.pem",
         ],
     ),
     (
@@ -62,6 +110,30 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
             "strongroom decrypt < disk.sealed > disk.img",
         ],
     ),
+    (
+        "reencrypt",
+        &[
+            "strongroom reencrypt --key orders < old.txt > new.txt",
+            "strongroom reencrypt archive --dry-run",
+            "strongroom reencrypt orders.jsonl --pointer /card --aad-pointer /id",
+            "strongroom reencrypt archive --key orders --to-key orders-eu",
+        ],
+    ),
+    ("data-key-pair", &["strongroom data-key-pair --key orders --algorithm ed25519"]),
+    (
+        "sign",
+        &[
+            "strongroom sign --key releases app.tar --out app.tar.sig",
+            "strongroom sign --key tokens --encoding jws -o json < claims",
+        ],
+    ),
+    ("verify", &["strongroom verify --key releases app.tar --signature-file app.tar.sig"]),
+    ("mac", &["strongroom mac --key webhooks body.json --out body.mac"]),
+    ("verify-mac", &["strongroom verify-mac --key webhooks body.json --mac-file body.mac"]),
+    ("agree", &["strongroom agree --key exchange peer.pem"]),
+    ("derive", &["strongroom derive --key tenants --context tenant-17"]),
+    ("wrap", &["strongroom wrap --key transport secret.key --out secret.wrapped"]),
+    ("unwrap", &["strongroom unwrap --key transport secret.wrapped --out secret.key"]),
     ("token create", &["strongroom token create billing --role user --ttl 90d"]),
     ("token revoke", &["strongroom token revoke 0f3a6c1be0d94a5f8a7d2c4b6e801357"]),
     (

@@ -1,0 +1,45 @@
+//! What a campaign asks a cluster. The calls block, as its work on files does.
+
+use client::{Client, Error};
+use tokio::runtime::Handle;
+use wire::{
+    Ciphertext, Decrypt, Encrypt, Key, Keys, ListKeys, PAGE_SIZE_MAX, Plaintext, Problem, Reencrypt,
+};
+
+pub(super) type Results<T> = Vec<Result<T, Problem>>;
+
+pub(super) trait Cluster {
+    fn key(&self, name: &str) -> Result<Key, Error>;
+    fn keys(&self, page_token: Option<String>) -> Result<Keys, Error>;
+    fn reencrypt(&self, key: &str, batch: Vec<Reencrypt>) -> Result<Results<Ciphertext>, Error>;
+    fn decrypt(&self, key: &str, batch: Vec<Decrypt>) -> Result<Results<Plaintext>, Error>;
+    fn encrypt(&self, key: &str, batch: Vec<Encrypt>) -> Result<Results<Ciphertext>, Error>;
+}
+
+pub(super) struct Remote {
+    pub(super) client: Client,
+    pub(super) runtime: Handle,
+}
+
+impl Cluster for Remote {
+    fn key(&self, name: &str) -> Result<Key, Error> {
+        self.runtime.block_on(self.client.key(name))
+    }
+
+    fn keys(&self, page_token: Option<String>) -> Result<Keys, Error> {
+        let list = ListKeys { page_size: Some(PAGE_SIZE_MAX), page_token, ..ListKeys::default() };
+        self.runtime.block_on(self.client.keys(&list))
+    }
+
+    fn reencrypt(&self, key: &str, batch: Vec<Reencrypt>) -> Result<Results<Ciphertext>, Error> {
+        self.runtime.block_on(self.client.reencrypt_batch(key, batch))
+    }
+
+    fn decrypt(&self, key: &str, batch: Vec<Decrypt>) -> Result<Results<Plaintext>, Error> {
+        self.runtime.block_on(self.client.decrypt_batch(key, batch))
+    }
+
+    fn encrypt(&self, key: &str, batch: Vec<Encrypt>) -> Result<Results<Ciphertext>, Error> {
+        self.runtime.block_on(self.client.encrypt_batch(key, batch))
+    }
+}

@@ -1,0 +1,91 @@
+//! JSON pointers (RFC 6901) that find the bytes of a value, so that all around it can stay as it is.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::str::FromStr;
+
+use serde_json::value::RawValue;
+
+#[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
+pub(crate) struct Pointer {
+    text: String,
+    steps: Vec<String>,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("not a JSON pointer such as /card/number; in a name, ~0 stands for ~ and ~1 for /")]
+pub(crate) struct NoPointer;
+
+impl Pointer {
+    /// The value as a part of the document's own text. `None` where there is none, or `null`.
+    pub(super) fn find<'a>(
+        &self,
+        document: &'a RawValue,
+    ) -> serde_json::Result<Option<&'a RawValue>> {
+        let mut value = document;
+        for step in &self.steps {
+            let text = value.get();
+            let inner = if text.starts_with('{') {
+                serde_json::from_str::<BTreeMap<String, &RawValue>>(text)?.remove(step)
+            } else if text.starts_with('[') {
+                let index = step.parse::<usize>().ok().filter(|index| index.to_string() == *step);
+                let items: Vec<&RawValue> = serde_json::from_str(text)?;
+                index.and_then(|index| items.get(index).copied())
+            } else {
+                None
+            };
+            let Some(inner) = inner else { return Ok(None) };
+            value = inner;
+        }
+        Ok(Some(value).filter(|value| value.get() != "null"))
+    }
+}
+
+impl FromStr for Pointer {
+    type Err = NoPointer;
+
+    fn from_str(text: &str) -> Result<Self, NoPointer> {
+        let mut steps = text.split('/');
+        let mut escapes = text.split('~').skip(1);
+        if steps.next() != Some("") || !escapes.all(|rest| rest.starts_with(['0', '1'])) {
+            return Err(NoPointer);
+        }
+        let steps = steps.map(|step| step.replace("~1", "/").replace("~0", "~")).collect();
+        Ok(Self { text: text.to_owned(), steps })
+    }
+}
+
+impl fmt::Display for Pointer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "\"{}\"", self.text)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pointer_finds_the_text_of_its_value() {
+        let text = r#"{"a": [1.50, {"b/c": "x\/", "~1": 2}], "\u0064": true, "e": null, "": 0}"#;
+        let document: &RawValue = serde_json::from_str(text).unwrap();
+        for (pointer, found) in [
+            ("", Some(text)),
+            ("/", Some("0")),
+            ("/a/0", Some("1.50")),
+            ("/a/1/b~1c", Some(r#""x\/""#)),
+            ("/a/1/~01", Some("2")),
+            ("/d", Some("true")),
+            ("/e", None),
+            ("/a/00", None),
+            ("/a/2", None),
+            ("/d/x", None),
+        ] {
+            let value = pointer.parse::<Pointer>().unwrap().find(document).unwrap();
+            assert_eq!(value.map(RawValue::get), found, "{pointer}");
+        }
+        for wrong in ["card", ".card", "/a~", "/a~2"] {
+            assert!(wrong.parse::<Pointer>().is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,331 @@
+//! Campaigns over real files, against keys that are kept in the test.
+
+use std::cell::{Cell, RefCell};
+use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+use std::path::PathBuf;
+
+use crypto::stream::{self, StreamHeader};
+use crypto::{Header, SecretBytes, Suite};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+use wire::{Ciphertext, Decrypt, Encrypt, Key, Keys, Plaintext, Problem};
+
+use super::*;
+use crate::testing::typed;
+
+const PRIMARY: u32 = 2;
+
+/// A folder, and a cluster with the keys `a` and `b`. The id of a key is its letter, sixteen times.
+struct Scene {
+    folder: TempDir,
+    /// The sizes of the batches so far.
+    batches: RefCell<Vec<usize>>,
+    /// What happens before a batch is answered, by the number of those before it.
+    before_batch: Cell<fn(&Self, usize) -> Result<(), Error>>,
+    interrupted: AtomicBool,
+}
+
+fn secret() -> SecretBytes {
+    SecretBytes::from_zeroizing(vec![7; 32].into())
+}
+
+fn encrypted(key: &str, version: u32, aad: &[u8], plaintext: &[u8]) -> Bytes64 {
+    let header = Header { suite: Suite::XAes256Gcm, key: [key.as_bytes()[0]; 16], version };
+    crypto::encrypt(header, &secret(), aad, plaintext).unwrap().into()
+}
+
+fn decrypted(key: &str, aad: &[u8], ciphertext: &[u8]) -> Result<Vec<u8>, Problem> {
+    assert_eq!(Header::parse(ciphertext).unwrap().key, [key.as_bytes()[0]; 16]);
+    let opened = crypto::decrypt(&secret(), aad, ciphertext);
+    Ok(opened.map_err(|_| Problem::new(Code::CryptographicFailure))?.expose(<[u8]>::to_vec))
+}
+
+fn made(key: &str, aad: &Bytes64, plaintext: &[u8]) -> Ciphertext {
+    let ciphertext = encrypted(key, PRIMARY, &aad.0, plaintext);
+    Ciphertext { ciphertext, key: key.into(), version: PRIMARY, compromised: false }
+}
+
+impl Cluster for Scene {
+    fn key(&self, name: &str) -> Result<Key, Error> {
+        let at = "2026-07-01T00:00:00.000Z";
+        let key = json!({
+            "name": name, "id": hex::encode(name.repeat(16)), "algorithm": "aes-256-gcm",
+            "purpose": "encrypt_decrypt", "state": "enabled", "primary_version": PRIMARY, "created_at": at,
+            "updated_at": at, "description": "", "labels": {}, "deletion_protection": false,
+            "exportable": false, "revision": 1,
+        });
+        Ok(serde_json::from_value(key).unwrap())
+    }
+
+    fn keys(&self, page_token: Option<String>) -> Result<Keys, Error> {
+        let (keys, next) = match page_token.as_deref() {
+            None => (vec![self.key("a")?], Some("empty")),
+            Some("empty") => (Vec::new(), Some("last")),
+            Some(_) => (vec![self.key("b")?], None),
+        };
+        Ok(Keys { keys, next_page_token: next.map(str::to_owned) })
+    }
+
+    fn reencrypt(
+        &self,
+        key: &str,
+        batch: Vec<wire::Reencrypt>,
+    ) -> Result<Results<Ciphertext>, Error> {
+        self.answer(batch, |item| {
+            let plaintext = decrypted(key, &item.aad.0, &item.ciphertext.0)?;
+            Ok(made(
+                item.to_key.as_deref().unwrap_or(key),
+                &item.to_aad.unwrap_or(item.aad),
+                &plaintext,
+            ))
+        })
+    }
+
+    fn decrypt(&self, key: &str, batch: Vec<Decrypt>) -> Result<Results<Plaintext>, Error> {
+        self.answer(batch, |item| {
+            let plaintext = decrypted(key, &item.aad.0, &item.ciphertext.0)?.into();
+            Ok(Plaintext { plaintext, key: key.into(), version: 1, compromised: false })
+        })
+    }
+
+    fn encrypt(&self, key: &str, batch: Vec<Encrypt>) -> Result<Results<Ciphertext>, Error> {
+        self.answer(batch, |item| Ok(item.plaintext.expose(|bytes| made(key, &item.aad, bytes))))
+    }
+}
+
+impl Scene {
+    fn new() -> Self {
+        Self {
+            folder: tempfile::tempdir().unwrap(),
+            batches: RefCell::default(),
+            before_batch: Cell::new(|_, _| Ok(())),
+            interrupted: AtomicBool::new(false),
+        }
+    }
+
+    fn answer<I, T>(
+        &self,
+        batch: Vec<I>,
+        each: impl Fn(I) -> Result<T, Problem>,
+    ) -> Result<Results<T>, Error> {
+        self.before_batch.get()(self, self.batches.borrow().len())?;
+        self.batches.borrow_mut().push(batch.len());
+        Ok(batch.into_iter().map(each).collect())
+    }
+
+    /// The report and the exit code of a campaign over the folder.
+    fn run(&self, options: &str) -> (Value, u8) {
+        let options = typed(format!("{} {options}", self.folder.path().display()).trim_end());
+        let (report, outcome) =
+            conduct(&options, self, &self.interrupted, ProgressBar::hidden()).unwrap();
+        (json!(report), outcome.map_or_else(|failure| failure.code(), |()| 0))
+    }
+
+    fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    fn write_envelope(&self, name: &str, key: &str, version: u32, plaintext: &[u8]) {
+        let data_key = SecretBytes::random(32).unwrap();
+        let wrapped = data_key.expose(|bytes| encrypted(key, version, b"", bytes));
+        let mut file = fs::File::create(self.path(name)).unwrap();
+        stream::encrypt(&data_key, &wrapped.0, &mut &*plaintext, &mut file, |_| ()).unwrap();
+    }
+
+    fn read_envelope(&self, name: &str, key: &str, aad: &[u8]) -> (u32, Vec<u8>) {
+        let mut file = fs::File::open(self.path(name)).unwrap();
+        let header = StreamHeader::read(&mut file).unwrap();
+        let data_key =
+            SecretBytes::from_zeroizing(decrypted(key, aad, header.wrapped_key()).unwrap().into());
+        let mut plaintext = Vec::new();
+        stream::decrypt(&header, &data_key, &mut file, &mut plaintext, |_| ()).unwrap();
+        (Header::parse(header.wrapped_key()).unwrap().version, plaintext)
+    }
+
+    /// Rows with the ciphertext at `/c`.
+    fn write_rows(&self, versions: impl Iterator<Item = u32>) {
+        let row = |version| json!({"c": encrypted("a", version, b"", b"x")}).to_string() + "\n";
+        fs::write(self.path("rows.jsonl"), versions.map(row).collect::<String>()).unwrap();
+    }
+
+    fn names(&self) -> usize {
+        fs::read_dir(self.folder.path()).unwrap().count()
+    }
+}
+
+fn left(key: &str, ciphertexts: u64) -> Value {
+    json!([{"key": key, "version": 1, "ciphertexts": ciphertexts}])
+}
+
+#[test]
+fn encrypted_files_move_once_and_keep_their_content_and_mode() {
+    let scene = Scene::new();
+    let large: Vec<u8> = (0..=250).cycle().take(300_000).collect();
+    fs::create_dir(scene.path("below")).unwrap();
+    scene.write_envelope("below/large", "a", 1, &large);
+    scene.write_envelope("empty", "b", 1, b"");
+    scene.write_envelope("small", "a", 1, b"small");
+    scene.write_envelope("current", "a", PRIMARY, b"current");
+    scene.write_envelope(".strongroom-00.tmp", "a", 1, b"of a run that was killed");
+    fs::write(scene.path("plain"), "plain").unwrap();
+    symlink(scene.folder.path(), scene.path("circle")).unwrap();
+    fs::set_permissions(scene.path("small"), fs::Permissions::from_mode(0o440)).unwrap();
+
+    let (report, code) = scene.run("--dry-run --key a");
+    assert_eq!((&report["left"], &report["other_keys"], code), (&left("a", 2), &json!(1), 0));
+    assert!(scene.batches.borrow().is_empty());
+
+    let (report, code) = scene.run("");
+    let counts = ["reencrypted", "current", "skipped_files"].map(|name| report[name].as_u64());
+    assert_eq!((counts, &report["left"], code), ([3, 1, 3].map(Some), &json!([]), 0));
+    assert_eq!(scene.batches.take(), [2, 2, 1, 1]);
+    assert!(scene.read_envelope("below/large", "a", b"") == (PRIMARY, large));
+    assert_eq!(scene.read_envelope("empty", "b", b""), (PRIMARY, Vec::new()));
+    assert_eq!(fs::metadata(scene.path("small")).unwrap().mode() & 0o777, 0o440);
+    assert_eq!(scene.run("").0["current"], 4);
+    assert!(scene.batches.borrow().is_empty());
+
+    for reencrypted in [3, 0] {
+        assert_eq!(scene.run("--key a --to-key b --to-aad new").0["reencrypted"], reencrypted);
+        assert_eq!(scene.read_envelope("small", "b", b"new"), (PRIMARY, b"small".to_vec()));
+    }
+}
+
+#[test]
+fn a_file_that_can_not_be_rewritten_stays_as_it_is() {
+    let scene = Scene::new();
+    for name in ["cut", "linked", "sound"] {
+        scene.write_envelope(name, "a", 1, &vec![1; 200_000]);
+    }
+    scene.write_envelope("foreign", "z", 1, b"");
+    let cut = fs::read(scene.path("cut")).unwrap()[..150_000].to_vec();
+    fs::write(scene.path("cut"), &cut).unwrap();
+    fs::hard_link(scene.path("linked"), scene.path("linked too")).unwrap();
+
+    let (refused, code) = scene.run("--key a --aad wrong");
+    assert_eq!((&refused["left"], code), (&left("a", 3), 2));
+    let (report, code) = scene.run("");
+    assert_eq!((&report["left"], &report["reencrypted"], code), (&left("a", 2), &json!(1), 1));
+    let failures = report["failures"].to_string();
+    for told in ["does not open", "2 hard links", "no ciphertext of a key"] {
+        assert!(failures.contains(told), "{failures}");
+    }
+    assert!(fs::read(scene.path("cut")).unwrap() == cut);
+    assert_eq!(scene.names(), 5, "no temporary file is left");
+}
+
+#[test]
+fn of_json_lines_only_the_ciphertexts_change() {
+    let scene = Scene::new();
+    let around = [
+        "\u{feff}{ \"n\": 1.50e0, \"id\": 7,\t\"z\": [\"",
+        "\"], \"c\" : \"",
+        "\" }\r\n\r\n{\"c\": null}\nno json\n{\"c\": 5}\n{\"é\":\"\\u00e9\",\"id\":\"x\",\"c\":\"",
+        "\"}",
+    ];
+    let values = [("b", "7"), ("a", "7"), ("a", "x")];
+    let mut text = around[0].to_owned();
+    for ((key, aad), after) in values.iter().zip(&around[1..]) {
+        // Some writers escape what they need not.
+        text += &encrypted(key, 1, aad.as_bytes(), b"secret").to_string().replace('A', "\\u0041");
+        text += after;
+    }
+    fs::write(scene.path("rows.jsonl"), &text).unwrap();
+    fs::write(scene.path("rows.txt"), &text).unwrap();
+
+    let (report, code) = scene.run("--pointer /c --pointer /z/0 --aad-pointer /id");
+    assert_eq!((&report["reencrypted"], &report["skipped_files"], code), (&json!(3), &json!(1), 1));
+    assert_eq!([&report["failures"][0]["line"], &report["failures"][1]["line"]], [4, 5]);
+    let written = fs::read_to_string(scene.path("rows.jsonl")).unwrap();
+    let mut rest = written.strip_prefix(around[0]).unwrap();
+    for ((key, aad), after) in values.iter().zip(&around[1..]) {
+        let ciphertext;
+        (ciphertext, rest) = rest.split_once(after).unwrap();
+        let ciphertext = Bytes64::parse(ciphertext).unwrap().0;
+        assert_eq!(Header::parse(&ciphertext).unwrap().version, PRIMARY);
+        assert_eq!(decrypted(key, aad.as_bytes(), &ciphertext).unwrap(), b"secret");
+    }
+    assert_eq!(rest, "");
+}
+
+#[test]
+fn a_campaign_that_ends_early_keeps_what_it_has_done() {
+    let scene = Scene::new();
+    scene.write_rows(std::iter::repeat_n(1, 3_500));
+    scene.before_batch.set(|_, before| match before {
+        0 => Ok(()),
+        _ => Err(Error::Unreachable { tried: Vec::new(), maybe_done: false }),
+    });
+    let (report, code) = scene.run("--pointer /c");
+    assert_eq!(
+        (&report["reencrypted"], &report["complete"], code),
+        (&json!(1_000), &json!(false), 3)
+    );
+
+    scene.before_batch.set(|scene, _| {
+        scene.interrupted.store(true, Ordering::Relaxed);
+        Ok(())
+    });
+    let (report, code) = scene.run("--pointer /c");
+    assert_eq!(
+        (&report["reencrypted"], &report["complete"], code),
+        (&json!(1_000), &json!(false), 1)
+    );
+
+    scene.interrupted.store(false, Ordering::Relaxed);
+    scene.before_batch.set(|_, _| Ok(()));
+    let (report, code) = scene.run("--pointer /c");
+    assert_eq!(
+        (&report["reencrypted"], &report["current"], code),
+        (&json!(1_500), &json!(2_000), 0)
+    );
+    assert_eq!(scene.batches.take(), [1_000, 1_000, 1_000, 500]);
+}
+
+#[test]
+fn what_another_program_appends_is_not_lost() {
+    let scene = Scene::new();
+    scene.write_rows([1].into_iter());
+    scene.before_batch.set(|scene, _| {
+        let mut file = fs::OpenOptions::new().append(true).open(scene.path("rows.jsonl")).unwrap();
+        std::io::Write::write_all(&mut file, b"{}\n").unwrap();
+        Ok(())
+    });
+    let (report, code) = scene.run("--pointer /c");
+    assert_eq!((&report["left"], &report["reencrypted"], code), (&left("a", 1), &json!(0), 1));
+    assert!(fs::read(scene.path("rows.jsonl")).unwrap().ends_with(b"}\n{}\n"));
+    assert_eq!(scene.names(), 1);
+}
+
+#[test]
+fn a_line_that_is_too_long_is_copied_and_told() {
+    let scene = Scene::new();
+    scene.write_rows([1].into_iter());
+    let long = [vec![b'['; lines::LINE_MAX + 9], b"\n".to_vec()].concat();
+    let before = [long.clone(), fs::read(scene.path("rows.jsonl")).unwrap()].concat();
+    fs::write(scene.path("rows.jsonl"), &before).unwrap();
+    let (report, code) = scene.run("--pointer /c");
+    assert_eq!((&report["reencrypted"], &report["failed"], code), (&json!(1), &json!(1), 1));
+    let after = fs::read(scene.path("rows.jsonl")).unwrap();
+    assert!(after.starts_with(&long) && after.len() == before.len() && after != before);
+}
+
+#[test]
+fn a_mistyped_pointer_is_no_success() {
+    let scene = Scene::new();
+    scene.write_rows([1].into_iter());
+    assert_eq!(scene.run("--pointer /d --dry-run").1, 1);
+    assert_eq!(scene.run("--pointer /c --dry-run").1, 0);
+}
+
+#[test]
+fn what_could_not_be_resumed_or_rewritten_is_refused_at_once() {
+    for (words, told) in [
+        (". --key a --to-aad x", "another --to-key"),
+        ("- --pointer /c", "stdin"),
+        (". /dev/null", "neither a file nor a directory"),
+    ] {
+        let refused = check(&typed(words)).unwrap_err().to_string();
+        assert!(refused.contains(told), "{refused}");
+    }
+}

@@ -1,0 +1,93 @@
+//! Which files a campaign takes: those that were named, and in directories those that it recognises.
+
+use std::fs::{self, File};
+use std::io::{self, Read, Seek};
+use std::path::{Path, PathBuf};
+
+use crypto::stream::MAGIC;
+
+use super::report::Why;
+use super::{Campaign, replacement};
+
+/// Of the files in a directory that are taken as JSON lines.
+const EXTENSIONS: [&str; 2] = ["jsonl", "ndjson"];
+
+/// A regular file, and whether `encrypt` wrote it.
+pub(super) fn open(path: &Path) -> io::Result<(File, bool)> {
+    let mut file = File::open(path)?;
+    let mut beginning = Vec::new();
+    (&file).take(MAGIC.len() as u64).read_to_end(&mut beginning)?;
+    file.rewind()?;
+    Ok((file, beginning == MAGIC))
+}
+
+impl Campaign<'_> {
+    /// Follows `named` if it is a link, and no link below it.
+    pub(super) fn walk(&mut self, named: &Path) {
+        if !named.is_dir() {
+            if !self.is_stopped() && !self.take(named, !self.options.pointers.is_empty()) {
+                let why = "it is no file of `strongroom encrypt`, and JSON lines need --pointer";
+                self.report.fail(named, None, Why::local(why));
+            }
+            return;
+        }
+        let mut directories = vec![named.to_path_buf()];
+        while let Some(directory) = directories.pop() {
+            let entries = entries(&directory).unwrap_or_else(|error| {
+                self.report.fail(&directory, None, Why::local(error));
+                Vec::new()
+            });
+            for (path, kind) in entries {
+                if self.is_stopped() {
+                    return;
+                }
+                if kind.is_dir() {
+                    directories.push(path);
+                    continue;
+                }
+                let is_whole =
+                    kind.is_file() && !path.file_name().is_some_and(replacement::is_temporary);
+                if !(is_whole && self.take(&path, self.has_lines(&path))) {
+                    self.report.skipped_files += 1;
+                }
+            }
+        }
+    }
+
+    fn has_lines(&self, path: &Path) -> bool {
+        let is_known = |extension: &std::ffi::OsStr| {
+            EXTENSIONS.iter().any(|it| extension.eq_ignore_ascii_case(it))
+        };
+        !self.options.pointers.is_empty() && path.extension().is_some_and(is_known)
+    }
+
+    /// False for a file that is of neither kind.
+    fn take(&mut self, path: &Path, has_lines: bool) -> bool {
+        let taken = match open(path) {
+            Ok((_, false)) if !has_lines => return false,
+            Ok((file, is_envelope)) => {
+                self.report.files += 1;
+                self.tell_progress(path);
+                if is_envelope {
+                    self.take_envelope(path, file)
+                } else {
+                    self.take_lines(path, file)
+                }
+            }
+            Err(error) => Err(Why::local(error)),
+        };
+        if let Err(why) = taken {
+            self.report.fail(path, None, why);
+        }
+        true
+    }
+}
+
+/// All at once: a directory that is read while files are replaced in it may show one twice.
+fn entries(directory: &Path) -> io::Result<Vec<(PathBuf, fs::FileType)>> {
+    let entry =
+        |entry: io::Result<fs::DirEntry>| entry.and_then(|it| Ok((it.path(), it.file_type()?)));
+    let mut entries = fs::read_dir(directory)?.map(entry).collect::<io::Result<Vec<_>>>()?;
+    entries.sort_by(|(one, _), (other, _)| one.cmp(other));
+    Ok(entries)
+}

@@ -1,0 +1,91 @@
+//! Where the bytes of an answer go: into the file of `--out` as they are, or with the whole answer to stdout.
+
+use std::io::Write;
+use std::path::PathBuf;
+
+use clap::{Args, ValueHint};
+use serde::Serialize;
+use wire::SecretBase64;
+
+use crate::output::facts;
+use crate::page::Page;
+use crate::target::Target;
+use crate::{Failure, Global};
+
+#[derive(Args, Debug)]
+pub(crate) struct Out {
+    /// Write the bytes to this file, and print nothing; `-` for stdout
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    out: Option<PathBuf>,
+    /// Replace an existing file
+    #[arg(long, short, requires = "out")]
+    force: bool,
+}
+
+/// Opened before the request, so that no use of a key is spent on an answer that has no place.
+pub(crate) struct Delivery(Option<Target>);
+
+impl Out {
+    pub(crate) fn for_anybody(&self) -> Result<Delivery, Failure> {
+        self.open(0o666)
+    }
+
+    pub(crate) fn for_the_owner(&self) -> Result<Delivery, Failure> {
+        self.open(0o600)
+    }
+
+    fn open(&self, mode: u32) -> Result<Delivery, Failure> {
+        let target =
+            self.out.as_ref().map(|out| Target::open(out, mode, self.force)).transpose()?;
+        if target.as_ref().is_some_and(Target::is_terminal) {
+            return Err(Failure::local(
+                "bytes cannot go to a terminal: leave --out out to see base64",
+            ));
+        }
+        Ok(Delivery(target))
+    }
+}
+
+impl Delivery {
+    /// Writes `bytes`, or shows the answer, of which people see `page`.
+    pub(crate) fn deliver(
+        self,
+        global: &Global,
+        bytes: &[u8],
+        answer: &impl Serialize,
+        page: impl Into<Page>,
+    ) -> Result<(), Failure> {
+        match self.0 {
+            Some(mut target) => {
+                target.write_all(bytes).and_then(|()| target.finish()).map_err(Failure::local)
+            }
+            None => global.show(answer, |_| page),
+        }
+    }
+
+    /// The same for a secret of an answer, which people see as `name`, before the rest.
+    pub(crate) fn deliver_secret(
+        self,
+        global: &Global,
+        (name, secret): (&str, Option<&SecretBase64>),
+        answer: &impl Serialize,
+        rest: Vec<(&str, String)>,
+    ) -> Result<(), Failure> {
+        let secret =
+            secret.ok_or_else(|| Failure::local(format_args!("the answer has no {name}")))?;
+        let shown = self.0.is_none().then(|| (name, secret.to_base64().to_string()));
+        let page = facts(shown.into_iter().chain(rest));
+        secret.expose(|bytes| self.deliver(global, bytes, answer, page))
+    }
+}
+
+/// What is told of an answer, with the key and the version that made it at the end.
+pub(crate) fn made_by<'a>(
+    told: impl Into<Vec<(&'a str, String)>>,
+    key: &str,
+    version: u32,
+) -> Vec<(&'a str, String)> {
+    let mut told = told.into();
+    told.extend([("key", key.to_owned()), ("version", version.to_string())]);
+    told
+}

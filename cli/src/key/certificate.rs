@@ -1,0 +1,80 @@
+//! `key csr` and `key certificate`. Both print PEM.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueHint};
+use client::Client;
+use wire::{CsrRequest, SelfSigned, Span};
+
+use crate::{Failure, Global, brought, source};
+
+#[derive(Args, Debug)]
+pub struct Csr {
+    /// The name of the key
+    name: String,
+    /// The subject, such as `CN=shop,O=Example`
+    #[arg(long)]
+    subject: String,
+    /// An alternative name that begins with `dns:`, `ip:`, `uri:` or `email:`; repeat it for each
+    #[arg(long, value_name = "NAME")]
+    san: Vec<String>,
+}
+
+#[derive(Args, Debug)]
+pub struct Certificate {
+    /// The name of the key
+    name: String,
+    /// Print the stored chain of this version; default: of the primary one
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["store", "self_signed"])]
+    version: Option<u32>,
+    /// Store the chain in this PEM file with the version whose certificate comes first; `-` for stdin
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "self_signed")]
+    store: Option<PathBuf>,
+    /// Print a new self-signed certificate that is valid this long; it is not stored
+    #[arg(long, value_name = "DURATION", requires = "subject")]
+    self_signed: Option<Span>,
+    /// Its subject, such as `CN=shop,O=Example`
+    #[arg(long, requires = "self_signed")]
+    subject: Option<String>,
+    /// An alternative name of it that begins with `dns:`, `ip:`, `uri:` or `email:`; repeat it for each
+    #[arg(long, value_name = "NAME", requires = "self_signed")]
+    san: Vec<String>,
+    /// It may sign certificates
+    #[arg(long = "ca", requires = "self_signed")]
+    is_authority: bool,
+}
+
+impl Csr {
+    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+        let Self { name, subject, san } = self;
+        global
+            .show(&client.csr(&name, &CsrRequest { subject, san }).await?, |made| made.csr.clone())
+    }
+}
+
+impl Certificate {
+    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+        let Self { name, version, store, self_signed, subject, san, is_authority } = self;
+        let certificate = if let Some((ttl, subject)) = self_signed.zip(subject) {
+            let body = SelfSigned { subject, san, ttl, ca: is_authority };
+            client.self_signed_certificate(&name, body).await?
+        } else if let Some(file) = store {
+            // Only the certificates: the file may have a private key as well.
+            let chain = files::pem::certificates(&brought::read(&file)?);
+            client
+                .store_certificate(&name, chain.map_err(|why| source::unread(&file, why))?)
+                .await?
+        } else {
+            let version = match version {
+                Some(version) => version,
+                None => client.key(&name).await?.primary_version,
+            };
+            let stored =
+                client.certificates(&name).await?.into_iter().find(|it| it.version == version);
+            stored.ok_or_else(|| {
+                Failure::Unfit(format!("no certificate is stored with version {version} of {name}"))
+            })?
+        };
+        global.show(&certificate, |it| it.certificate.clone())
+    }
+}

@@ -1,0 +1,122 @@
+//! `key create`.
+
+use clap::Args;
+use wire::{
+    Algorithm, CreateKey, Export, Limits, Origin, Protection, Purpose, RotationRequest, Span, Time,
+};
+
+use crate::choice::one_of;
+use crate::values;
+
+#[derive(Args, Debug)]
+pub struct Create {
+    /// The name of the key
+    name: String,
+    /// The algorithm; default: aes-256-gcm
+    #[arg(long, value_parser = one_of!(Algorithm))]
+    algorithm: Option<Algorithm>,
+    /// The purpose; default: that of the algorithm
+    #[arg(long, value_parser = one_of!(Purpose))]
+    purpose: Option<Purpose>,
+    /// A description, for people
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+    /// A label; repeat it for each
+    #[arg(long = "label", value_name = "NAME=VALUE", value_parser = values::label)]
+    labels: Vec<(String, String)>,
+    /// Rotate the key automatically, at this interval
+    #[arg(long, value_name = "DURATION")]
+    rotation_period: Option<Span>,
+    /// Rotate earlier by a random time up to this
+    #[arg(long, value_name = "DURATION", requires = "rotation_period")]
+    rotation_jitter: Option<Span>,
+    /// Disable a version this long after it was replaced
+    #[arg(long, value_name = "DURATION", requires = "rotation_period")]
+    retire_after: Option<Span>,
+    /// How the material may leave the cluster; default: none. It can not be changed later
+    #[arg(long, value_parser = one_of!(Export))]
+    export: Option<Export>,
+    /// The same as `--export sealed`
+    #[arg(long, conflicts_with = "export")]
+    exportable: bool,
+    /// With `external`, the key has no material until `key import` brings it
+    #[arg(long, value_parser = one_of!(Origin))]
+    origin: Option<Origin>,
+    /// With `hsm`, every use unwraps the key in the HSM slot, and no node keeps it in memory
+    #[arg(long, value_parser = one_of!(Protection))]
+    protection: Option<Protection>,
+    /// Refuse every use until then: a time (RFC 3339), or a duration from now
+    #[arg(long, value_name = "TIME", value_parser = values::ahead)]
+    activate_at: Option<Time>,
+    /// Only decrypt and verify from then on: a time, or a duration from now
+    #[arg(long, value_name = "TIME", value_parser = values::ahead)]
+    deactivate_at: Option<Time>,
+    /// Destroy the key then: a time, or a duration from now
+    #[arg(long, value_name = "TIME", value_parser = values::ahead)]
+    expires_at: Option<Time>,
+    /// How often all versions together may encrypt or sign
+    #[arg(long, value_name = "NUMBER")]
+    max_uses: Option<u64>,
+    /// How many bytes all versions together may encrypt or sign
+    #[arg(long, value_name = "NUMBER")]
+    max_bytes: Option<u64>,
+    /// Refuse to destroy the key until `key update` turns this off
+    #[arg(long)]
+    deletion_protection: bool,
+    /// Destroy what was used within this time only with `--force`
+    #[arg(long, value_name = "DURATION")]
+    destruction_unused_for: Option<Span>,
+}
+
+impl Create {
+    /// Options that were not given are not sent: an older cluster refuses fields that it does not know.
+    pub(super) fn body(self) -> CreateKey {
+        let limits = Limits { uses: self.max_uses, bytes: self.max_bytes };
+        CreateKey {
+            name: self.name,
+            algorithm: self.algorithm,
+            purpose: self.purpose,
+            description: self.description,
+            labels: (!self.labels.is_empty()).then(|| self.labels.into_iter().collect()),
+            rotation: self.rotation_period.map(|period| RotationRequest {
+                period,
+                jitter: self.rotation_jitter,
+                retire_after: self.retire_after,
+                next_at: None,
+            }),
+            exportable: self.exportable.then_some(true),
+            protection: self.protection,
+            deletion_protection: self.deletion_protection.then_some(true),
+            export: self.export,
+            origin: self.origin,
+            activate_at: self.activate_at,
+            deactivate_at: self.deactivate_at,
+            expires_at: self.expires_at,
+            limits: (limits != Limits::default()).then_some(limits),
+            destruction_unused_for: self.destruction_unused_for,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::testing::typed;
+
+    #[test]
+    fn only_what_was_typed_is_sent() {
+        let body = |words| json!(typed::<Create>(words).body());
+        assert_eq!(body("a"), json!({"name": "a"}));
+        assert_eq!(
+            body(
+                "a --rotation-period 90d --retire-after 7d --max-uses 5 --expires-at 2030-01-31T12:00:00Z"
+            ),
+            json!({
+                "name": "a", "rotation": {"period": "90d", "retire_after": "7d"}, "limits": {"uses": 5},
+                "expires_at": "2030-01-31T12:00:00.000Z",
+            })
+        );
+    }
+}

@@ -1,0 +1,82 @@
+//! `key destroy`.
+
+use std::io::IsTerminal;
+
+use clap::Args;
+use client::Client;
+use wire::{Key, ScheduleDestruction, Span, Time};
+
+use super::{Target, show};
+use crate::output::{confirm, count, notice};
+use crate::{Failure, Global};
+
+#[derive(Args, Debug)]
+pub struct Destroy {
+    #[command(flatten)]
+    target: Target,
+    /// Destroy it after this time; default: the cluster's `min_destruction_after`
+    #[arg(long, value_name = "DURATION")]
+    after: Option<Span>,
+    /// Even if it was used within the `destruction_unused_for` of the key or the cluster
+    #[arg(long)]
+    force: bool,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+impl Destroy {
+    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+        let Self { target: Target { name, version }, after, force, yes } = self;
+        // Scripts of before are not asked: they have no terminal.
+        if !yes && std::io::stdin().is_terminal() {
+            let key = client.key(&name).await?;
+            let last_used_at = match version {
+                None => key.usage.last_used_at,
+                Some(number) => {
+                    let versions = client.versions(&name).await?;
+                    versions
+                        .iter()
+                        .find(|it| it.version == number)
+                        .and_then(|it| it.usage.last_used_at)
+                }
+            };
+            confirm(&what_is_lost(&key, version, last_used_at), false)?;
+        }
+        let body = ScheduleDestruction { after, force };
+        let (what, last_used_at, destroy_at) = match version {
+            None => {
+                let key = client.schedule_destruction(&name, &body).await?;
+                show::key(global, &key)?;
+                (name, key.usage.last_used_at, key.destroy_at)
+            }
+            Some(number) => {
+                let version = client.schedule_version_destruction(&name, number, &body).await?;
+                show::version(global, &version)?;
+                (
+                    format!("{name} --version {number}"),
+                    version.usage.last_used_at,
+                    version.destroy_at,
+                )
+            }
+        };
+        if let Some(at) = last_used_at {
+            notice(format!("warning: it was last used at {at}"));
+        }
+        if let Some(at) = destroy_at {
+            notice(format!("until {at}, `strongroom key cancel-destruction {what}` prevents this"));
+        }
+        Ok(())
+    }
+}
+
+fn what_is_lost(key: &Key, version: Option<u32>, last_used_at: Option<Time>) -> String {
+    // An older cluster names the primary version only, which is its latest.
+    let versions = count(key.latest_version.max(key.primary_version), "version");
+    let what = match version {
+        Some(version) => format!("version {version} of {} encrypted", key.name),
+        None => format!("{} encrypted since {}, with {versions},", key.name, key.created_at),
+    };
+    let used = last_used_at.map(|at| format!(" It was last used at {at}.")).unwrap_or_default();
+    format!("Whatever {what} can not be read afterwards.{used} Destroy it?")
+}

@@ -1,0 +1,81 @@
+//! The commands that bring a key, or one version of it, into another state.
+
+use std::io::IsTerminal;
+
+use clap::Args;
+use client::{Client, Error};
+use wire::{CompromiseRequest, Key, Time, Version};
+
+use super::Target;
+use crate::output::confirm;
+use crate::{Failure, values};
+
+#[derive(Args, Debug)]
+pub struct Compromise {
+    #[command(flatten)]
+    target: Target,
+    /// What happened, in one line
+    #[arg(long, value_name = "TEXT")]
+    reason: String,
+    /// Since when: a time (RFC 3339), or a duration before now
+    #[arg(long, value_name = "TIME", value_parser = values::ago)]
+    occurred_at: Option<Time>,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+pub(super) enum Step {
+    Disable,
+    Enable,
+    Activate,
+    Suspend,
+    Deactivate,
+    Compromise(CompromiseRequest),
+    CancelDestruction,
+}
+
+impl Compromise {
+    /// Asks a person. A script is not asked, as with `destroy`.
+    pub(super) fn confirmed(self) -> Result<(Target, Step), Failure> {
+        let Self { target, reason, occurred_at, yes } = self;
+        let of = target.version.map(|version| format!("version {version} of ")).unwrap_or_default();
+        let question = format!(
+            "Once compromised, {of}{} never encrypts or signs again, and this is final. Go on?",
+            target.name
+        );
+        confirm(&question, yes || !std::io::stdin().is_terminal())?;
+        Ok((target, Step::Compromise(CompromiseRequest { reason, occurred_at })))
+    }
+}
+
+impl Step {
+    pub(super) async fn of_key(self, client: &Client, name: &str) -> Result<Key, Error> {
+        match self {
+            Self::Disable => client.disable_key(name).await,
+            Self::Enable => client.enable_key(name).await,
+            Self::Activate => client.activate_key(name).await,
+            Self::Suspend => client.suspend_key(name).await,
+            Self::Deactivate => client.deactivate_key(name).await,
+            Self::Compromise(why) => client.compromise_key(name, &why).await,
+            Self::CancelDestruction => client.cancel_destruction(name).await,
+        }
+    }
+
+    pub(super) async fn of_version(
+        self,
+        client: &Client,
+        name: &str,
+        version: u32,
+    ) -> Result<Version, Error> {
+        match self {
+            Self::Disable => client.disable_version(name, version).await,
+            Self::Enable => client.enable_version(name, version).await,
+            Self::Activate => client.activate_version(name, version).await,
+            Self::Suspend => client.suspend_version(name, version).await,
+            Self::Deactivate => client.deactivate_version(name, version).await,
+            Self::Compromise(why) => client.compromise_version(name, version, &why).await,
+            Self::CancelDestruction => client.cancel_version_destruction(name, version).await,
+        }
+    }
+}

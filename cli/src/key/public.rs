@@ -1,0 +1,35 @@
+//! `key public-key`.
+
+use clap::{Args, ValueEnum};
+use client::Client;
+
+use crate::{Failure, Global};
+
+#[derive(Args, Debug)]
+pub struct PublicKey {
+    /// The name of the key
+    name: String,
+    /// The version; default: the primary one
+    #[arg(long, value_name = "NUMBER")]
+    version: Option<u32>,
+    /// The form of the key; `raw` is printed in base64, and `-o json` has all three
+    #[arg(long, value_enum, default_value = "pem")]
+    form: Form,
+}
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum Form {
+    Pem,
+    Raw,
+    Jwk,
+}
+
+impl PublicKey {
+    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+        global.show(&client.public_key(&self.name, self.version).await?, |key| match self.form {
+            Form::Pem => key.pem.clone(),
+            Form::Raw => key.raw.to_string(),
+            Form::Jwk => serde_json::json!(key.jwk).to_string(),
+        })
+    }
+}

@@ -1,0 +1,171 @@
+//! A key and its versions as text. Programs read it too, so what is new comes after what was there.
+
+use std::io::IsTerminal;
+
+use wire::{Compromise, Key, Rotation, Transition, Version, Versions};
+
+use crate::output::{facts, or_dash, rows};
+use crate::page::{Page, Table};
+use crate::{Failure, Global};
+
+pub(super) fn key(global: &Global, key: &Key) -> Result<(), Failure> {
+    global.show(key, page)
+}
+
+pub(super) fn version(global: &Global, version: &Version) -> Result<(), Failure> {
+    global.show(version, |version| versions_table(std::slice::from_ref(version)))
+}
+
+pub(super) fn versions(global: &Global, versions: Vec<Version>) -> Result<(), Failure> {
+    global.show(&Versions { versions, next_page_token: None }, |all| versions_table(&all.versions))
+}
+
+pub(super) fn labels(key: &Key) -> String {
+    let labels: Vec<_> = key.labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
+    labels.join(" ")
+}
+
+fn page(key: &Key) -> Page {
+    let always = [
+        ("name", key.name.clone()),
+        ("id", key.id.clone()),
+        ("algorithm", key.algorithm.to_string()),
+        ("purpose", key.purpose.to_string()),
+        ("state", key.state.to_string()),
+        ("primary version", key.primary_version.to_string()),
+        ("created", key.created_at.to_string()),
+        ("updated", key.updated_at.to_string()),
+        ("description", key.description.clone()),
+        ("labels", labels(key)),
+        ("rotation", or_dash(key.rotation.map(rotation))),
+        ("deletion protection", key.deletion_protection.to_string()),
+        (ending(key.destroy_at.is_some(), "destroyed at", "destroys at"), or_dash(key.destroy_at)),
+        ("exportable", key.exportable.to_string()),
+        ("protection", key.protection.to_string()),
+        ("revision", key.revision.to_string()),
+    ];
+    let set = details(key).into_iter().filter_map(|(name, value)| Some((name, value?)));
+    let page = facts(always.into_iter().chain(set));
+    if key.transitions.is_empty() { page } else { page.and(transitions(&key.transitions)) }
+}
+
+/// What is shown only where a key has it.
+fn details(key: &Key) -> Vec<(&'static str, Option<String>)> {
+    fn text(value: Option<impl ToString>) -> Option<String> {
+        value.map(|value| value.to_string())
+    }
+    let limits = key.limits.clone().unwrap_or_default();
+    let above = |version: u32, least: u32| text((version > least).then_some(version));
+    let used = key.usage.last_used_at;
+    vec![
+        ("export", text(key.export.as_ref())),
+        ("origin", text(key.origin.as_ref())),
+        ("owner", key.owner.clone()),
+        ("latest version", above(key.latest_version, key.primary_version)),
+        ("decrypt from", above(key.decrypt_from, 1)),
+        ("protect from", above(key.protect_from, 1)),
+        ("activate at", text(key.activate_at)),
+        ("deactivate at", text(key.deactivate_at)),
+        ("expires at", text(key.expires_at)),
+        ("material expires at", text(key.material_expires_at)),
+        ("compromised", key.compromised.as_ref().map(compromise)),
+        ("destruction unused for", text(key.destruction_unused_for)),
+        ("max uses", text(limits.uses)),
+        ("max bytes", text(limits.bytes)),
+        ("uses", text(used.and(Some(key.usage.uses)))),
+        ("bytes", text(used.and(Some(key.usage.bytes)))),
+        ("last used", text(used)),
+    ]
+}
+
+fn rotation(Rotation { period, next_at, jitter, retire_after }: Rotation) -> String {
+    let jitter = jitter.map(|jitter| format!(", jitter {jitter}")).unwrap_or_default();
+    let retire = retire_after.map(|after| format!(", retire after {after}")).unwrap_or_default();
+    format!("every {period}, next {next_at}{jitter}{retire}")
+}
+
+fn compromise(Compromise { at, occurred_at, reason }: &Compromise) -> String {
+    let since = occurred_at.map(|since| format!(", since {since}")).unwrap_or_default();
+    format!("reported {at}{since}: {reason}")
+}
+
+fn transitions(transitions: &[Transition]) -> Table {
+    rows(
+        ["AT", "BECAME", "VERSION", "BY"],
+        transitions.iter().map(|Transition { state, at, by, version }| {
+            [at.to_string(), state.to_string(), or_dash(*version), by.clone()]
+        }),
+    )
+}
+
+fn versions_table(versions: &[Version]) -> Table {
+    let is_ahead = versions.iter().any(|version| version.destroy_at.is_some())
+        && versions.iter().all(|version| version.destroyed_at.is_none());
+    let destroyed = ending(is_ahead, "DESTROYED", "DESTROYS AT");
+    let table = rows(
+        [
+            "VERSION",
+            "STATE",
+            "CREATED",
+            destroyed,
+            "EXPOSED",
+            "USES",
+            "USED",
+            "BYTES",
+            "EXPIRES",
+            "COMPROMISED",
+        ],
+        versions.iter().map(|version| {
+            [
+                version.version.to_string(),
+                version.state.to_string(),
+                version.created_at.to_string(),
+                or_dash(version.destroyed_at.or(version.destroy_at)),
+                or_dash(version.exposed_at),
+                version.usage.uses.to_string(),
+                or_dash(version.usage.last_used_at),
+                version.usage.bytes.to_string(),
+                or_dash(version.material_expires_at),
+                or_dash(version.compromised.as_ref().map(compromise)),
+            ]
+        }),
+    );
+    table.spare(["EXPOSED", "USES", "USED"]).wide(["BYTES", "EXPIRES", "COMPROMISED"])
+}
+
+/// What stands above the time of a destruction. Programs read the word that it always had.
+fn ending(is_ahead: bool, always: &'static str, ahead: &'static str) -> &'static str {
+    if is_ahead && std::io::stdout().is_terminal() { ahead } else { always }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn what_a_key_has_besides_follows_its_revision() {
+        let at = "2026-07-01T00:00:00.000Z";
+        let mut key = json!({
+            "name": "a", "id": "00", "algorithm": "aes-256-gcm", "purpose": "encrypt_decrypt",
+            "state": "enabled", "primary_version": 1, "created_at": at, "updated_at": at,
+            "description": "", "labels": {}, "deletion_protection": false, "exportable": false, "revision": 7,
+        });
+        let end = |key: &serde_json::Value| {
+            let text = page(&serde_json::from_value(key.clone()).unwrap()).to_string();
+            text.split_once("revision").unwrap().1.split_whitespace().collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(end(&key), "7");
+        key["limits"] = json!({"uses": 10});
+        key["usage"] = json!({"uses": 3, "bytes": 96, "last_used_at": at});
+        key["transitions"] =
+            json!([{"state": "suspended", "at": at, "by": "cluster", "version": 2}]);
+        assert_eq!(
+            end(&key),
+            format!(
+                "7 max uses 10 uses 3 bytes 96 last used {at} AT BECAME VERSION BY {at} suspended 2 cluster"
+            )
+        );
+    }
+}

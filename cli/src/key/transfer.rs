@@ -1,0 +1,161 @@
+//! `key export`, `key backup` and `key restore`: a key on its way out of a cluster, and back into one.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueHint};
+use client::{Answered, Client};
+use crypto::key::PublicKey;
+use serde::Serialize;
+use terms::limits::KEY_BACKUP_MAX;
+use wire::{
+    Algorithm, Bytes64, ExportRequest, KeyBackupRequest, KeyFormat, KeyMaterial, RestoreKey,
+};
+
+use super::show;
+use crate::choice::one_of;
+use crate::delivery::{Out, made_by};
+use crate::output::{facts, warn_if_compromised};
+use crate::target::STANDARD;
+use crate::{Failure, Global, brought, source};
+
+#[derive(Args, Debug)]
+pub struct Export {
+    /// The name of the key
+    name: String,
+    /// The version; default: the primary one
+    #[arg(long, value_name = "NUMBER")]
+    version: Option<u32>,
+    /// The form of the material; default: pkcs8 (DER) for a private key, else raw
+    #[arg(long, value_parser = one_of!(KeyFormat))]
+    form: Option<KeyFormat>,
+    /// Seal it (HPKE) to the public key in this file: X25519, ML-KEM or X-Wing. Without it the key needs
+    /// `--export plaintext`
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "out")]
+    recipient: Option<PathBuf>,
+    /// Export even if the key or the version is compromised
+    #[arg(long)]
+    accept_compromised: bool,
+    #[command(flatten)]
+    out: Out,
+}
+
+#[derive(Args, Debug)]
+pub struct Backup {
+    /// The name of the key
+    name: String,
+    /// For an unrelated cluster: a file with what its `key backup-recipient` printed. That is an export
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    recipient: Option<PathBuf>,
+    #[command(flatten)]
+    out: Out,
+}
+
+#[derive(Args, Debug)]
+pub struct Restore {
+    /// The file with the backup: its bytes, or base64; `-` for stdin
+    #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
+    file: PathBuf,
+    /// The name of the key; default: the one in the backup
+    #[arg(long)]
+    name: Option<String>,
+}
+
+/// The answer of the API, and the `info` of HPKE, without which the recipient can not open it.
+#[derive(Serialize)]
+struct Sealed<'a> {
+    #[serde(flatten)]
+    answer: &'a KeyMaterial,
+    info: Bytes64,
+}
+
+impl Export {
+    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+        let Self { name, version, form, recipient: file, accept_compromised, out } = self;
+        let recipient = file.as_deref().map(recipient).transpose()?;
+        let delivery = out.for_the_owner()?;
+        let body = ExportRequest { recipient, version, format: form, accept_compromised };
+        let Answered { value: answer, head } = client.export_key(&name, &body).await?;
+        let KeyMaterial { key_material, sealed, key, version, compromised } = &answer;
+        warn_if_compromised(*compromised, key);
+        let Some(sealed) = sealed else {
+            let rest = made_by([], key, *version);
+            return delivery.deliver_secret(
+                global,
+                ("key material", key_material.as_ref()),
+                &answer,
+                rest,
+            );
+        };
+        let request_id =
+            head.request_id.ok_or_else(|| Failure::local("the answer has no request id"))?;
+        let info = terms::sealing_info(&request_id, key, *version, &crypto::sha256(b"")).into();
+        global.show(&Sealed { answer: &answer, info }, |it| {
+            facts(made_by(
+                [("sealed", sealed.to_string()), ("info", it.info.to_string())],
+                key,
+                *version,
+            ))
+        })
+    }
+}
+
+impl Backup {
+    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+        let recipient = self.recipient.as_deref().map(recipient).transpose()?;
+        let delivery = self.out.for_the_owner()?;
+        let made = client.backup_key(&self.name, &KeyBackupRequest { recipient }).await?;
+        // Nothing but the base64, so that `key restore` reads what was printed.
+        delivery.deliver(global, &made.backup.0, &made, made.backup.to_string())
+    }
+}
+
+impl Restore {
+    pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+        let backup = brought::bytes(&self.file)?;
+        if backup.0.len() > KEY_BACKUP_MAX {
+            let got = backup.0.len();
+            let why = format_args!(
+                "it has {got} bytes, and the backup of a key has at most {KEY_BACKUP_MAX}"
+            );
+            return Err(source::unread(&self.file, why));
+        }
+        show::key(global, &client.restore_key(&RestoreKey { backup, name: self.name }).await?)
+    }
+}
+
+/// The raw public key that the API takes, also from a `SubjectPublicKeyInfo`.
+fn recipient(file: &Path) -> Result<Bytes64, Failure> {
+    let given = brought::public_key(file)?;
+    let unpacked =
+        Algorithm::ALL.iter().find_map(|it| Some((*it, PublicKey::from_spki(*it, &given.0)?)));
+    let raw = unpacked.as_ref().map_or(&given.0[..], |(_, key)| key.raw());
+    match crypto::seal::recipient_algorithm(raw.len()) {
+        // A key of Ed25519 is as long as one of X25519, and nobody could open what is sealed to it.
+        Some(fitting) if unpacked.as_ref().is_none_or(|(named, _)| *named == fitting) => {
+            Ok(raw.to_vec().into())
+        }
+        Some(_) | None => {
+            Err(source::unread(file, "it has no public key of X25519, ML-KEM or X-Wing"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_recipient_is_a_key_that_can_open() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let read = |text: String| {
+            std::fs::write(&file, text).unwrap();
+            recipient(file.path()).ok()
+        };
+        let raw = Bytes64(vec![9; 32]);
+        let pem = |algorithm| PublicKey::new(algorithm, raw.0.clone()).pem();
+        assert_eq!(read(pem(Algorithm::X25519)).as_ref(), Some(&raw));
+        assert_eq!(read(format!("{raw}\n")).as_ref(), Some(&raw));
+        assert_eq!(read(pem(Algorithm::Ed25519)), None);
+        assert_eq!(read("AQL/".to_owned()), None);
+    }
+}

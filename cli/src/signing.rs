@@ -1,0 +1,314 @@
+//! `sign`, `verify`, `mac`, `verify-mac` and `hash`: files and pipes of any size, in constant memory.
+//!
+//! What a request does not take is hashed here. Its signature is the one that the whole message would have.
+//! Its MAC is not: that is the MAC of its SHA-256.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueHint};
+use client::Client;
+use serde::Serialize;
+use wire::{
+    Algorithm, Bytes64, Encoding, HashAlgorithm, HashRequest, MakeMac, PLAINTEXT_MAX, Scheme,
+    Verified, Word,
+};
+
+use crate::choice::one_of;
+use crate::delivery::{Out, made_by};
+use crate::message::{Input, Message};
+use crate::output::{facts, notice, or_dash, warn_if_compromised};
+use crate::target::STANDARD;
+use crate::{Failure, Global, brought};
+
+#[derive(Args, Debug)]
+pub struct Sign {
+    #[command(flatten)]
+    signed: Signed,
+    #[command(flatten)]
+    out: Out,
+}
+
+#[derive(Args, Debug)]
+pub struct Verify {
+    #[command(flatten)]
+    signed: Signed,
+    /// The signature, as `sign` printed it
+    #[arg(
+        long,
+        value_name = "TEXT",
+        allow_hyphen_values = true,
+        required_unless_present = "signature_file"
+    )]
+    signature: Option<String>,
+    /// A file with the signature: its bytes, or as `sign` printed it
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "signature")]
+    signature_file: Option<PathBuf>,
+    #[command(flatten)]
+    tried: Tried,
+}
+
+/// What a signature is made of.
+#[derive(Args, Debug)]
+struct Signed {
+    /// The name of the key
+    #[arg(long, short)]
+    key: String,
+    /// The scheme; default: that of the algorithm. ed25519 and ml-dsa take at most 64 KiB
+    #[arg(long, value_parser = one_of!(Scheme, signs))]
+    scheme: Option<Scheme>,
+    /// How the signature is written; default: der for ECDSA, else raw
+    #[arg(long, value_parser = one_of!(Encoding))]
+    encoding: Option<Encoding>,
+    /// The context of the signature, for ml-dsa and ed25519ph
+    #[arg(long, value_name = "TEXT")]
+    context: Option<String>,
+    #[command(flatten)]
+    input: Input,
+}
+
+/// The versions that may check.
+#[derive(Args, Debug)]
+struct Tried {
+    /// Only this version; default: each one that may process, the newest first
+    #[arg(long, value_name = "NUMBER")]
+    version: Option<u32>,
+    /// Check even if the key or the version is compromised
+    #[arg(long)]
+    accept_compromised: bool,
+}
+
+#[derive(Args, Debug)]
+pub struct Mac {
+    /// The name of the key
+    #[arg(long, short)]
+    key: String,
+    /// The version; default: the primary one
+    #[arg(long, value_name = "NUMBER")]
+    version: Option<u32>,
+    #[command(flatten)]
+    input: Input,
+    #[command(flatten)]
+    out: Out,
+}
+
+#[derive(Args, Debug)]
+pub struct VerifyMac {
+    /// The name of the key
+    #[arg(long, short)]
+    key: String,
+    /// The MAC, as `mac` printed it
+    #[arg(long, value_name = "BASE64", value_parser = Bytes64::parse, required_unless_present = "mac_file")]
+    mac: Option<Bytes64>,
+    /// A file with the MAC: its bytes, or base64
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "mac")]
+    mac_file: Option<PathBuf>,
+    #[command(flatten)]
+    input: Input,
+    #[command(flatten)]
+    tried: Tried,
+}
+
+#[derive(Args, Debug)]
+pub struct Hash {
+    /// The hash function
+    #[arg(long, default_value = "sha-256", value_parser = one_of!(HashAlgorithm))]
+    algorithm: HashAlgorithm,
+    #[command(flatten)]
+    input: Input,
+}
+
+/// An answer of the API, and what the MAC in question is of: `message` or `sha-256`.
+#[derive(Serialize)]
+struct Of<'a, T> {
+    #[serde(flatten)]
+    answer: &'a T,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    of: Option<&'static str>,
+}
+
+pub(crate) async fn sign(Sign { signed, out }: Sign, global: &Global) -> Result<(), Failure> {
+    let (client, delivery) = (global.client()?, out.for_anybody()?);
+    let made = client.sign(&signed.key, &signed.item(&client).await?).await?;
+    let bytes = if signed.encoding == Some(Encoding::Jws) {
+        made.signature.clone().into_bytes()
+    } else {
+        Bytes64::parse(&made.signature).map_err(Failure::local)?.0
+    };
+    let told = [("signature", made.signature.clone()), ("scheme", made.scheme.to_string())];
+    delivery.deliver(global, &bytes, &made, facts(made_by(told, &made.key, made.version)))
+}
+
+pub(crate) async fn verify(verify: Verify, global: &Global) -> Result<(), Failure> {
+    let Verify { signed, signature, signature_file, tried } = verify;
+    let signature = match beside(&signed.input, signature_file.as_deref())? {
+        Some(file) if signed.encoding == Some(Encoding::Jws) => brought::word(file)?,
+        Some(file) => brought::bytes(file)?.to_string(),
+        None => signature.unwrap_or_default(),
+    };
+    let client = global.client()?;
+    let wire::Sign { message, digest, scheme, encoding, context } = signed.item(&client).await?;
+    let Tried { version, accept_compromised } = tried;
+    let item = wire::Verify {
+        message,
+        digest,
+        signature,
+        scheme,
+        encoding,
+        context,
+        version,
+        accept_compromised,
+    };
+    verdict(global, "signature", &client.verify(&signed.key, &item).await?, None)
+}
+
+pub(crate) async fn mac(mac: Mac, global: &Global) -> Result<(), Failure> {
+    let Mac { key, version, input, out } = mac;
+    let (client, delivery) = (global.client()?, out.for_anybody()?);
+    let (message, of) = authenticated(&input)?;
+    let made = client.mac(&key, &MakeMac { message, version }).await?;
+    let told =
+        made_by([("mac", made.mac.to_string()), ("of", of.to_owned())], &made.key, made.version);
+    delivery.deliver(global, &made.mac.0, &Of { answer: &made, of: Some(of) }, facts(told))
+}
+
+pub(crate) async fn verify_mac(verify: VerifyMac, global: &Global) -> Result<(), Failure> {
+    let VerifyMac { key, mac, mac_file, input, tried: Tried { version, accept_compromised } } =
+        verify;
+    let mac = match beside(&input, mac_file.as_deref())? {
+        Some(file) => brought::bytes(file)?,
+        None => mac.unwrap_or_default(),
+    };
+    let client = global.client()?;
+    let (message, of) = authenticated(&input)?;
+    let item = wire::VerifyMac { message, mac, version, accept_compromised };
+    verdict(global, "MAC", &client.verify_mac(&key, &item).await?, Some(of))
+}
+
+pub(crate) async fn hash(Hash { algorithm, input }: Hash, global: &Global) -> Result<(), Failure> {
+    let answer = match input.read()? {
+        Message::Whole(message) => {
+            global.client()?.hash(&HashRequest { message, algorithm: Some(algorithm) }).await?
+        }
+        Message::Large(large) => wire::Digest { digest: large.digest(algorithm)? },
+    };
+    global.show(&answer, |answer| hex::encode(&answer.digest))
+}
+
+impl Signed {
+    async fn item(&self, client: &Client) -> Result<wire::Sign, Failure> {
+        let item = wire::Sign {
+            scheme: self.scheme,
+            encoding: self.encoding,
+            context: self.context.clone().unwrap_or_default().into_bytes().into(),
+            ..wire::Sign::default()
+        };
+        let large = match self.input.read()? {
+            Message::Whole(message) => return Ok(wire::Sign { message: Some(message), ..item }),
+            Message::Large(large) => large,
+        };
+        let scheme = match self.scheme {
+            Some(scheme) => scheme,
+            None => default_scheme(&client.key(&self.key).await?)?,
+        };
+        let digest = large.digest(hash_of(scheme)?)?;
+        Ok(wire::Sign { digest: Some(digest), scheme: Some(scheme), ..item })
+    }
+}
+
+fn signs(scheme: Scheme) -> bool {
+    Algorithm::ALL.iter().any(|algorithm| algorithm.signing_schemes().contains(&scheme))
+}
+
+fn default_scheme(key: &wire::Key) -> Result<Scheme, Failure> {
+    let wire::Key { name, algorithm, .. } = key;
+    match algorithm {
+        Word::Known(known) => known.signing_schemes().first().copied().ok_or_else(|| {
+            Failure::Unfit(format!("{name} does not sign: its algorithm is {algorithm}"))
+        }),
+        Word::Unknown(_) => Err(Failure::local(format_args!(
+            "this program does not know {algorithm}: name a --scheme"
+        ))),
+    }
+}
+
+/// The hash by which a large message is signed.
+fn hash_of(scheme: Scheme) -> Result<HashAlgorithm, Failure> {
+    scheme.digest().ok_or_else(|| {
+        if !signs(scheme) {
+            return Failure::local(format_args!("{scheme} is no scheme for signatures"));
+        }
+        let tip = if scheme == Scheme::Ed25519 {
+            "with `--scheme ed25519ph` the same key signs any size; whoever verifies needs that scheme too"
+        } else {
+            "sign a small file that has its digest, such as the output of `sha512sum`"
+        };
+        Failure::local(format_args!(
+            "{scheme} needs the whole message, and this one is longer than {} KiB\ntip: {tip}",
+            PLAINTEXT_MAX >> 10
+        ))
+    })
+}
+
+/// What the MAC is computed of, and a word for it.
+fn authenticated(input: &Input) -> Result<(Bytes64, &'static str), Failure> {
+    match input.read()? {
+        Message::Whole(message) => Ok((message, "message")),
+        Message::Large(large) => {
+            let digest = large.digest(HashAlgorithm::Sha256)?;
+            let limit = PLAINTEXT_MAX >> 10;
+            notice(format!(
+                "the message is longer than {limit} KiB: the MAC is that of its SHA-256"
+            ));
+            Ok((digest, HashAlgorithm::Sha256.as_str()))
+        }
+    }
+}
+
+/// A file that is read besides the message.
+fn beside<'a>(input: &Input, file: Option<&'a Path>) -> Result<Option<&'a Path>, Failure> {
+    if input.is_stdin() && file.is_some_and(|file| file.as_os_str() == STANDARD) {
+        return Err(Failure::local(
+            "stdin can have only one of two things: name a file for the other",
+        ));
+    }
+    Ok(file)
+}
+
+fn verdict(
+    global: &Global,
+    what: &str,
+    answer: &Verified,
+    of: Option<&'static str>,
+) -> Result<(), Failure> {
+    global.show(&Of { answer, of }, |_| {
+        let told = [
+            ("valid", answer.valid.to_string()),
+            ("key", answer.key.clone()),
+            ("version", or_dash(answer.version)),
+        ];
+        facts(told.into_iter().chain(of.map(|of| ("of", of.to_owned()))))
+    })?;
+    if !answer.valid {
+        return Err(Failure::Unfit(format!("the {what} is not valid")));
+    }
+    warn_if_compromised(answer.compromised, &answer.key);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_scheme_without_a_digest_is_refused_with_a_way_out() {
+        assert_eq!(hash_of(Scheme::EcdsaSha384).unwrap(), HashAlgorithm::Sha384);
+        for (scheme, told) in [
+            (Scheme::Ed25519, "64 KiB\ntip: with `--scheme ed25519ph`"),
+            (Scheme::MlDsa, "sha512sum"),
+            (Scheme::AesKwp, "no scheme for signatures"),
+        ] {
+            let refused = hash_of(scheme).unwrap_err().to_string();
+            assert!(refused.contains(told), "{refused}");
+        }
+    }
+}
