@@ -22,6 +22,9 @@ use crate::json;
 use crate::problem::{Problem, Refusal};
 use crate::route::Route;
 
+/// The end of the path that restores keys. A key may have this name too, and keeps its routes.
+pub(crate) const RESTORE: &str = "restore";
+
 /// One request.
 #[derive(Debug)]
 pub(crate) struct Call {
@@ -41,10 +44,13 @@ impl Call {
     pub(crate) fn new(
         route: &Route,
         headers: &Headers,
-        path: Pairs,
+        mut path: Pairs,
         query: Option<&str>,
         body: Bytes,
     ) -> Result<Self, Refusal> {
+        if route.path.ends_with("{name}") && find(&path, "name").is_none() {
+            path.push(("name".into(), RESTORE.into()));
+        }
         let query = parse_query(route, query)?;
         let changes = route.changes();
         if headers.precondition.any_of.is_some() && changes && !route.has_revision() {

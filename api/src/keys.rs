@@ -1,74 +1,109 @@
 //! `/v1/keys`: keys, and what changes them.
 
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
 use axum::http::StatusCode;
 use decision::Changed;
-use domain::{Key, KeyPatch, Traits};
-use edge::asks::{
-    CancelKeyDestruction, CreateKey, DisableKey, EnableKey, ListKeys, RotateKey,
-    ScheduleKeyDestruction, ShowKey, UpdateKey,
-};
-use edge::{Edge, KeyFilter, NewKey, Services};
-use std::collections::BTreeMap;
-use terms::{Algorithm, Label, LabelError, Span, UnknownWord};
+use domain::{KeyPatch, LifePatch, Traits};
+use edge::asks::{CreateKey, ListKeys, RotateKey, SetPrimary, ShowKey, UpdateKey};
+use edge::{Edge, KeyFilter, NewKey, SeenKey, Services};
+use terms::{Algorithm, Export, Label, LabelError, UnknownWord, Version};
 use wire::{Patch, RotationPatch};
 
 use crate::answer::Answer;
 use crate::call::{Call, key_name};
 use crate::page;
 use crate::problem::Refusal;
-use crate::render;
+use crate::render::{self, date, edit, span};
 use crate::reply::Reply;
 use crate::route::Parameter;
 
-pub(crate) const STATE: Parameter = Parameter {
+const STATE: Parameter = Parameter {
     name: "state",
-    words: &["enabled", "disabled", "destruction_scheduled", "destroyed"],
+    words: &[
+        "enabled",
+        "disabled",
+        "destruction_scheduled",
+        "destroyed",
+        "pending_import",
+        "pre_active",
+        "suspended",
+        "deactivated",
+        "compromised",
+    ],
     describe: "only keys in this state",
 };
-pub(crate) const ALGORITHM: Parameter =
+const ALGORITHM: Parameter =
     Parameter { name: "algorithm", words: &[], describe: "only keys of this algorithm" };
-pub(crate) const LABEL: Parameter =
+const LABEL: Parameter =
     Parameter { name: "label", words: &[], describe: "only keys with this label, as `name:value`" };
+const OWNER: Parameter =
+    Parameter { name: "owner", words: &[], describe: "only keys that this principal created" };
+const ORDER: Parameter = Parameter {
+    name: "order_by",
+    words: &["name", "created", "last_used", "next_rotation"],
+    describe: "`name` when absent; the oldest, the most recently used, or the next to rotate comes first",
+};
+pub(crate) const LIST: &[Parameter] =
+    &[page::SIZE, page::TOKEN, STATE, ALGORITHM, LABEL, OWNER, ORDER];
 
 pub(crate) async fn create(edge: Edge<Services>, call: Call) -> Answer {
-    let body: wire::CreateKey = call.json()?;
-    let (algorithm, purpose) = render::new_key_kind(body.algorithm, body.purpose)?;
-    let rotation_period = body.rotation.map(|rotation| {
-        no_next_at(rotation.next_at)?;
-        Ok::<_, Refusal>(render::span(rotation.period))
-    });
-    let new = NewKey {
-        name: key_name(&body.name)?,
-        algorithm,
-        purpose,
-        description: body.description.unwrap_or_default(),
-        labels: labels(body.labels.unwrap_or_default())?,
-        rotation_period: rotation_period.transpose()?,
-        traits: Traits {
-            exportable: body.exportable.unwrap_or_default(),
-            protection: body.protection.unwrap_or_default(),
-        },
-        deletion_protection: body.deletion_protection.unwrap_or_default(),
-    };
+    let new = new_key(call.json()?)?;
     Ok(changed(edge.ask(&call.request, &CreateKey { new }).await)?.status(StatusCode::CREATED))
 }
 
+fn new_key(body: wire::CreateKey) -> Result<NewKey, Refusal> {
+    let (rotation, limits) = (body.rotation, body.limits.unwrap_or_default());
+    no_next_at(rotation.and_then(|rotation| rotation.next_at))?;
+    let export = match (body.export, body.exportable) {
+        (Some(export), Some(exportable)) if exportable == (export == Export::None) => {
+            return Err(Refusal::invalid("`exportable` contradicts `export`: leave it out"));
+        }
+        (Some(export), _) => export,
+        (None, Some(true)) => Export::Sealed,
+        (None, Some(false) | None) => Export::None,
+    };
+    let algorithm = body.algorithm.unwrap_or(Algorithm::Aes256Gcm);
+    Ok(NewKey {
+        name: key_name(&body.name)?,
+        algorithm,
+        purpose: body.purpose.unwrap_or(algorithm.purpose()),
+        description: body.description.unwrap_or_default(),
+        labels: labels(body.labels.unwrap_or_default())?,
+        rotation_period: rotation.map(|rotation| span(rotation.period)),
+        traits: Traits {
+            export,
+            protection: body.protection.unwrap_or_default(),
+            origin: body.origin.unwrap_or_default(),
+        },
+        deletion_protection: body.deletion_protection.unwrap_or_default(),
+        life: LifePatch {
+            activate_at: body.activate_at.map(date).into(),
+            deactivate_at: body.deactivate_at.map(date).into(),
+            expires_at: body.expires_at.map(date).into(),
+            jitter: rotation.and_then(|rotation| rotation.jitter).map(span).into(),
+            retire_after: rotation.and_then(|rotation| rotation.retire_after).map(span).into(),
+            uses_max: limits.uses.into(),
+            bytes_max: limits.bytes.into(),
+            destruction_unused_for: body.destruction_unused_for.map(span).into(),
+            ..LifePatch::default()
+        },
+    })
+}
+
 pub(crate) async fn list(edge: Edge<Services>, call: Call) -> Answer {
-    let state = call.parameter(STATE.name).map(|word| match word.parse() {
-        Ok(state) => Ok(render::key_state(state)),
-        Err(error) => Err(Refusal::malformed(format!("`state`: {error}"))),
-    });
-    let algorithm = call.parameter(ALGORITHM.name).map(|word| {
-        word.parse()
-            .map_err(|error: UnknownWord| Refusal::malformed(format!("`algorithm`: {error}")))
-    });
-    let algorithm: Option<Algorithm> = algorithm.transpose()?;
     let label = call.parameter(LABEL.name).map(|label| match label.split_once(':') {
         Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
         None => Err(Refusal::malformed("`label` is `name:value`")),
     });
-    let filter =
-        KeyFilter { state: state.transpose()?.flatten(), algorithm, label: label.transpose()? };
+    let filter = KeyFilter {
+        state: word(&call, &STATE)?,
+        algorithm: word(&call, &ALGORITHM)?,
+        label: label.transpose()?,
+        owner: call.parameter(OWNER.name).map(str::to_owned),
+        order: word(&call, &ORDER)?.unwrap_or_default(),
+    };
     let page = page::page(&call)?;
     let seen = edge.ask(&call.request, &ListKeys { filter, page }).await?;
     Reply::seen(seen, |(keys, last)| {
@@ -77,15 +112,20 @@ pub(crate) async fn list(edge: Edge<Services>, call: Call) -> Answer {
     })
 }
 
+fn word<T: FromStr<Err = UnknownWord>>(call: &Call, of: &Parameter) -> Result<Option<T>, Refusal> {
+    let word = call.parameter(of.name).map(str::parse).transpose();
+    word.map_err(|error| Refusal::malformed(format!("`{}`: {error}", of.name)))
+}
+
 pub(crate) async fn show(edge: Edge<Services>, call: Call) -> Answer {
     let name = call.key_name()?;
     Reply::seen(edge.ask(&call.request, &ShowKey { name }).await?, rendered)
 }
 
 pub(crate) async fn update(edge: Edge<Services>, call: Call) -> Answer {
-    let patch = key_patch(call.json()?)?;
-    let name = call.key_name()?;
-    changed(edge.ask(&call.request, &UpdateKey { name, patch }).await)
+    let body = call.json()?;
+    let (life, patch, name) = (life_patch(&body), key_patch(body)?, call.key_name()?);
+    changed(edge.ask(&call.request, &UpdateKey { name, patch, life }).await)
 }
 
 pub(crate) async fn rotate(edge: Edge<Services>, call: Call) -> Answer {
@@ -94,55 +134,54 @@ pub(crate) async fn rotate(edge: Edge<Services>, call: Call) -> Answer {
     changed(edge.ask(&call.request, &RotateKey { name }).await)
 }
 
-pub(crate) async fn enable(edge: Edge<Services>, call: Call) -> Answer {
-    call.no_body()?;
-    let name = call.key_name()?;
-    changed(edge.ask(&call.request, &EnableKey { name }).await)
+pub(crate) async fn set_primary(edge: Edge<Services>, call: Call) -> Answer {
+    let wire::SetPrimary { version } = call.json()?;
+    let (name, version) = (call.key_name()?, Version(version));
+    changed(edge.ask(&call.request, &SetPrimary { name, version }).await)
 }
 
-pub(crate) async fn disable(edge: Edge<Services>, call: Call) -> Answer {
-    call.no_body()?;
-    let name = call.key_name()?;
-    changed(edge.ask(&call.request, &DisableKey { name }).await)
-}
-
-pub(crate) async fn schedule_destruction(edge: Edge<Services>, call: Call) -> Answer {
-    let (name, after) = (call.key_name()?, after(&call)?);
-    changed(edge.ask(&call.request, &ScheduleKeyDestruction { name, after }).await)
-}
-
-pub(crate) async fn cancel_destruction(edge: Edge<Services>, call: Call) -> Answer {
-    call.no_body()?;
-    let name = call.key_name()?;
-    changed(edge.ask(&call.request, &CancelKeyDestruction { name }).await)
-}
-
-/// How long a scheduled destruction waits; the cluster's minimum when the caller does not say.
-pub(crate) fn after(call: &Call) -> Result<Option<Span>, Refusal> {
-    let body: wire::ScheduleDestruction = call.json_or_default()?;
-    Ok(body.after.map(render::span))
-}
-
-fn changed(outcome: Result<Changed<Key>, edge::Refusal>) -> Answer {
+pub(crate) fn changed(outcome: Result<Changed<SeenKey>, edge::Refusal>) -> Answer {
     Reply::changed(outcome?, rendered)
 }
 
-fn rendered(key: Key) -> Answer {
-    let revision = key.revision.0;
-    Ok(Reply::json(&render::key(key))?.at(revision))
+fn rendered(seen: SeenKey) -> Answer {
+    let revision = seen.key.revision.0;
+    Ok(Reply::json(&render::key(seen))?.at(revision))
+}
+
+fn life_patch(body: &wire::UpdateKey) -> LifePatch {
+    let rotation = body.rotation.value().cloned().unwrap_or_default();
+    let limits = match &body.limits {
+        Patch::Keep => wire::LimitsPatch::default(),
+        Patch::Clear => wire::LimitsPatch { uses: Patch::Clear, bytes: Patch::Clear },
+        Patch::Set(limits) => limits.clone(),
+    };
+    LifePatch {
+        activate_at: edit(&body.activate_at, date),
+        deactivate_at: edit(&body.deactivate_at, date),
+        expires_at: edit(&body.expires_at, date),
+        material_expires_at: edit(&body.material_expires_at, date),
+        decrypt_from: edit(&body.decrypt_from, Version),
+        protect_from: edit(&body.protect_from, Version),
+        jitter: edit(&rotation.jitter, span),
+        retire_after: edit(&rotation.retire_after, span),
+        uses_max: edit(&limits.uses, u64::from),
+        bytes_max: edit(&limits.bytes, u64::from),
+        destruction_unused_for: edit(&body.destruction_unused_for, span),
+    }
 }
 
 fn key_patch(body: wire::UpdateKey) -> Result<KeyPatch, Refusal> {
     let rotation_period = match body.rotation {
         Patch::Keep => None,
         Patch::Clear => Some(None),
-        Patch::Set(RotationPatch { period, next_at }) => {
+        Patch::Set(RotationPatch { period, next_at, .. }) => {
             no_next_at(next_at)?;
             match period {
                 Patch::Keep => None,
                 // Without a period there is no rotation.
                 Patch::Clear => Some(None),
-                Patch::Set(period) => Some(Some(render::span(period))),
+                Patch::Set(period) => Some(Some(span(period))),
             }
         }
     };
@@ -197,6 +236,8 @@ fn no_next_at(next_at: Option<wire::Time>) -> Result<(), Refusal> {
 
 #[cfg(test)]
 mod tests {
+    use terms::Span;
+
     use super::*;
 
     fn patched(json: &str) -> Result<KeyPatch, Refusal> {

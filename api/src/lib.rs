@@ -10,6 +10,7 @@
 
 #![forbid(unsafe_code)]
 
+mod agreement;
 mod answer;
 mod audit_log;
 mod backup;
@@ -22,6 +23,7 @@ mod headers;
 mod json;
 mod keys;
 mod kits;
+mod lifecycle;
 mod members;
 mod metrics;
 mod older;
@@ -29,17 +31,20 @@ mod openapi;
 mod page;
 mod pages;
 mod problem;
+mod public;
 mod render;
 mod reply;
 mod route;
 mod routes;
 mod serve;
 mod settings;
+mod signing;
 mod single;
 mod sinks;
 mod status;
 mod sys;
 mod tokens;
+mod transfer;
 mod uses;
 mod versions;
 mod witnesses;

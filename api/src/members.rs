@@ -94,7 +94,7 @@ pub(crate) async fn exposed(edge: Edge<Services>, call: Call) -> Answer {
             namespace: one.key.namespace.into(),
             key: one.key.name.into(),
             version: one.version.0,
-            state: render::version_state(&one.state),
+            state: render::version_state(one.state),
         });
         let next_page_token = page::token(last);
         Reply::json(&wire::ExposedVersions { versions: versions.collect(), next_page_token })

@@ -154,6 +154,9 @@ impl Refusal {
             {
                 Problem::because(Code::Forbidden, needed(action)).into()
             }
+            Self::Problem(problem) if problem.told.detail.as_deref() == Some(NOT_OPENED) => {
+                Problem::because(Code::CryptographicFailure, not_opened(action)).into()
+            }
             Self::Problem(_)
             | Self::Unread(_)
             | Self::DryRun
@@ -182,8 +185,26 @@ impl Refusal {
 }
 
 fn needed(action: Action) -> String {
-    let roles: Vec<String> = duties(action).iter().map(|role| format!("`{role}`")).collect();
-    format!("`{action}` needs a token with the role {}", roles.join(" or "))
+    let roles: Vec<String> = duties(action).roles.iter().map(|role| format!("`{role}`")).collect();
+    if duties(action).needs_all {
+        format!("`{action}` needs a token with the roles {} at once", roles.join(" and "))
+    } else {
+        format!("`{action}` needs a token with the role {}", roles.join(" or "))
+    }
+}
+
+/// One text for each action, whatever the cause.
+#[expect(clippy::wildcard_enum_match_arm, reason = "all others have an `aad`, or open nothing")]
+fn not_opened(action: Action) -> &'static str {
+    match action {
+        Action::ImportKey => {
+            "the material does not open or does not fit the algorithm, is not the key's (see \
+             `new_version`), or the `import_id` is used or expired"
+        }
+        Action::RestoreKey => "the backup is damaged, or was made for another lineage",
+        Action::Unwrap | Action::Decapsulate => "the bytes are damaged, or are not for this key",
+        _ => NOT_OPENED,
+    }
 }
 
 impl From<Problem> for Refusal {
@@ -230,6 +251,11 @@ impl From<Error> for Problem {
             Error::NotFound(what) => Self::because(Code::NotFound, format!("{what} does not exist")),
             Error::AlreadyExists(what) => Self::because(Code::AlreadyExists, format!("{what} exists already")),
             Error::WrongState(why) => Self::because(Code::WrongState, why),
+            Error::InUse { last_used_at } => {
+                let at = crate::render::time(last_used_at);
+                let told = wire::Problem::new(Code::WrongState).detail(format!("{error} (last used at {at})"));
+                Self::of(wire::Problem { last_used_at: Some(at), ..told })
+            }
             Error::AlreadyDone { id } => {
                 Self::of(wire::Problem { id: Some(id), ..wire::Problem::new(Code::AlreadyDone) })
             }
@@ -242,7 +268,7 @@ impl From<Error> for Problem {
             Error::TooFewSigners { .. } => Self::because(Code::CryptographicFailure, error.to_string()),
             Error::RateLimited(why) => Self::because(Code::RateLimited, why),
             Error::AuditDegraded(why) => Self::because(Code::AuditDegraded, why),
-            Error::LimitReached => Self::because(Code::LimitReached, error.to_string()),
+            Error::LimitReached | Error::BoundReached => Self::because(Code::LimitReached, error.to_string()),
             Error::HsmUnavailable => Self::new(Code::HsmUnavailable),
             Error::StorageFull => Self::new(Code::StorageFull),
             Error::ShuttingDown => Self::new(Code::ShuttingDown),
@@ -319,6 +345,10 @@ mod tests {
     fn whoever_may_not_is_told_who_may() {
         for (action, expected) in [
             (Action::Encrypt, "`encrypt` needs a token with the role `user`"),
+            (
+                Action::ExportKey,
+                "`export_key` needs a token with the roles `officer` and `user` at once",
+            ),
             (Action::DrawRandom, "`draw_random` needs a token with the role `officer` or `user`"),
         ] {
             assert_eq!(

@@ -2,118 +2,114 @@
 
 use std::collections::BTreeMap;
 
-use domain::{EpochState, Key, KeyState, KeyVersion};
-use terms::{Algorithm, Label, Purpose};
-use wire::Code;
+use domain::{Compromise, Edit, EpochState, KeyState, Limits, Phase, Transition, Usage};
+use edge::{SeenKey, SeenVersion};
+use terms::{Label, State};
+use wire::Patch;
 
-use crate::problem::{Problem, Refusal};
-
-pub(crate) fn key(key: Key) -> wire::Key {
-    let (state, destroy_at) = match key.state {
-        KeyState::Enabled => (wire::KeyState::Enabled, None),
-        KeyState::Disabled => (wire::KeyState::Disabled, None),
-        KeyState::DestructionScheduled { at } => {
-            (wire::KeyState::DestructionScheduled, Some(time(at)))
-        }
-        KeyState::Destroyed { .. } => (wire::KeyState::Destroyed, None),
+pub(crate) fn key(
+    SeenKey { key, usage: used, transitions, material_expires_at, remains: kept }: SeenKey,
+) -> wire::Key {
+    let (life, length) = (&key.life, |span: terms::Span| wire::Span(span.0));
+    let transition = |it: Transition| wire::Transition {
+        state: key_state(it.state),
+        at: time(it.at),
+        by: it.by.to_string(),
+        version: it.version.map(|version| version.0),
     };
+    let limits = |Limits { uses, bytes }| uses.or(bytes).and(Some(wire::Limits { uses, bytes }));
     wire::Key {
-        name: key.name.into(),
         id: key.id.to_string(),
         algorithm: key.algorithm.into(),
         purpose: key.purpose.into(),
-        state,
+        state: key_state(key.state.word()),
         primary_version: key.primary.0,
         created_at: time(key.created_at),
         updated_at: time(key.updated_at),
-        description: key.description,
-        labels: labels(key.labels),
         rotation: key.rotation.map(|rotation| wire::Rotation {
-            period: wire::Span(rotation.period.0),
+            period: length(rotation.period),
             next_at: time(rotation.next_at),
+            jitter: life.jitter.map(length),
+            retire_after: life.retirement.after.map(length),
         }),
         deletion_protection: key.deletion_protection,
-        destroy_at,
-        exportable: key.traits.exportable,
+        destroy_at: key.state.destroy_at().map(time),
+        exportable: key.traits.is_exportable(),
         protection: key.traits.protection.into(),
+        export: Some(key.traits.export.into()),
+        origin: Some(key.traits.origin.into()),
+        owner: life.owner.as_ref().map(ToString::to_string),
+        latest_version: key.latest().0,
+        decrypt_from: key.decrypt_from().0,
+        protect_from: key.protect_from().0,
+        activate_at: life.activate_at.map(time),
+        deactivate_at: life.deactivate_at.map(time),
+        expires_at: life.expires_at.map(time),
+        material_expires_at: material_expires_at.map(time),
+        compromised: compromise(&life.phase),
+        limits: limits(life.limits),
+        limits_left: limits(used.left_of(life.limits)),
+        destruction_unused_for: life.destruction_unused_for.map(length),
+        usage: usage(used),
+        transitions: transitions.into_iter().map(transition).collect(),
+        remains: kept.as_ref().map(remains),
         revision: key.revision.0,
+        name: key.name.into(),
+        description: key.description,
+        labels: labels(key.labels),
     }
 }
 
-pub(crate) fn version(version: &KeyVersion) -> wire::Version {
-    use domain::VersionState::{Destroyed, DestructionScheduled, Disabled, Enabled};
-    let (destroy_at, destroyed_at) = match &version.state {
-        Enabled(_) | Disabled(_) => (None, None),
-        DestructionScheduled { at, .. } => (Some(time(*at)), None),
-        Destroyed { at } => (None, Some(time(*at))),
-    };
+pub(crate) fn remains(remains: &domain::Remains) -> wire::Remains {
+    let ids = |nodes: &[terms::NodeId]| nodes.iter().map(|node| node.0).collect();
+    wire::Remains {
+        kept_by: ids(&remains.kept_by),
+        unknown: ids(&remains.unknown),
+        in_backup: remains.in_backup,
+    }
+}
+
+pub(crate) fn version(
+    SeenVersion { version, usage: used, exposed_at }: &SeenVersion,
+) -> wire::Version {
     wire::Version {
         version: version.version.0,
-        state: version_state(&version.state),
+        state: version_state(version.state),
         created_at: time(version.created_at),
-        destroy_at,
-        destroyed_at,
-        exposed_at: None,
+        destroy_at: version.state.destroy_at().map(time),
+        destroyed_at: version.state.destroyed_at().map(time),
+        exposed_at: exposed_at.map(time),
+        material_expires_at: version.material_expires_at().map(time),
+        compromised: compromise(&version.phase),
+        usage: usage(*used),
+        last_used_at: used.last.map(time),
     }
 }
 
-pub(crate) fn version_state(state: &domain::VersionState) -> wire::VersionState {
-    use domain::VersionState::{Destroyed, DestructionScheduled, Disabled, Enabled};
-    match state {
-        Enabled(_) => wire::VersionState::Enabled,
-        Disabled(_) => wire::VersionState::Disabled,
-        DestructionScheduled { .. } => wire::VersionState::DestructionScheduled,
-        Destroyed { .. } => wire::VersionState::Destroyed,
-    }
+/// The wire has the words of the lifecycle, and one more for those that a later release adds.
+fn key_state(state: State) -> wire::KeyState {
+    state.as_str().parse().unwrap_or(wire::KeyState::Unknown)
 }
 
-/// A state to filter by; the time in it does not count. None is what nobody can ask for.
-pub(crate) fn key_state(state: wire::KeyState) -> Option<KeyState> {
-    let at = terms::Time(0);
-    match state {
-        wire::KeyState::Enabled => Some(KeyState::Enabled),
-        wire::KeyState::Disabled => Some(KeyState::Disabled),
-        wire::KeyState::DestructionScheduled => Some(KeyState::DestructionScheduled { at }),
-        wire::KeyState::Destroyed => Some(KeyState::Destroyed { at }),
-        wire::KeyState::Unknown => None,
-    }
+pub(crate) fn version_state(state: KeyState) -> wire::VersionState {
+    state.word().as_str().parse().unwrap_or(wire::VersionState::Unknown)
+}
+
+fn usage(Usage { all, last, .. }: Usage) -> wire::Usage {
+    wire::Usage { uses: all.uses, bytes: all.bytes, last_used_at: last.map(time) }
+}
+
+fn compromise(phase: &Phase) -> Option<wire::Compromise> {
+    let Compromise { at, occurred_at, reason } = phase.compromise()?;
+    Some(wire::Compromise {
+        at: time(*at),
+        occurred_at: occurred_at.map(time),
+        reason: reason.clone(),
+    })
 }
 
 fn labels(labels: BTreeMap<Label, Label>) -> BTreeMap<String, String> {
     labels.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
-}
-
-/// What a new key is: an algorithm that is served, for the purpose it has.
-pub(crate) fn new_key_kind(
-    algorithm: Option<Algorithm>,
-    purpose: Option<Purpose>,
-) -> Result<(Algorithm, Purpose), Refusal> {
-    let algorithm = algorithm.unwrap_or(Algorithm::Aes256Gcm);
-    if !algorithm.is_served() {
-        let served: Vec<_> = Algorithm::served().map(Algorithm::as_str).collect();
-        return Err(Refusal::invalid(format!(
-            "`algorithm`: this version makes no {algorithm} keys, but {}",
-            in_words(&served)
-        )));
-    }
-    let expected = algorithm.purpose();
-    match purpose {
-        Some(purpose) if purpose != expected => Err(Problem::because(
-            Code::InvalidArgument,
-            format!("`purpose`: an {algorithm} key is for {expected}, not {purpose}"),
-        )
-        .into()),
-        _ => Ok((algorithm, expected)),
-    }
-}
-
-/// `a, b and c`
-fn in_words(words: &[&str]) -> String {
-    match words.split_last() {
-        Some((last, [])) => (*last).to_owned(),
-        Some((last, others)) => format!("{} and {last}", others.join(", ")),
-        None => String::new(),
-    }
 }
 
 pub(crate) fn time(time: terms::Time) -> wire::Time {
@@ -122,6 +118,18 @@ pub(crate) fn time(time: terms::Time) -> wire::Time {
 
 pub(crate) fn span(span: wire::Span) -> terms::Span {
     terms::Span(span.0)
+}
+
+pub(crate) fn date(time: wire::Time) -> terms::Time {
+    terms::Time(time.0)
+}
+
+pub(crate) fn edit<T: Copy, U>(patch: &Patch<T>, read: impl Fn(T) -> U) -> Edit<U> {
+    match patch {
+        Patch::Keep => Edit::Keep,
+        Patch::Clear => Edit::Clear,
+        Patch::Set(value) => Edit::Set(read(*value)),
+    }
 }
 
 pub(crate) fn kek_state(state: EpochState) -> wire::KekState {
@@ -139,14 +147,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_served_algorithms_make_keys() {
-        let made = Algorithm::ALL.iter().filter(|a| new_key_kind(Some(**a), None).is_ok());
-        assert_eq!(made.count(), 3);
-        assert_eq!(new_key_kind(None, None).unwrap().0, Algorithm::Aes256Gcm);
-        assert!(new_key_kind(None, Some(Purpose::EncryptDecrypt)).is_ok());
-        assert!(new_key_kind(None, Some(Purpose::Mac)).is_err());
-        let refused = new_key_kind(Some(Algorithm::Ed25519), None).unwrap_err();
-        let (_, detail) = crate::problem::told(refused);
-        assert!(detail.ends_with("but aes-256-gcm, aes-128-gcm and chacha20-poly1305"), "{detail}");
+    fn the_wire_has_a_word_for_every_state() {
+        for state in State::ALL {
+            assert_eq!(key_state(*state).as_str(), state.as_str());
+            assert!(state.as_str().parse::<wire::VersionState>().is_ok(), "{state}");
+        }
     }
 }

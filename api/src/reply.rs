@@ -48,6 +48,8 @@ pub(crate) struct Reply {
     pub(crate) index: Option<u64>,
     pub(crate) replayed: bool,
     pub(crate) retry_after: Option<u32>,
+    /// For how many seconds caches may keep it. `None` for not at all.
+    pub(crate) max_age: Option<u32>,
     /// The body came in a content coding.
     pub(crate) refuses_codings: bool,
     /// Only with a redirect, which never travels between nodes.
@@ -64,6 +66,7 @@ impl Reply {
             index: None,
             replayed: false,
             retry_after: None,
+            max_age: None,
             refuses_codings: false,
             location: None,
         }
@@ -125,7 +128,8 @@ impl Reply {
         headers.insert(REQUEST_ID, request_id);
         headers.insert(NODE, HeaderValue::from(node.0));
         // Answers may hold plaintexts, and all of them hold what may be revoked a moment later.
-        headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+        let kept = self.max_age.and_then(|seconds| format!("max-age={seconds}").try_into().ok());
+        headers.insert(CACHE_CONTROL, kept.unwrap_or(HeaderValue::from_static("no-store")));
         if has_body {
             let json = if self.is_problem { wire::PROBLEM_JSON } else { "application/json" };
             headers.insert(CONTENT_TYPE, HeaderValue::from_static(json));

@@ -121,7 +121,11 @@ impl Route {
 
     /// What `encrypt` answered to a full body fits into one.
     pub(crate) fn takes_ciphertexts<T: ToSchema>(self) -> Self {
-        Self { body_max: wire::CIPHERTEXTS_BODY_MAX, ..self.takes_batch::<T>() }
+        self.takes_batch::<T>().with_ciphertexts()
+    }
+
+    pub(crate) fn with_ciphertexts(self) -> Self {
+        Self { body_max: wire::CIPHERTEXTS_BODY_MAX, ..self }
     }
 
     pub(crate) fn answers<T: ToSchema>(self) -> Self {

@@ -16,7 +16,7 @@ use wire::Code;
 use wire::recipient::{DataKey, DataKeyRequest, Decrypt, Plaintext, Random, RandomRequest};
 
 use crate::answer::Answer;
-use crate::call::Call;
+use crate::call::{Call, RESTORE};
 use crate::door::{Door, Handler, Identity, Line, Options};
 use crate::metrics::{RouteMetrics, count_unmatched};
 use crate::pages::Page;
@@ -24,8 +24,8 @@ use crate::problem::{Problem, Refusal};
 use crate::reply::{Reply, Streamed};
 use crate::route::{Route, delete, get, patch, post};
 use crate::{
-    audit_log, backup, cluster, keys, kits, members, openapi, page, pages, settings, sinks, status,
-    sys, tokens, uses, versions, witnesses,
+    agreement, audit_log, backup, cluster, keys, kits, lifecycle, members, openapi, page, pages,
+    public, settings, signing, sinks, status, sys, tokens, transfer, uses, versions, witnesses,
 };
 
 /// The API of one node: what it does itself, and what it takes to the leader.
@@ -33,8 +33,12 @@ pub fn router(edge: Edge<Services>, options: Options) -> Router {
     documented(table()).router(Door::new(edge, options.request_timeout))
 }
 
-#[rustfmt::skip]
 pub(crate) fn table() -> Table<Services> {
+    of_keys(of_the_cluster())
+}
+
+#[rustfmt::skip]
+fn of_the_cluster() -> Table<Services> {
     Table::default()
         // System
         .on(get("/v1/sys/live", Action::Live, "Whether the process answers")
@@ -140,36 +144,59 @@ pub(crate) fn table() -> Table<Services> {
             .answers::<wire::Witnesses>(), witnesses::list)
         .on(patch("/v1/audit/witnesses", Action::UpdateWitnesses, "Replace the list of witnesses")
             .takes::<wire::UpdateWitnesses>().answers::<wire::Witnesses>(), witnesses::update)
+}
+
+#[rustfmt::skip]
+fn of_keys(table: Table<Services>) -> Table<Services> {
+    table
         // Keys
         .on(post("/v1/keys", Action::CreateKey, "Create a key")
             .takes::<wire::CreateKey>().creates::<wire::Key>(), keys::create)
-        .on(get("/v1/keys", Action::ListKeys, "List the keys, ordered by name")
-            .query(&[page::SIZE, page::TOKEN, keys::STATE, keys::ALGORITHM, keys::LABEL])
+        .on(get("/v1/keys", Action::ListKeys, "List the keys")
+            .query(keys::LIST)
             .answers::<wire::Keys>(), keys::list)
         .on(get("/v1/keys/{name}", Action::ShowKey, "Show a key").answers::<wire::Key>(), keys::show)
-        .on(patch("/v1/keys/{name}", Action::UpdateKey, "Change the description, labels, rotation or deletion protection of a key")
+        .on(patch("/v1/keys/{name}", Action::UpdateKey, "Change the description, labels, rotation, dates or limits of a key")
             .takes::<wire::UpdateKey>().answers::<wire::Key>(), keys::update)
         .on(post("/v1/keys/{name}/rotate", Action::RotateKey, "Create a new primary version of a key")
             .answers::<wire::Key>(), keys::rotate)
         .on(post("/v1/keys/{name}/disable", Action::DisableKey, "Disable a key: it can not be used until it is enabled")
-            .answers::<wire::Key>(), keys::disable)
+            .answers::<wire::Key>(), lifecycle::disable_key)
         .on(post("/v1/keys/{name}/enable", Action::EnableKey, "Enable a key")
-            .answers::<wire::Key>(), keys::enable)
+            .answers::<wire::Key>(), lifecycle::enable_key)
         .on(post("/v1/keys/{name}/schedule-destruction", Action::ScheduleKeyDestruction, "Schedule the destruction of a key")
-            .may_take::<wire::ScheduleDestruction>().answers::<wire::Key>(), keys::schedule_destruction)
+            .may_take::<wire::ScheduleDestruction>().answers::<wire::Key>(), lifecycle::schedule_key_destruction)
         .on(post("/v1/keys/{name}/cancel-destruction", Action::CancelKeyDestruction, "Cancel the destruction of a key, which is then disabled")
-            .answers::<wire::Key>(), keys::cancel_destruction)
+            .answers::<wire::Key>(), lifecycle::cancel_key_destruction)
+        .on(post("/v1/keys/{name}/activate", Action::ActivateKey, "Activate a key before its date")
+            .answers::<wire::Key>(), lifecycle::activate_key)
+        .on(post("/v1/keys/{name}/suspend", Action::SuspendKey, "Suspend a key: it only processes until it is enabled")
+            .answers::<wire::Key>(), lifecycle::suspend_key)
+        .on(post("/v1/keys/{name}/deactivate", Action::DeactivateKey, "Deactivate a key for good: it only processes")
+            .answers::<wire::Key>(), lifecycle::deactivate_key)
+        .on(post("/v1/keys/{name}/compromise", Action::CompromiseKey, "Mark a key as compromised, for good")
+            .takes::<wire::CompromiseRequest>().answers::<wire::Key>(), lifecycle::compromise_key)
+        .on(post("/v1/keys/{name}/primary", Action::SetPrimary, "Choose the version that protects")
+            .takes::<wire::SetPrimary>().answers::<wire::Key>(), keys::set_primary)
         // Versions
         .on(get("/v1/keys/{name}/versions", Action::ListVersions, "List the versions of a key")
             .query(&[page::SIZE, page::TOKEN]).answers::<wire::Versions>(), versions::list)
         .on(post("/v1/keys/{name}/versions/{version}/disable", Action::DisableVersion, "Disable a version of a key")
-            .answers::<wire::Version>(), versions::disable)
+            .answers::<wire::Version>(), lifecycle::disable_version)
         .on(post("/v1/keys/{name}/versions/{version}/enable", Action::EnableVersion, "Enable a version of a key")
-            .answers::<wire::Version>(), versions::enable)
+            .answers::<wire::Version>(), lifecycle::enable_version)
         .on(post("/v1/keys/{name}/versions/{version}/schedule-destruction", Action::ScheduleVersionDestruction, "Schedule the destruction of a version")
-            .may_take::<wire::ScheduleDestruction>().answers::<wire::Version>(), versions::schedule_destruction)
+            .may_take::<wire::ScheduleDestruction>().answers::<wire::Version>(), lifecycle::schedule_version_destruction)
         .on(post("/v1/keys/{name}/versions/{version}/cancel-destruction", Action::CancelVersionDestruction, "Cancel the destruction of a version, which is then disabled")
-            .answers::<wire::Version>(), versions::cancel_destruction)
+            .answers::<wire::Version>(), lifecycle::cancel_version_destruction)
+        .on(post("/v1/keys/{name}/versions/{version}/activate", Action::ActivateVersion, "Activate a version before its date")
+            .answers::<wire::Version>(), lifecycle::activate_version)
+        .on(post("/v1/keys/{name}/versions/{version}/suspend", Action::SuspendVersion, "Suspend a version: it only processes until it is enabled")
+            .answers::<wire::Version>(), lifecycle::suspend_version)
+        .on(post("/v1/keys/{name}/versions/{version}/deactivate", Action::DeactivateVersion, "Deactivate a version for good: it only processes")
+            .answers::<wire::Version>(), lifecycle::deactivate_version)
+        .on(post("/v1/keys/{name}/versions/{version}/compromise", Action::CompromiseVersion, "Mark a version as compromised, for good")
+            .takes::<wire::CompromiseRequest>().answers::<wire::Version>(), lifecycle::compromise_version)
         // Uses
         .on(post("/v1/keys/{name}/encrypt", Action::Encrypt, "Encrypt a small value, or a batch of them")
             .takes_batch::<wire::Encrypt>().answers_batch::<wire::Ciphertext>(), uses::encrypt)
@@ -183,6 +210,54 @@ pub(crate) fn table() -> Table<Services> {
             .takes::<DataKeyRequest>().answers::<DataKey>(), uses::data_key)
         .on(post("/v1/random", Action::DrawRandom, "Draw random bytes")
             .takes::<RandomRequest>().answers::<Random>(), uses::random)
+        .on(post("/v1/keys/{name}/data-key-pair", Action::MakeDataKeyPair, "Create a key pair whose private key is encrypted under this key")
+            .takes::<wire::DataKeyPairRequest>().answers::<wire::DataKeyPair>(), uses::data_key_pair)
+        .on(post("/v1/keys/{name}/sign", Action::Sign, "Sign a message or a digest")
+            .takes_batch::<wire::Sign>().answers_batch::<wire::Signature>(), signing::sign)
+        .on(post("/v1/keys/{name}/verify", Action::Verify, "Verify a signature")
+            .takes_batch::<wire::Verify>().answers_batch::<wire::Verified>(), signing::verify)
+        .on(post("/v1/keys/{name}/mac", Action::Mac, "Make a message authentication code")
+            .takes_batch::<wire::MakeMac>().answers_batch::<wire::Mac>(), signing::mac)
+        .on(post("/v1/keys/{name}/verify-mac", Action::VerifyMac, "Verify a message authentication code")
+            .takes_batch::<wire::VerifyMac>().answers_batch::<wire::Verified>(), signing::verify_mac)
+        .on(post("/v1/hash", Action::Hash, "Hash a message")
+            .takes::<wire::HashRequest>().answers::<wire::Digest>(), signing::hash)
+        .on(post("/v1/keys/{name}/agree", Action::Agree, "Agree on a secret with the holder of a public key")
+            .takes::<wire::Agree>().answers::<wire::SharedSecret>(), agreement::agree)
+        .on(post("/v1/keys/{name}/encapsulate", Action::Encapsulate, "Create a shared secret and its ciphertext")
+            .may_take::<wire::Encapsulate>().answers::<wire::SharedSecret>(), agreement::encapsulate)
+        .on(post("/v1/keys/{name}/decapsulate", Action::Decapsulate, "Recover a shared secret from its ciphertext")
+            .takes::<wire::Decapsulate>().answers::<wire::SharedSecret>(), agreement::decapsulate)
+        .on(post("/v1/keys/{name}/derive", Action::Derive, "Derive a key for a context")
+            .takes::<wire::Derive>().answers::<wire::Derived>(), agreement::derive)
+        // Public keys and certificates
+        .on(get("/v1/keys/{name}/public-key", Action::ShowPublicKey, "Show the public key of a version")
+            .query(&[public::VERSION]).answers::<wire::PublicKey>(), public::public_key)
+        .on(get("/v1/jwks", Action::ShowJwks, "The public keys of the keys with the label jwks=true")
+            .answers::<wire::Jwks>(), public::jwks)
+        .on(post("/v1/keys/{name}/csr", Action::MakeCsr, "Create a certificate signing request")
+            .takes::<wire::CsrRequest>().answers::<wire::Csr>(), public::csr)
+        .on(post("/v1/keys/{name}/certificates", Action::StoreCertificate, "Store certificates with a key, or have it sign one for itself")
+            .takes::<wire::CertificateRequest>().answers::<wire::Certificate>(), public::certificate)
+        .on(get("/v1/keys/{name}/certificates", Action::ListCertificates, "List the certificates that are stored with a key")
+            .query(&[page::SIZE, page::TOKEN]).answers::<wire::Certificates>(), public::certificates)
+        // Material on its way in and out
+        .on(post("/v1/keys/{name}/wrap", Action::Wrap, "Wrap key material, or another key")
+            .takes::<wire::Wrap>().answers::<wire::Wrapped>(), transfer::wrap)
+        .on(post("/v1/keys/{name}/unwrap", Action::Unwrap, "Unwrap key material")
+            .takes::<wire::Unwrap>().answers::<wire::KeyMaterial>(), transfer::unwrap)
+        .on(post("/v1/keys/{name}/import-parameters", Action::MakeImportParameters, "Create a public key to which material is sealed for one import")
+            .may_take::<wire::ImportParametersRequest>().answers::<wire::ImportParameters>(), transfer::import_parameters)
+        .on(post("/v1/keys/{name}/import", Action::ImportKey, "Import key material")
+            .takes::<wire::Import>().answers::<wire::Key>(), transfer::import)
+        .on(post("/v1/keys/{name}/export", Action::ExportKey, "Export the material of a version")
+            .may_take::<wire::ExportRequest>().answers::<wire::KeyMaterial>(), transfer::export)
+        .on(post("/v1/keys/{name}/backup", Action::BackUpKey, "Back up a key with all its versions")
+            .may_take::<wire::KeyBackupRequest>().answers::<wire::KeyBackup>(), transfer::back_up)
+        .on(post("/v1/keys/restore", Action::RestoreKey, "Restore a key from its backup")
+            .takes::<wire::RestoreKey>().with_ciphertexts().answers::<wire::Key>(), transfer::restore)
+        .on(get("/v1/backup-recipient", Action::ShowBackupRecipient, "The public key with which other lineages back up keys for this one")
+            .answers::<wire::BackupRecipient>(), transfer::backup_recipient)
 }
 
 /// The document stands in the table that it is made of, and so do the pages that are made of it.
@@ -274,11 +349,13 @@ where
         let filter =
             MethodFilter::try_from(route.method.clone()).expect("the table has no CONNECT");
         let serve = on(filter, serve);
-        if let Some(path) = route.namespaced() {
-            self.router = self.router.route(&path, serve.clone());
+        for path in route.namespaced().iter().map(String::as_str).chain([route.path]) {
+            // The path of a tile has slashes, which OpenAPI can not say.
+            self.router = self.router.route(&path.replace("{tile}", "{*tile}"), serve.clone());
+            if let Some(keys) = path.strip_suffix("{name}") {
+                self.router = self.router.route(&format!("{keys}{RESTORE}"), serve.clone());
+            }
         }
-        // The path of a tile has slashes, which OpenAPI can not say.
-        self.router = self.router.route(&route.path.replace("{tile}", "{*tile}"), serve);
         self.routes.push(route);
         self
     }

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use domain::{KekPolicy, KekPolicyPatch, SafeguardsPatch, Settings, SettingsPatch};
+use domain::{
+    KekPolicy, KekPolicyPatch, KeySettingsPatch, SafeguardsPatch, Settings, SettingsPatch,
+};
 use edge::asks::{ShowSettings, UpdateSettings};
 use edge::{ClusterSettings, ClusterSettingsPatch, Consent, Edge, Services};
 use terms::Span;
@@ -26,7 +28,7 @@ pub(crate) async fn update(edge: Edge<Services>, call: Call) -> Answer {
 }
 
 fn rendered(
-    ClusterSettings { settings, kek, certificate_names, development, audit }: &ClusterSettings,
+    ClusterSettings { settings, kek, certificate_names, development, audit, keys }: &ClusterSettings,
 ) -> Answer {
     Reply::json(&wire::Settings {
         min_destruction_after: wire::Span(settings.min_destruction_after.0),
@@ -36,6 +38,9 @@ fn rendered(
         rewrap_rate: kek.rewrap_rate,
         certificate_names: certificate_names.iter().cloned().collect(),
         development: *development,
+        min_rotation_period: Some(wire::Span(keys.min_rotation_period(*development).0)),
+        destruction_unused_for: keys.destruction_unused_for.map(|span| wire::Span(span.0)),
+        draft_algorithms: keys.draft_algorithms,
         audit: Some(wire::AuditSettings {
             reads: if audit.counts_reads {
                 wire::AuditReads::Counted
@@ -70,6 +75,12 @@ fn settings_patch(body: &wire::SettingsPatch) -> Result<ClusterSettingsPatch, Re
             development: patched(&body.development, false),
         },
         audit: audit_patch(&body.audit),
+        keys: Some(KeySettingsPatch {
+            min_rotation_period: render::edit(&body.min_rotation_period, render::span),
+            destruction_unused_for: render::edit(&body.destruction_unused_for, render::span),
+            draft_algorithms: patched(&body.draft_algorithms, false),
+        })
+        .filter(|patch| *patch != KeySettingsPatch::default()),
         consent: consent(body.statement.clone(), body.signatures.clone())?,
     })
 }

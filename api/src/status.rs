@@ -72,7 +72,16 @@ fn rendered(status: ClusterStatus) -> wire::ClusterStatus {
         backups: status.backups.map(backups),
         exposures: status.exposures.into_iter().map(exposure).collect(),
         installation: status.installation.map(installation),
+        keys_to_rotate: status.left_out.into_iter().map(key_to_rotate).collect(),
+        last_destruction: status.destroyed.map(|(at, remains)| wire::LastDestruction {
+            at: render::time(at),
+            remains: render::remains(&remains),
+        }),
     }
+}
+
+fn key_to_rotate((namespace, name): (terms::Namespace, String)) -> wire::KeyToRotate {
+    wire::KeyToRotate { namespace: namespace.to_string(), name }
 }
 
 fn format_switch(switch: FormatSwitch) -> wire::FormatSwitch {

@@ -1,11 +1,13 @@
-//! The uses of keys: encrypt, decrypt, reencrypt, data-key and random.
+//! The uses of keys: encrypt, decrypt, reencrypt, data keys and random.
 
 use crypto::SecretBytes;
 use decision::Error;
-use edge::asks::{Decrypt, DecryptAny, DrawRandom, Encrypt, MakeDataKey, Reencrypt};
-use edge::{
-    DecryptItem, Edge, EncryptItem, Encrypted, Opened, Recipient, ReencryptItem, Secret, Services,
+use edge::asks::{
+    Decrypt, DecryptAny, DrawRandom, Encrypt, MakeDataKey, MakeDataKeyPair, Reencrypt,
 };
+use edge::{DecryptItem, Edge, EncryptItem, Recipient, ReencryptItem, Secret, Services, Used};
+use serde::Serialize;
+use terms::Version;
 use wire::recipient::{
     DataKey, DataKeyRequest, Plaintext, PlaintextOrSealed, Random, RandomRequest,
 };
@@ -23,7 +25,12 @@ pub(crate) async fn encrypt(edge: Edge<Services>, call: Call) -> Answer {
         limit(at, "plaintext", item.plaintext.len(), PLAINTEXT_MAX)?;
         limit(at, "aad", item.aad.0.len(), AAD_MAX)?;
         let plaintext = SecretBytes::from_zeroizing(item.plaintext.into_zeroizing());
-        Ok(EncryptItem { plaintext, aad: item.aad.0 })
+        Ok(EncryptItem {
+            plaintext,
+            aad: item.aad.0,
+            scheme: item.scheme,
+            version: item.version.map(Version),
+        })
     })?;
     let results = edge.ask(&call.request, &Encrypt { name, items }).await?;
     form.json(results, encrypted, &call)
@@ -35,8 +42,12 @@ pub(crate) async fn reencrypt(edge: Edge<Services>, call: Call) -> Answer {
         limit(at, "aad", item.aad.0.len(), AAD_MAX)?;
         limit(at, "to_aad", item.to_aad.as_ref().map_or(0, |aad| aad.0.len()), AAD_MAX)?;
         Ok(ReencryptItem {
-            ciphertext: item.ciphertext.0,
-            aad: item.aad.0,
+            from: DecryptItem {
+                ciphertext: item.ciphertext.0,
+                aad: item.aad.0,
+                accept_compromised: item.accept_compromised,
+                ..DecryptItem::default()
+            },
             to_key: item.to_key,
             to_aad: item.to_aad.map(|aad| aad.0),
         })
@@ -67,18 +78,24 @@ fn to_open(call: &Call) -> Result<ToOpen, Refusal> {
     let Items { items, form } = Items::read(call, |item: wire::recipient::Decrypt, at| {
         limit(at, "aad", item.aad.0.len(), AAD_MAX)?;
         recipients.push(recipient(item.recipient.as_ref(), &item.aad.0, at)?);
-        Ok(DecryptItem { ciphertext: item.ciphertext.0, aad: item.aad.0 })
+        Ok(DecryptItem {
+            ciphertext: item.ciphertext.0,
+            aad: item.aad.0,
+            scheme: item.scheme,
+            version: item.version.map(Version),
+            accept_compromised: item.accept_compromised,
+        })
     })?;
     Ok((items, recipients, form))
 }
 
-fn opened(results: Vec<Result<Opened, Error>>, form: Form, call: &Call) -> Answer {
-    let size = |opened: &Opened| json_size(length(&opened.secret), opened.key.len());
-    let size = results.iter().flatten().map(size).sum();
-    let plaintext = |Opened { secret, key, version }: Opened| Plaintext {
-        secret: told(&secret),
+fn opened(results: Vec<Result<Used, Error>>, form: Form, call: &Call) -> Answer {
+    let size = results.iter().flatten().map(size_of).sum();
+    let plaintext = |Used { secret, key, version, is_compromised, .. }: Used| Plaintext {
+        secret: told(&secret.expect("what is decrypted has a plaintext")),
         key,
         version: version.0,
+        compromised: is_compromised,
     };
     form.secret(results, plaintext, size, call)
 }
@@ -95,11 +112,27 @@ pub(crate) async fn data_key(edge: Edge<Services>, call: Call) -> Answer {
     let (aad, wrapped_only) = (body.aad.0, body.wrapped_only);
     let ask = MakeDataKey { name, bits, aad, recipient, wrapped_only };
     let made = edge.ask(&call.request, &ask).await?;
-    let secret = made.secret.as_ref();
-    let size = json_size(secret.map_or(0, length) + made.ciphertext.len(), made.key.len());
-    let secret = secret.map(told);
-    let ciphertext = made.ciphertext.into();
+    let (size, secret) = (size_of(&made), made.secret.as_ref().map(told));
+    let ciphertext = made.bytes.into();
     Reply::secret(&DataKey { secret, ciphertext, key: made.key, version: made.version.0 }, size)
+}
+
+pub(crate) async fn data_key_pair(edge: Edge<Services>, call: Call) -> Answer {
+    let name = call.key_name()?;
+    let wire::DataKeyPairRequest { algorithm, aad, wrapped_only, recipient: to } = call.json()?;
+    limit("", "aad", aad.0.len(), AAD_MAX)?;
+    let recipient = recipient(to.as_ref(), b"", "")?;
+    let ask = MakeDataKeyPair { name, algorithm, aad: aad.0, recipient, wrapped_only };
+    with_secret(edge.ask(&call.request, &ask).await?, |made, private_key, sealed| {
+        wire::DataKeyPair {
+            public_key: made.public_key.into(),
+            private_key,
+            sealed,
+            wrapped_private_key: made.bytes.into(),
+            key: made.key,
+            version: made.version.0,
+        }
+    })
 }
 
 pub(crate) async fn random(edge: Edge<Services>, call: Call) -> Answer {
@@ -118,13 +151,38 @@ pub(crate) async fn random(edge: Edge<Services>, call: Call) -> Answer {
     Reply::secret(&answer, json_size(length(&drawn), 0))
 }
 
-fn recipient(key: Option<&Bytes64>, aad: &[u8], at: &str) -> Result<Option<Recipient>, Refusal> {
+pub(crate) fn recipient(
+    key: Option<&Bytes64>,
+    aad: &[u8],
+    at: &str,
+) -> Result<Option<Recipient>, Refusal> {
     let Some(Bytes64(key)) = key else { return Ok(None) };
-    let public = key.as_slice().try_into().map_err(|_| {
+    if crypto::seal::recipient_algorithm(key.len()).is_none() {
         let got = key.len();
-        Refusal::invalid(format!("`{at}recipient` is an X25519 key of 32 bytes, got {got}"))
-    })?;
-    Ok(Some(Recipient::new(public, aad)))
+        return Err(Refusal::invalid(format!(
+            "`{at}recipient` is an X25519 key of 32 bytes, or a raw key of ML-KEM or X-Wing, got {got}"
+        )));
+    }
+    Ok(Some(Recipient::new(key.clone(), aad)))
+}
+
+/// An answer of one item with a secret, which `render` gets in the clear or sealed.
+pub(crate) fn with_secret<T: Serialize>(
+    mut used: Used,
+    render: impl FnOnce(Used, Option<SecretBase64>, Option<Bytes64>) -> T,
+) -> Answer {
+    let (size, secret) = (size_of(&used), used.secret.take());
+    let (plain, sealed) = match secret.as_ref().map(told) {
+        Some(PlaintextOrSealed::Plaintext(plain)) => (Some(plain), None),
+        Some(PlaintextOrSealed::Sealed(sealed)) => (None, Some(sealed)),
+        None => (None, None),
+    };
+    Reply::secret(&render(used, plain, sealed), size)
+}
+
+fn size_of(used: &Used) -> usize {
+    let secret = used.secret.as_ref().map_or(0, length);
+    json_size(secret + used.bytes.len() + used.public_key.len(), used.key.len())
 }
 
 /// Into the form that is written into an answer, wiped as well.
@@ -144,8 +202,8 @@ fn length(secret: &Secret) -> usize {
     }
 }
 
-fn encrypted(Encrypted { ciphertext, key, version }: Encrypted) -> Ciphertext {
-    Ciphertext { ciphertext: ciphertext.into(), key, version: version.0 }
+fn encrypted(Used { bytes, key, version, is_compromised, .. }: Used) -> Ciphertext {
+    Ciphertext { ciphertext: bytes.into(), key, version: version.0, compromised: is_compromised }
 }
 
 /// At least the bytes of one answer in JSON: base64, sealing, names of fields and a problem's text.
@@ -153,7 +211,7 @@ fn json_size(bytes: usize, name: usize) -> usize {
     (bytes + 64).div_ceil(3) * 4 + name + 512
 }
 
-fn limit(at: &str, field: &str, got: usize, max: usize) -> Result<(), Refusal> {
+pub(crate) fn limit(at: &str, field: &str, got: usize, max: usize) -> Result<(), Refusal> {
     if got <= max {
         return Ok(());
     }

@@ -11,6 +11,7 @@ use axum::extract::{Path, State};
 use axum::http::{Request, StatusCode};
 use axum::routing::post;
 use axum::{Json, Router};
+use crypto::key::{Key, Signed};
 use crypto::{Header, SecretBytes, Suite};
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
@@ -23,7 +24,12 @@ use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 use tower::Service;
-use wire::{Ciphertext, Decrypt, Encrypt, Plaintext, SecretBase64};
+use wire::{
+    Algorithm, Bytes64, Ciphertext, Decrypt, Encrypt, Plaintext, SecretBase64, Sign, Signature,
+};
+
+/// Each has a key that is named after it.
+pub const SIGNERS: [Algorithm; 3] = [Algorithm::EcdsaP256, Algorithm::Rsa2048, Algorithm::MlDsa65];
 
 /// The bare handler in a process of its own, so that its time can be told from the load's.
 #[derive(Debug)]
@@ -81,7 +87,8 @@ pub async fn serve() {
     let router = Router::new()
         .route("/v1/keys/{name}/encrypt", post(encrypt))
         .route("/v1/keys/{name}/decrypt", post(decrypt))
-        .with_state(Arc::new(key));
+        .with_state(Arc::new(key))
+        .merge(signers());
     loop {
         let (stream, _) = listener.accept().await.expect("there are descriptors");
         let (acceptor, router) = (acceptor.clone(), router.clone());
@@ -120,7 +127,12 @@ async fn encrypt(
     let ciphertext =
         item.plaintext.expose(|bytes| crypto::encrypt(header, &key, &item.aad.0, bytes));
     let ciphertext = ciphertext.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?;
-    Ok(Json(Ciphertext { ciphertext: ciphertext.into(), key: name, version: 1 }))
+    Ok(Json(Ciphertext {
+        ciphertext: ciphertext.into(),
+        key: name,
+        version: 1,
+        compromised: false,
+    }))
 }
 
 async fn decrypt(
@@ -131,5 +143,23 @@ async fn decrypt(
     let plaintext = crypto::decrypt(&key, &item.aad.0, &item.ciphertext.0)
         .map_err(|_| StatusCode::BAD_REQUEST)?;
     let plaintext = SecretBase64::from(plaintext.expose(<[u8]>::to_vec));
-    Ok(Json(Plaintext { plaintext, key: name, version: 1 }))
+    Ok(Json(Plaintext { plaintext, key: name, version: 1, compromised: false }))
+}
+
+fn signers() -> Router {
+    SIGNERS.into_iter().fold(Router::new(), |router, algorithm| {
+        let key = Arc::new(Key::generate(algorithm).expect("randomness"));
+        router.route(&format!("/v1/keys/{algorithm}/sign"), post(sign).with_state(key))
+    })
+}
+
+async fn sign(
+    State(key): State<Arc<Key>>,
+    Json(item): Json<Sign>,
+) -> Result<Json<Signature>, StatusCode> {
+    let (algorithm, message) = (key.algorithm(), item.message.unwrap_or_default());
+    let (scheme, encoding) = (algorithm.signing_schemes()[0], algorithm.encodings()[0]);
+    let signature = key.sign(scheme, Signed::Message(&message.0), &[], encoding);
+    let signature = Bytes64(signature.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?).to_string();
+    Ok(Json(Signature { signature, key: algorithm.to_string(), version: 1, scheme: scheme.into() }))
 }

@@ -16,11 +16,13 @@ mod stories {
     mod bad_disk;
     mod bad_input;
     mod beside_openbao;
+    mod campaign;
     mod command_line;
     mod containers;
     mod deploy;
     mod dev;
     mod enrolment;
+    mod every_key;
     mod failover;
     mod far_apart;
     mod faulty_member;
@@ -31,6 +33,9 @@ mod stories {
     mod host;
     mod join;
     mod kek_rotation;
+    mod key_commands;
+    mod key_counts;
+    mod keyring;
     mod kills;
     mod kit;
     mod leaving;
@@ -63,6 +68,7 @@ mod stories {
     mod tokens;
     mod transfer;
     mod upgrade;
+    mod vectors;
     mod voter_down;
     mod zones;
 }

@@ -100,7 +100,7 @@ pub(crate) async fn encapsulate(new: Encapsulate, global: &Global) -> Result<(),
 
 pub(crate) async fn decapsulate(old: Decapsulate, global: &Global) -> Result<(), Failure> {
     let Decapsulate { maker: Maker { key, version, out }, ciphertext, accept_compromised } = old;
-    let ciphertext = brought::bytes(&ciphertext)?;
+    let ciphertext = brought::bytes(&ciphertext, "ciphertext")?;
     let (client, delivery) = (global.client()?, out.for_the_owner()?);
     let body = wire::Decapsulate { ciphertext, version, recipient: None, accept_compromised };
     deliver(delivery, global, &client.decapsulate(&key, &body).await?.value)

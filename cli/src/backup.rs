@@ -13,8 +13,9 @@ use crypto::signed::{Signed, TOMBSTONES};
 use tokio::runtime::Handle;
 use wire::MakeBackup;
 
-use crate::file::{progress, transfer};
+use crate::file::transfer;
 use crate::output::notice;
+use crate::progress::progress;
 use crate::target::{STANDARD, Target};
 use crate::{Failure, Global, kit};
 

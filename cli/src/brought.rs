@@ -74,9 +74,12 @@ impl Written {
     }
 }
 
-/// Public bytes, as they are or in base64. What a key makes is too long to look like base64 by chance.
-pub(crate) fn bytes(path: &Path) -> Result<Bytes64, Failure> {
-    Ok(as_meant(&read(path)?))
+/// Public bytes: as they are, in base64, or as a command printed them under this name. What a key makes is too
+/// long to look like text by chance.
+pub(crate) fn bytes(path: &Path, name: &str) -> Result<Bytes64, Failure> {
+    let bytes = read(path)?;
+    let printed = files::text(bytes.clone()).ok().and_then(|text| printed(&text, name));
+    Ok(as_meant(printed.as_ref().map_or(&bytes[..], String::as_bytes)))
 }
 
 /// A public key: the bytes of the file, or what it has in PEM or base64.
@@ -91,10 +94,19 @@ pub(crate) fn public_key(path: &Path) -> Result<Bytes64, Failure> {
     decode().map_err(|why| source::unread(path, why))
 }
 
-/// The text of a file, without blanks and line ends.
-pub(crate) fn word(path: &Path) -> Result<String, Failure> {
+/// The text of a file without blanks and line ends, or what a command printed under this name.
+pub(crate) fn word(path: &Path, name: &str) -> Result<String, Failure> {
     let text = files::text(read(path)?).map_err(|why| source::unread(path, why))?;
-    Ok(joined(&text).to_string())
+    Ok(printed(&text, name).unwrap_or_else(|| joined(&text).to_string()))
+}
+
+/// One value of the output of a command, in text or JSON.
+fn printed(output: &str, name: &str) -> Option<String> {
+    if let Ok(answer) = serde_json::from_str::<serde_json::Value>(output) {
+        return answer[name].as_str().map(str::to_owned);
+    }
+    let value = output.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
+    value.map(|value| value.trim().to_owned())
 }
 
 pub(crate) fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
@@ -155,6 +167,14 @@ mod tests {
             let refused = decoded(RAW, &pem(label)).unwrap_err().to_string();
             assert!(refused.contains(told), "{refused}");
         }
+    }
+
+    #[test]
+    fn what_a_command_printed_is_read_again() {
+        for output in ["mac      AQL/\r\nkey      mac\r\n", r#"{"key": "k", "mac": "AQL/"}"#] {
+            assert_eq!(printed(output, "mac").as_deref(), Some("AQL/"), "{output}");
+        }
+        assert_eq!((printed("macAQL/", "mac"), printed("1234", "mac")), (None, None));
     }
 
     #[test]

@@ -6,10 +6,12 @@
 mod cluster;
 mod envelopes;
 mod lines;
+mod options;
 mod pointer;
 mod replacement;
 mod report;
 mod routes;
+mod state;
 #[cfg(test)]
 mod tests;
 mod walk;
@@ -19,34 +21,17 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use client::Error;
 use indicatif::{ProgressBar, ProgressStyle};
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
-use wire::{Bytes64, Code};
 
-use self::cluster::{Cluster, Remote, Results};
-pub(crate) use self::pointer::Pointer;
-use self::report::{Report, Why};
-use self::routes::{Old, Routes, Standing};
-use crate::ciphertext::Reencrypt;
+use self::cluster::{Cluster, Remote};
+pub(crate) use self::options::Reencrypt;
+use self::report::Report;
+use self::routes::Routes;
+use self::state::Campaign;
 use crate::target::STANDARD;
 use crate::{Failure, Global};
-
-struct Campaign<'a> {
-    options: &'a Reencrypt,
-    cluster: &'a dyn Cluster,
-    interrupted: &'a AtomicBool,
-    routes: Routes,
-    /// Encrypted files that wait for their batch.
-    waiting: Vec<envelopes::Envelope>,
-    /// For each pointer, whether a line had a value there. `None` until a line is read.
-    pointed: Option<Vec<bool>>,
-    /// Why the cluster is asked no more.
-    halt: Option<Error>,
-    report: Report,
-    bar: ProgressBar,
-}
 
 /// Whether it is a directory or an encrypted file. It reads nothing from a pipe.
 pub(crate) fn takes(path: &Path) -> bool {
@@ -127,94 +112,6 @@ fn conduct(
     campaign.report.complete = !campaign.is_stopped();
     let outcome = campaign.outcome();
     Ok((campaign.report, outcome))
-}
-
-impl Campaign<'_> {
-    fn is_stopped(&self) -> bool {
-        self.halt.is_some() || self.interrupted.load(Ordering::Relaxed)
-    }
-
-    /// Counts a ciphertext that needs nothing, and returns where any other one is.
-    fn judge(&mut self, ciphertext: &[u8]) -> Result<Option<Old>, Why> {
-        if self.halt.is_some() {
-            return Err(Why::Stopped);
-        }
-        match self.routes.standing(self.cluster, ciphertext) {
-            Ok(Standing::Old(old)) => return Ok(Some(old)),
-            Ok(Standing::Current) => self.report.current += 1,
-            Ok(Standing::OfOtherKey) => self.report.other_keys += 1,
-            Ok(Standing::Foreign) => {
-                return Err(Why::local("it is no ciphertext of a key of this cluster"));
-            }
-            Err(error) => {
-                self.halt = Some(error);
-                return Err(Why::Stopped);
-            }
-        }
-        Ok(None)
-    }
-
-    /// Sends a batch of `items`. A refusal of the whole batch concerns its key, and the campaign goes on with
-    /// the others; what every further request would meet ends it.
-    fn ask<T>(
-        &mut self,
-        items: usize,
-        send: impl FnOnce(&dyn Cluster) -> Result<Results<T>, Error>,
-    ) -> Vec<Result<T, Why>> {
-        let why = match (!self.is_stopped()).then(|| send(self.cluster)) {
-            None => Why::Stopped,
-            Some(Ok(results)) => {
-                let refused = |problem: wire::Problem| Why::Refused(problem.to_string());
-                return results.into_iter().map(|result| result.map_err(refused)).collect();
-            }
-            Some(Err(Error::Problem(problem)))
-                if problem.status < 500
-                    && ![Code::Unauthenticated, Code::RateLimited].contains(&problem.code) =>
-            {
-                Why::Refused(problem.to_string())
-            }
-            Some(Err(error)) => {
-                self.halt = Some(error);
-                Why::Stopped
-            }
-        };
-        (0..items).map(|_| Err(why.clone())).collect()
-    }
-
-    fn aad(&self) -> Bytes64 {
-        self.options.aad.clone().into_bytes().into()
-    }
-
-    fn to_aad(&self) -> Option<Bytes64> {
-        self.options.to_aad.clone().map(|aad| aad.into_bytes().into())
-    }
-
-    fn tell_progress(&self, path: &Path) {
-        let path = path.to_string_lossy();
-        self.bar.set_message(format!(
-            "file {}: {}",
-            self.report.files,
-            crate::printable::line(&path)
-        ));
-    }
-
-    fn outcome(&mut self) -> Result<(), Failure> {
-        if let Some(error) = self.halt.take() {
-            return Err(error.into());
-        }
-        if !self.report.complete {
-            return Err(Failure::local("interrupted: the same command goes on from here"));
-        }
-        self.report.outcome()?;
-        // A mistyped pointer must not look as if nothing were left.
-        let mut pointed = self.options.pointers.iter().zip(self.pointed.iter().flatten());
-        match pointed.find(|(_, has_value)| !**has_value) {
-            Some((pointer, _)) => {
-                Err(Failure::local(format_args!("no line has a value at {pointer}")))
-            }
-            None => Ok(()),
-        }
-    }
 }
 
 /// It draws on stderr, and only on a terminal. How much lies ahead is not known: to count it would take a

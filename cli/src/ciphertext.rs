@@ -1,54 +1,22 @@
 //! `reencrypt` and `data-key`: ciphertexts of the API, in base64. What `encrypt` writes is another format
 //! (docs/file-format.md). `reencrypt` hands files that are to be rewritten to [`campaign`].
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use clap::{Args, ValueHint};
+use clap::Args;
 use client::{Client, Error};
 use crypto::stream;
 use serde::Serialize;
-use wire::{BATCH_MAX, BODY_MAX, Bytes64, Ciphertext, DataKeyRequest, Problem, Reencrypt as Item};
+use wire::{Bytes64, Ciphertext, DataKeyRequest, Problem, Reencrypt as Item};
 
-use crate::campaign::{self, Pointer};
+use crate::batches::batches;
+use crate::campaign::{self, Reencrypt};
 use crate::output::{facts, warn_if_compromised};
 use crate::target::STANDARD;
 use crate::{Failure, Global, source};
 
 /// How many lines an error names.
 const NAMED_MAX: usize = 10;
-
-#[derive(Args, Debug)]
-pub struct Reencrypt {
-    /// The name of the key that the ciphertexts are under; for files that are rewritten, default: every key
-    #[arg(long, short, required_unless_present = "paths")]
-    pub(crate) key: Option<String>,
-    /// The key to encrypt under; default: the same key, with its primary version
-    #[arg(long, value_name = "KEY")]
-    pub(crate) to_key: Option<String>,
-    /// The additional authenticated data of the ciphertexts
-    #[arg(long, default_value = "")]
-    pub(crate) aad: String,
-    /// The additional authenticated data from now on; default: the same
-    #[arg(long, value_name = "AAD")]
-    pub(crate) to_aad: Option<String>,
-    /// Rewrite files of JSON lines, which have a ciphertext at this place, such as `/card/number`; repeat it
-    /// for each
-    #[arg(long = "pointer", value_name = "POINTER", requires = "paths")]
-    pub(crate) pointers: Vec<Pointer>,
-    /// The place in each line that has its additional authenticated data: a text or a number
-    #[arg(long, value_name = "POINTER", requires = "pointers", conflicts_with = "aad")]
-    pub(crate) aad_pointer: Option<Pointer>,
-    /// Rewrite nothing, and report what is under old versions
-    #[arg(long, requires = "paths")]
-    pub(crate) dry_run: bool,
-    /// Go on even if the old key or version is compromised
-    #[arg(long)]
-    pub(crate) accept_compromised: bool,
-    /// Encrypted files, files of JSON lines, and directories with them: they are rewritten. Or one file with
-    /// ciphertexts of the API in base64, one a line: the new ones are printed. Default: such lines from stdin
-    #[arg(value_name = "PATH", value_hint = ValueHint::AnyPath)]
-    pub(crate) paths: Vec<PathBuf>,
-}
 
 #[derive(Args, Debug)]
 pub struct DataKey {
@@ -184,23 +152,6 @@ impl Reencrypt {
     }
 }
 
-/// Pieces that the API takes. `size` says how long the values of an item are in base64.
-pub(crate) fn batches<T>(items: &[T], size: impl Fn(&T) -> usize) -> Vec<&[T]> {
-    let mut batches = Vec::new();
-    let (mut begin, mut bytes) = (0, 0);
-    for (at, item) in items.iter().enumerate() {
-        // The names of the fields, and that of a key, need some room.
-        let size = size(item) + 256;
-        if at > begin && (at - begin == BATCH_MAX || bytes + size > BODY_MAX) {
-            batches.push(&items[begin..at]);
-            (begin, bytes) = (at, 0);
-        }
-        bytes += size;
-    }
-    batches.push(&items[begin..]);
-    batches
-}
-
 /// The problem of the first line that failed, with the numbers of all of them.
 fn refusal(failed: Vec<(usize, Problem)>) -> Option<Problem> {
     let lines: Vec<_> = failed.iter().take(NAMED_MAX).map(|(line, _)| line.to_string()).collect();
@@ -219,23 +170,6 @@ mod tests {
     use wire::Code;
 
     use super::*;
-
-    #[test]
-    fn batches_hold_what_one_request_takes() {
-        let lines = |count: usize, size: usize| -> Vec<_> {
-            (1..=count).map(|line| (line, Bytes64(vec![0; size]))).collect()
-        };
-        let sizes = |lines: &[(usize, Bytes64)], overhead: usize| -> Vec<usize> {
-            batches(lines, |(_, bytes)| bytes.0.len() * 4 / 3 + overhead)
-                .into_iter()
-                .map(<[_]>::len)
-                .collect()
-        };
-        assert_eq!(sizes(&lines(1, 10), 0), [1]);
-        assert_eq!(sizes(&lines(2001, 10), 0), [1000, 1000, 1]);
-        assert_eq!(sizes(&lines(30, 64 << 10), 0), [11, 11, 8]);
-        assert_eq!(sizes(&lines(3, 10), 2 << 20), [1, 1, 1], "one item goes alone, however large");
-    }
 
     #[test]
     fn a_refusal_names_the_lines() {

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueHint};
 use crypto::SecretBytes;
 use crypto::stream::{self, StreamHeader};
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::ProgressBar;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use wire::{Bytes64, DataKeyRequest, Decrypt as DecryptBody};
@@ -19,9 +19,6 @@ use crate::output::warn_if_compromised;
 use crate::source;
 use crate::target::{STANDARD, Target, descriptor};
 use crate::{Failure, Global};
-
-/// Smaller files need no progress bar.
-const LARGE: u64 = 16 * 1024 * 1024;
 
 #[derive(Args, Debug)]
 pub struct Encrypt {
@@ -159,14 +156,4 @@ impl Files {
         }
         Ok(target)
     }
-}
-
-/// A progress bar for a large transfer. It draws on stderr, and only on a terminal.
-pub fn progress(length: u64) -> ProgressBar {
-    if length < LARGE {
-        return ProgressBar::hidden();
-    }
-    let style = "{bar:32} {bytes}/{total_bytes} {binary_bytes_per_sec} {eta}";
-    let style = ProgressStyle::with_template(style).expect("the template is well-formed");
-    ProgressBar::new(length).with_style(style)
 }

@@ -8,12 +8,14 @@ mod lifecycle;
 mod list;
 mod public;
 mod show;
+mod target;
 mod transfer;
 mod update;
 
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 
 use self::lifecycle::Step;
+use self::target::Target;
 use crate::{Failure, Global};
 
 #[derive(Debug, Subcommand)]
@@ -53,8 +55,8 @@ pub enum Command {
     Activate(Target),
     /// Let a key, or one version of it, only decrypt and verify, until it is enabled
     Suspend(Target),
-    /// Let a key, or one version of it, only decrypt and verify from now on
-    Deactivate(Target),
+    /// Let a key, or one version of it, only decrypt and verify from now on; this is final
+    Deactivate(lifecycle::Deactivate),
     /// Report that somebody may know a key, or one version of it; this is final
     Compromise(lifecycle::Compromise),
     /// Schedule the destruction of a key, or of one version of it
@@ -81,16 +83,6 @@ pub enum Command {
     Certificate(certificate::Certificate),
 }
 
-/// A key, or one of its versions.
-#[derive(Args, Debug)]
-pub struct Target {
-    /// The name of the key
-    name: String,
-    /// Only this version
-    #[arg(long, value_name = "NUMBER")]
-    version: Option<u32>,
-}
-
 pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
     let client = &global.client()?;
     let (target, step) = match command {
@@ -98,7 +90,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         Command::Enable(target) => (target, Step::Enable),
         Command::Activate(target) => (target, Step::Activate),
         Command::Suspend(target) => (target, Step::Suspend),
-        Command::Deactivate(target) => (target, Step::Deactivate),
+        Command::Deactivate(deactivate) => deactivate.confirmed()?,
         Command::Compromise(compromise) => compromise.confirmed()?,
         Command::CancelDestruction(target) => (target, Step::CancelDestruction),
         Command::Create(create) => {

@@ -11,6 +11,7 @@
 mod agreement;
 mod audit_log;
 pub mod backup;
+mod batches;
 mod bench;
 mod brought;
 mod campaign;
@@ -38,8 +39,10 @@ mod output;
 mod overview;
 mod page;
 mod printable;
+mod progress;
 mod quorum;
 mod random;
+mod remains;
 mod removal;
 mod settings;
 mod signing;
@@ -61,11 +64,11 @@ use clap::{Subcommand, ValueHint};
 use clap_complete::Shell;
 
 pub use failure::{Failure, usage};
-pub use file::progress;
 pub use format::Format;
 pub use global::{Global, pem};
 pub use help::{completions, man_pages, with_examples, with_plain_usage};
 pub use output::{facts, print};
+pub use progress::progress;
 pub use status::{LocalNode, Status};
 
 #[derive(Debug, Subcommand)]
@@ -80,7 +83,7 @@ pub enum Command {
     /// Decrypt what `encrypt` wrote
     Decrypt(file::Decrypt),
     /// Bring ciphertexts, encrypted files or JSON lines under the primary version of a key, or under another key
-    Reencrypt(ciphertext::Reencrypt),
+    Reencrypt(campaign::Reencrypt),
     /// Make a data key, and encrypt it under a key
     DataKey(ciphertext::DataKey),
     /// Make a key pair, and encrypt its private key under a key

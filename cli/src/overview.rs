@@ -9,7 +9,7 @@ use wire::{
 
 use crate::output::{count, facts, or_dash, rows};
 use crate::page::{Page, Table};
-use crate::{kek, node};
+use crate::{kek, node, remains};
 
 /// The whole status: facts about the cluster, a table of its nodes, and what needs a person.
 pub(crate) fn describe(cluster: &ClusterStatus) -> Page {
@@ -54,6 +54,9 @@ fn summary(cluster: &ClusterStatus) -> Page {
     let backups = cluster.backups.as_ref().map(|known| backups(known, cluster));
     all.push(("backup", backups.unwrap_or_else(|| "none is scheduled".to_owned())));
     all.push(("founded", founded(cluster.installation.as_ref())));
+    all.extend(cluster.last_destruction.as_ref().map(|last| {
+        ("last destruction", format!("{}, {}", last.at, remains::describe(&last.remains)))
+    }));
     facts(all)
 }
 

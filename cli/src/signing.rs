@@ -99,7 +99,7 @@ pub struct VerifyMac {
     /// The MAC, as `mac` printed it
     #[arg(long, value_name = "BASE64", value_parser = Bytes64::parse, required_unless_present = "mac_file")]
     mac: Option<Bytes64>,
-    /// A file with the MAC: its bytes, or base64
+    /// A file with the MAC: its bytes, or as `mac` printed it
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "mac")]
     mac_file: Option<PathBuf>,
     #[command(flatten)]
@@ -141,8 +141,8 @@ pub(crate) async fn sign(Sign { signed, out }: Sign, global: &Global) -> Result<
 pub(crate) async fn verify(verify: Verify, global: &Global) -> Result<(), Failure> {
     let Verify { signed, signature, signature_file, tried } = verify;
     let signature = match beside(&signed.input, signature_file.as_deref())? {
-        Some(file) if signed.encoding == Some(Encoding::Jws) => brought::word(file)?,
-        Some(file) => brought::bytes(file)?.to_string(),
+        Some(file) if signed.encoding == Some(Encoding::Jws) => brought::word(file, "signature")?,
+        Some(file) => brought::bytes(file, "signature")?.to_string(),
         None => signature.unwrap_or_default(),
     };
     let client = global.client()?;
@@ -175,7 +175,7 @@ pub(crate) async fn verify_mac(verify: VerifyMac, global: &Global) -> Result<(),
     let VerifyMac { key, mac, mac_file, input, tried: Tried { version, accept_compromised } } =
         verify;
     let mac = match beside(&input, mac_file.as_deref())? {
-        Some(file) => brought::bytes(file)?,
+        Some(file) => brought::bytes(file, "mac")?,
         None => mac.unwrap_or_default(),
     };
     let client = global.client()?;

@@ -71,7 +71,7 @@ pub(crate) async fn wrap(wrap: Wrap, global: &Global) -> Result<(), Failure> {
 
 pub(crate) async fn unwrap(unwrap: Unwrap, global: &Global) -> Result<(), Failure> {
     let Unwrap { key, input, scheme, version, accept_compromised, out } = unwrap;
-    let wrapped = brought::bytes(&input)?;
+    let wrapped = brought::bytes(&input, "wrapped")?;
     let body =
         wire::Unwrap { wrapped, scheme, version, accept_compromised, ..wire::Unwrap::default() };
     let (client, delivery) = (global.client()?, out.for_the_owner()?);

@@ -1,7 +1,7 @@
 //! What slots in other hands could open.
 
 use decision::{Error, Invocation, Lane, Page, ReadCluster, Seen};
-use domain::{Exposure, Key, VersionState, view};
+use domain::{Exposure, Key, KeyState, view};
 use serde::{Deserialize, Serialize};
 use terms::{KeyId, NodeId, Version};
 
@@ -22,7 +22,7 @@ pub struct ExposureView {
 pub struct ExposedVersion {
     pub key: Key,
     pub version: Version,
-    pub state: VersionState,
+    pub state: KeyState,
 }
 
 impl Exposures {

@@ -5,10 +5,13 @@ use std::sync::Arc;
 
 use decision::{Error, Invocation, Lane, ReadCluster, Seen, Sight};
 use domain::{
-    Cluster, EpochState, KekEpoch, KekPolicy, Kit, Member, Standing, Succession, Survives, view,
+    Cluster, Deletion, EpochState, KekEpoch, KekPolicy, Key, Kit, Member, Remains, Standing,
+    Succession, Survives, view,
 };
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, Epoch, KeyId, KitId, Lineage, NodeId, Span, Time, Version};
+use terms::{
+    ClusterId, Epoch, KeyId, KitId, Lineage, Namespace, NodeId, Revision, Span, Time, Version,
+};
 
 use crate::backup::{BackupView, ScheduledBackups};
 use crate::exposures::ExposureView;
@@ -19,6 +22,8 @@ use crate::leaving::Leaving;
 use crate::protocol::{NodeRecovery, Waits};
 use crate::roster::Roster;
 use crate::surveyor::{FAN_OUT, NodeView, Surveyor};
+
+const LEFT_OUT_SHOWN: usize = 100;
 
 #[derive(Clone, Debug)]
 pub struct Overview {
@@ -67,6 +72,12 @@ pub struct ClusterStatus {
     /// Another service knows it.
     #[serde(default)]
     pub audit: Option<domain::AuditCopies>,
+    /// Keys that only their owners may rotate, and have to.
+    #[serde(default)]
+    pub left_out: Vec<(Namespace, String)>,
+    /// When material was last destroyed, and where it still is.
+    #[serde(default)]
+    pub destroyed: Option<(Time, Remains)>,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -107,6 +118,8 @@ struct Found {
     wraps: u64,
     now: Time,
     policy: KekPolicy,
+    left_out: Vec<Key>,
+    deletion: Option<Deletion>,
 }
 
 impl Overview {
@@ -130,6 +143,7 @@ impl Overview {
         let kits = kit_summaries(&self.roster.pinned(), &found.kits, &found.escrow);
         let last_backup = backups.as_ref().and_then(|backups| backups.last);
         let last_backup = last_backup.map(|(_, last)| last.index);
+        let named = |key: &Key| (key.namespace.clone(), key.name.to_string());
         let value = ClusterStatus {
             cluster: found.cluster.id,
             lineage: found.cluster.lineage,
@@ -148,11 +162,34 @@ impl Overview {
             backups,
             installation: self.unattended.status()?,
             audit: None,
+            left_out: found.left_out.iter().map(named).collect(),
+            destroyed: found
+                .deletion
+                .map(|last| (last.at, self.remains_of(last.revision, &keeps, last_backup))),
             succession: found.succession.clone(),
             exposures: found.exposures.clone(),
             kek: found.kek(&keeps, last_backup),
         };
         Ok(Seen { value, index })
+    }
+
+    /// Where the material of a key still is, if it is destroyed.
+    pub async fn remains(&self, key: &Key) -> Option<Remains> {
+        key.state.destroyed_at()?;
+        let asked = async { tokio::join!(self.surveyor.keeps(), self.backups.view()) };
+        let (keeps, backups) = Box::pin(asked).await;
+        let last_backup = backups.and_then(|backups| backups.last).map(|(_, last)| last.index);
+        Some(self.remains_of(key.revision, &keeps, last_backup))
+    }
+
+    fn remains_of(
+        &self,
+        left: Revision,
+        keeps: &BTreeMap<NodeId, u64>,
+        last_backup: Option<u64>,
+    ) -> Remains {
+        let members = self.roster.peers().into_keys();
+        Remains::of(left, members.map(|node| (node, keeps.get(&node).copied())), last_backup)
     }
 }
 
@@ -184,6 +221,8 @@ fn find(view: &Sight<'_>, damaged: &BTreeSet<(KeyId, Version)>) -> Result<Found,
         wraps: view::wraps(view, cluster.active_epoch)?.all,
         now: view::now(view)?,
         policy: view::kek_policy(view)?,
+        left_out: view::left_out(view, LEFT_OUT_SHOWN)?,
+        deletion: view::last_deletion(view)?,
         cluster,
     })
 }

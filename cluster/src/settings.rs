@@ -6,9 +6,9 @@ use std::sync::Arc;
 
 use decision::{ChangeCluster, Changed, Consent, Error, Invocation, Lane, ReadCluster, Seen};
 use domain::{
-    AuditSettings, AuditSettingsPatch, KekPolicy, KekPolicyPatch, PatchAuditSettings,
-    PatchKekPolicy, PatchSafeguards, PatchSettings, Records, SAFEGUARDS_FORMAT, SafeguardsPatch,
-    view,
+    AuditSettings, AuditSettingsPatch, KekPolicy, KekPolicyPatch, KeySettings, KeySettingsPatch,
+    PatchAuditSettings, PatchKekPolicy, PatchKeySettings, PatchSafeguards, PatchSettings, Records,
+    SAFEGUARDS_FORMAT, SafeguardsPatch, view,
 };
 use serde::{Deserialize, Serialize};
 use trust::Loosening;
@@ -35,6 +35,8 @@ pub struct ClusterSettings {
     pub development: bool,
     #[serde(default)]
     pub audit: AuditSettings,
+    #[serde(default)]
+    pub keys: KeySettings,
 }
 
 /// Only what is to change.
@@ -46,6 +48,8 @@ pub struct ClusterSettingsPatch {
     pub safeguards: SafeguardsPatch,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit: Option<AuditSettingsPatch>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub keys: Option<KeySettingsPatch>,
     pub consent: Option<Consent>,
 }
 
@@ -63,7 +67,7 @@ impl Settings {
         invocation: &Invocation,
         patch: ClusterSettingsPatch,
     ) -> Result<Changed<ClusterSettings>, Error> {
-        let ClusterSettingsPatch { settings, kek, safeguards, audit, consent } = patch;
+        let ClusterSettingsPatch { settings, kek, safeguards, audit, keys, consent } = patch;
         // Who may not change anything holds nobody up.
         self.lane.admit::<ChangeCluster>(invocation).await?.spend();
         let _changing = self.changing.lock().await;
@@ -92,7 +96,11 @@ impl Settings {
             safeguards.certificate_names.clone().unwrap_or(before.certificate_names);
         let development = safeguards.development.unwrap_or(before.development);
         // What an older format knows is said as it knows it.
-        let done = if let Some(audit) = audit {
+        let done = if let Some(keys) = keys {
+            let others = PatchSafeguards { settings, kek, safeguards };
+            let others = PatchAuditSettings { others, audit: audit.unwrap_or_default() };
+            self.lane.commit(invocation, permit, PatchKeySettings { others, keys }).await?
+        } else if let Some(audit) = audit {
             let others = PatchSafeguards { settings, kek, safeguards };
             self.lane.commit(invocation, permit, PatchAuditSettings { others, audit }).await?
         } else if safeguards != SafeguardsPatch::default() {
@@ -111,6 +119,7 @@ impl Settings {
             certificate_names,
             development,
             audit: before.audit.patched(&audit.unwrap_or_default()),
+            keys: before.keys.patched(&keys.unwrap_or_default()),
         });
         Ok(Changed { revision: None, ..done })
     }
@@ -124,6 +133,7 @@ impl ClusterSettings {
             certificate_names: view::certificate_names(records)?.unwrap_or_default().listed,
             development: view::is_development(records)?,
             audit: view::audit_settings(records)?,
+            keys: view::key_settings(records)?,
         })
     }
 }

@@ -29,7 +29,7 @@ use custody::{CacheOptions, DecryptItem, EncryptItem, Keys, NewKey};
 use decision::{
     Clock, Credential, Entropy, Error, Invocation, NoEntropy, NodeInfo, Precondition, Seams,
 };
-use domain::{ApproveJoin, EpochState, RequestJoin, Standing, Traits, view};
+use domain::{ApproveJoin, EpochState, RequestJoin, Standing, view};
 use hsm::Slot;
 use peers::{BoxFuture, Bytes, Caller, CancellationToken, Incoming, Lane, Peers, Refusal};
 use raft_store::{Handler, OpenError, Replica};
@@ -56,16 +56,7 @@ fn named(name: &str) -> KeyName {
 
 /// A new key with nothing out of the ordinary.
 fn plain(name: &str) -> NewKey {
-    NewKey {
-        name: named(name),
-        algorithm: Algorithm::Aes256Gcm,
-        purpose: Purpose::EncryptDecrypt,
-        description: String::new(),
-        labels: BTreeMap::new(),
-        rotation_period: None,
-        traits: Traits::default(),
-        deletion_protection: false,
-    }
+    NewKey::plain(named(name), Algorithm::Aes256Gcm, Purpose::EncryptDecrypt)
 }
 
 struct Cluster {
@@ -238,13 +229,17 @@ impl Cluster {
         self.nodes[&node].condition.health()
     }
 
-    /// `voters` vote, all hold the active epoch, and every other one is gone from every slot.
+    /// `voters` vote, the cluster has its own keys, all hold the active epoch, and every other one is gone from
+    /// every slot.
     fn at_rest(&self, voters: usize) -> bool {
         self.nodes.values().any(Node::is_leader)
             && self.nodes.values().all(|node| {
                 let status = node.replica().status();
                 let rested = node.replica().read(|view| {
                     let cluster = view::cluster(view).unwrap()?;
+                    if cluster.format >= domain::LIFE_FORMAT {
+                        view::key(view, &Namespace::system(), "lineage").unwrap()?;
+                    }
                     Some(view::epochs(view).unwrap().iter().all(|epoch| {
                         if epoch.epoch == cluster.active_epoch {
                             epoch.acknowledged.len() == voters
@@ -287,21 +282,21 @@ impl Cluster {
     }
 
     async fn create_key(&self, name: &str) {
-        self.keys().create_key(&self.invocation(), plain(name)).await.unwrap();
+        self.keys().create_key(&self.invocation(), &plain(name)).await.unwrap();
     }
 
     async fn encrypt(&self, key: &str) -> Vec<u8> {
         let plaintext = SecretBytes::from_zeroizing(b"plain".to_vec().into());
-        let item = EncryptItem { plaintext, aad: vec![] };
-        let done = self.keys().encrypt(&self.invocation(), &named(key), &[item]).await.unwrap();
-        done.into_iter().next().unwrap().unwrap().ciphertext
+        let item = EncryptItem { plaintext, aad: vec![], scheme: None, version: None };
+        let done = self.keys().perform(&self.invocation(), &named(key), &[&item]).await.unwrap();
+        done.into_iter().next().unwrap().unwrap().output.bytes
     }
 
     async fn decrypts(&self, key: &str, ciphertext: &[u8]) -> Result<(), Error> {
-        let item = DecryptItem { ciphertext: ciphertext.to_vec(), aad: vec![] };
+        let item = DecryptItem { ciphertext: ciphertext.to_vec(), ..DecryptItem::default() };
         let done = self.keys().decrypt(&self.invocation(), Some(&named(key)), &[item]).await?;
         let opened = done.into_iter().next().unwrap()?;
-        opened.plaintext.expose(|bytes| assert_eq!(bytes, b"plain"));
+        opened.output.secret.unwrap().expose(|bytes| assert_eq!(bytes, b"plain"));
         Ok(())
     }
 

@@ -9,14 +9,12 @@
 //! nothing counts messages: a suite with short nonces is safe for `Algorithm::messages_max` of them
 //! under one version, and its owner has to count.
 
-use aes_gcm::aead::{AeadCore, AeadInOut, KeyInit, Nonce, Tag};
-
+use crate::detached::TAG;
+pub(crate) use crate::suite::HEADER;
 pub use crate::suite::Suite;
-use crate::suite::TAG;
 use crate::{CryptoError, CryptographicFailure, SecretBytes};
 
 const FORMAT: u8 = 1;
-pub(crate) const HEADER: usize = 1 + 1 + 16 + 4;
 
 /// The most plaintext of one message that is accepted; the API's own limit is far below.
 pub const PLAINTEXT_MAX: usize = 1 << 30;
@@ -97,41 +95,6 @@ fn encrypt_with(
         .expect("lengths were checked above and are the only reason to fail");
     message.extend_from_slice(&tag);
     Ok(message)
-}
-
-pub(crate) fn seal<C: AeadInOut + KeyInit>(
-    key: &[u8],
-    nonce: &[u8],
-    aad: &[u8],
-    bytes: &mut [u8],
-) -> Result<[u8; TAG], CryptographicFailure> {
-    let cipher = C::new_from_slice(key).map_err(|_| CryptographicFailure)?;
-    let tag = cipher
-        .encrypt_inout_detached(nonce_of::<C>(nonce)?, aad, bytes.into())
-        .map_err(|_| CryptographicFailure)?;
-    tag.as_slice().try_into().map_err(|_| CryptographicFailure)
-}
-
-pub(crate) fn open<C: AeadInOut + KeyInit>(
-    key: &[u8],
-    nonce: &[u8],
-    aad: &[u8],
-    bytes: &[u8],
-    tag: &[u8],
-) -> Result<SecretBytes, CryptographicFailure> {
-    let cipher = C::new_from_slice(key).map_err(|_| CryptographicFailure)?;
-    let nonce = nonce_of::<C>(nonce)?;
-    let tag: &Tag<C> = tag.try_into().map_err(|_| CryptographicFailure)?;
-    SecretBytes::fill(bytes.len(), |plaintext| {
-        plaintext.copy_from_slice(bytes);
-        cipher
-            .decrypt_inout_detached(nonce, aad, plaintext.into(), tag)
-            .map_err(|_| CryptographicFailure)
-    })
-}
-
-fn nonce_of<C: AeadCore>(nonce: &[u8]) -> Result<&Nonce<C>, CryptographicFailure> {
-    nonce.try_into().map_err(|_| CryptographicFailure)
 }
 
 struct Parts<'a> {

@@ -6,7 +6,7 @@ use aes_gcm::aead::{AeadInOut, KeyInit};
 use aes_gcm::aes::Aes256;
 use aes_gcm::{Aes256Gcm, AesGcm};
 
-use crate::{CryptoError, CryptographicFailure, SecretBytes, envelope};
+use crate::{CryptoError, CryptographicFailure, SecretBytes, detached};
 
 const KEY: usize = 32;
 const IV: usize = 12;
@@ -55,7 +55,7 @@ pub(crate) fn seal(
     sealed.extend_from_slice(&iv);
     plaintext.expose(|plaintext| sealed.extend_from_slice(plaintext));
     let tag = key
-        .expose(|key| envelope::seal::<Aes256Gcm>(key, &iv, aad, &mut sealed[IV..]))
+        .expose(|key| detached::seal::<Aes256Gcm>(key, &iv, aad, &mut sealed[IV..]))
         .expect("lengths were checked above and are the only reason to fail");
     sealed.extend_from_slice(&tag);
     Ok(sealed)
@@ -91,5 +91,5 @@ fn open_under<C: AeadInOut + KeyInit>(
 ) -> Result<SecretBytes, CryptographicFailure> {
     let length = ciphertext.len().checked_sub(TAG).ok_or(CryptographicFailure)?;
     let (ciphertext, tag) = ciphertext.split_at(length);
-    key.expose(|key| envelope::open::<C>(key, iv, aad, ciphertext, tag))
+    key.expose(|key| detached::open::<C>(key, iv, aad, ciphertext, tag))
 }

@@ -4,14 +4,19 @@
 //! Symmetric encryption is in [`crate::envelope`].
 
 mod agreement;
+mod common;
 mod ecdsa;
 mod ed25519;
 mod identifier;
+mod jwk;
 mod material;
 mod mldsa;
 mod mlkem;
+mod pkcs8;
 mod public;
+mod public_use;
 mod rsa;
+mod signed;
 mod symmetric;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -21,15 +26,14 @@ mod xwing;
 use std::fmt;
 use std::sync::OnceLock;
 
-use aws_lc_rs::digest::{Digest, digest};
 use aws_lc_rs::hmac;
 use terms::{Algorithm, Encoding, Family, Scheme};
 
+use self::common::{DAMAGED, row, secret};
 pub(crate) use self::identifier::identifier;
 pub use self::public::{PublicKey, spki_of_pem};
+pub use self::signed::Signed;
 use crate::{CryptoError, CryptographicFailure, SecretBytes};
-
-const DAMAGED: CryptoError = CryptoError::Malformed("the stored key");
 
 /// A secret or private key.
 ///
@@ -52,14 +56,6 @@ enum Expanded {
     MlDsa(Box<mldsa::Private>),
     MlKem(Box<mlkem::Private>),
     XWing(Box<xwing::Private>),
-}
-
-/// What a signature is made over.
-#[derive(Clone, Copy, Debug)]
-pub enum Signed<'a> {
-    Message(&'a [u8]),
-    /// Of the message, by the hash of the scheme.
-    Digest(&'a [u8]),
 }
 
 impl Key {
@@ -220,43 +216,4 @@ impl Expanded {
             Family::Kem => Self::MlKem(mlkem::Private::new(algorithm, stored)?.into()),
         })
     }
-}
-
-impl<'a> Signed<'a> {
-    /// Whether the scheme takes all of this. A context is never silently left out of a signature.
-    fn fits(self, algorithm: Algorithm, scheme: Scheme, context: &[u8]) -> bool {
-        let context_max = if matches!(scheme, Scheme::MlDsa | Scheme::Ed25519Ph) { 255 } else { 0 };
-        let input_fits = match self {
-            Self::Message(_) => true,
-            Self::Digest(digest) => {
-                scheme.digest().is_some_and(|hash| hash.bytes() == digest.len())
-            }
-        };
-        algorithm.signing_schemes().contains(&scheme) && input_fits && context.len() <= context_max
-    }
-
-    fn message(self) -> Option<&'a [u8]> {
-        match self {
-            Self::Message(message) => Some(message),
-            Self::Digest(_) => None,
-        }
-    }
-
-    fn digest(self, scheme: Scheme) -> Option<Digest> {
-        let function = crate::digest::function(scheme.digest()?);
-        match self {
-            Self::Message(message) => Some(digest(function, message)),
-            Self::Digest(digest) => Digest::import_less_safe(digest, function).ok(),
-        }
-    }
-}
-
-/// Copies bytes that their owner wipes.
-fn secret(bytes: &[u8]) -> SecretBytes {
-    SecretBytes::from_zeroizing(bytes.to_vec().into())
-}
-
-/// The row of a table that is for this algorithm or scheme.
-fn row<K: PartialEq, V: Copy>(table: &[(K, V)], key: &K) -> Option<V> {
-    table.iter().find(|(candidate, _)| candidate == key).map(|(_, value)| *value)
 }

@@ -8,6 +8,7 @@ pub mod backup;
 pub mod between_members;
 pub mod canary;
 mod der;
+mod detached;
 pub mod digest;
 pub mod envelope;
 mod gcm;

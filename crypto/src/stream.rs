@@ -2,11 +2,13 @@
 //!
 //! ```text
 //! magic "SRSTREAM" | format u8 = 1 | u32 BE length of the wrapped data key | it | salt 16 | chunks
+//! magic "SRSTREAM" | format u8 = 2 | the same three | SHA-256 of the header of format 1 | chunks
 //! ```
 //!
 //! The chunks are STREAM (Hoang, Reyhanitabar, Rogaway, Vizár 2015) over AES-256-GCM: 64 KiB of
 //! plaintext each, under the nonce `0^7 | u32 BE counter | u8 last`. The key of the chunks is
-//! HKDF-SHA256 of the data key with the salt, bound to the whole header. A chunk's plaintext is
+//! HKDF-SHA256 of the data key with the salt, bound to the whole header of format 1. Format 2
+//! is such a file whose data key was wrapped anew, with the chunks left as they were. A chunk's plaintext is
 //! written only after its tag was checked; truncation, reordering and any changed bit are found.
 //! What was written before the fault was found is genuine, but is not the whole file: a caller
 //! writes to a temporary name and renames at the end.
@@ -23,6 +25,7 @@ use crate::{SecretBytes, sha256};
 /// How every encrypted file begins.
 pub const MAGIC: &[u8; 8] = b"SRSTREAM";
 const FORMAT: u8 = 1;
+const FORMAT_MOVED: u8 = 2;
 const SALT: usize = 16;
 const TAG: usize = 16;
 const CHUNK: usize = 64 * 1024;
@@ -32,7 +35,7 @@ const WRAPPED_MAX: usize = 64 * 1024;
 pub enum StreamError {
     #[error("this is not an encrypted file of Strongroom")]
     Foreign,
-    #[error("the file has format {0}, this program reads format 1")]
+    #[error("the file has format {0}, this program reads formats 1 and 2")]
     Format(u8),
     #[error("the file is truncated")]
     Truncated,
@@ -49,7 +52,10 @@ pub enum StreamError {
 /// The head of an encrypted file; the wrapped data key in it is for the cluster to open.
 #[derive(Debug)]
 pub struct StreamHeader {
-    bytes: Vec<u8>,
+    wrapped_key: Vec<u8>,
+    salt: [u8; SALT],
+    /// The SHA-256 of the header that the chunks were written under.
+    first: [u8; 32],
 }
 
 impl StreamHeader {
@@ -63,43 +69,46 @@ impl StreamHeader {
         if got < bytes.len() {
             return Err(StreamError::Truncated);
         }
-        if bytes[MAGIC.len()] != FORMAT {
-            return Err(StreamError::Format(bytes[MAGIC.len()]));
+        let format = bytes[MAGIC.len()];
+        if ![FORMAT, FORMAT_MOVED].contains(&format) {
+            return Err(StreamError::Format(format));
         }
         let length = u32::from_be_bytes(bytes[MAGIC.len() + 1..].try_into().expect("four bytes"));
         let length = usize::try_from(length)
             .ok()
             .filter(|length| *length <= WRAPPED_MAX)
             .ok_or(StreamError::TooLong("its wrapped data key"))?;
-        let start = bytes.len();
-        bytes.resize(start + length + SALT, 0);
-        if read_full(source, &mut bytes[start..])? < length + SALT {
-            return Err(StreamError::Truncated);
+        let (mut wrapped_key, mut salt, mut first) = (vec![0; length], [0; SALT], [0; 32]);
+        let kept = if format == FORMAT_MOVED { first.len() } else { 0 };
+        for part in [&mut wrapped_key[..], &mut salt, &mut first[..kept]] {
+            if read_full(source, part)? < part.len() {
+                return Err(StreamError::Truncated);
+            }
         }
-        Ok(Self { bytes })
+        if format == FORMAT {
+            Self::new(&wrapped_key, &salt)
+        } else {
+            Ok(Self { wrapped_key, salt, first })
+        }
     }
 
     /// The data key as the cluster wrapped it.
     pub fn wrapped_key(&self) -> &[u8] {
-        &self.bytes[MAGIC.len() + 1 + 4..self.bytes.len() - SALT]
+        &self.wrapped_key
+    }
+
+    /// A header for the same chunks, with another wrapping of the same data key.
+    pub fn moved(&self, wrapped_key: &[u8]) -> Result<Vec<u8>, StreamError> {
+        Ok([&encoded(FORMAT_MOVED, wrapped_key, &self.salt)?[..], &self.first].concat())
     }
 
     fn new(wrapped_key: &[u8], salt: &[u8; SALT]) -> Result<Self, StreamError> {
-        let length = u32::try_from(wrapped_key.len())
-            .ok()
-            .filter(|_| wrapped_key.len() <= WRAPPED_MAX)
-            .ok_or(StreamError::TooLong("its wrapped data key"))?;
-        let mut bytes = MAGIC.to_vec();
-        bytes.push(FORMAT);
-        bytes.extend_from_slice(&length.to_be_bytes());
-        bytes.extend_from_slice(wrapped_key);
-        bytes.extend_from_slice(salt);
-        Ok(Self { bytes })
+        let first = sha256(&encoded(FORMAT, wrapped_key, salt)?);
+        Ok(Self { wrapped_key: wrapped_key.to_vec(), salt: *salt, first })
     }
 
     fn key(&self, data_key: &SecretBytes) -> LessSafeKey {
-        let salt = &self.bytes[self.bytes.len() - SALT..];
-        let info = [&b"strongroom.stream.v1\0"[..], &sha256(&self.bytes)].concat();
+        let (salt, info) = (&self.salt, [&b"strongroom.stream.v1\0"[..], &self.first].concat());
         let mut key = Zeroizing::new([0; 32]);
         data_key
             .expose(|data_key| Hkdf::<Sha256>::new(Some(salt), data_key))
@@ -160,7 +169,7 @@ fn encrypt_with(
 ) -> Result<u64, StreamError> {
     let header = StreamHeader::new(wrapped_key, salt)?;
     let key = header.key(data_key);
-    target.write_all(&header.bytes)?;
+    target.write_all(&encoded(FORMAT, wrapped_key, salt)?)?;
     let mut chunks = Chunks::new(source, CHUNK)?;
     let mut done = 0;
     while let Some(Chunk { counter, last, bytes }) = chunks.next()? {
@@ -174,6 +183,14 @@ fn encrypt_with(
     }
     target.flush()?;
     Ok(done)
+}
+
+fn encoded(format: u8, wrapped_key: &[u8], salt: &[u8; SALT]) -> Result<Vec<u8>, StreamError> {
+    let length = u32::try_from(wrapped_key.len())
+        .ok()
+        .filter(|_| wrapped_key.len() <= WRAPPED_MAX)
+        .ok_or(StreamError::TooLong("its wrapped data key"))?;
+    Ok([&MAGIC[..], &[format], &length.to_be_bytes(), wrapped_key, salt].concat())
 }
 
 fn nonce(counter: u32, last: bool) -> Nonce {
@@ -282,6 +299,26 @@ mod tests {
             .unwrap();
         let head = format!("{}01{}{}", hex::encode(MAGIC), "00000007", hex::encode("wrapped"));
         assert_eq!(hex::encode(file), format!("{head}{}{GOLDEN_CHUNK}", "07".repeat(16)));
+    }
+
+    #[test]
+    fn a_header_is_moved_again_and_again_before_the_same_chunks() {
+        let chunk = hex::decode(GOLDEN_CHUNK).unwrap();
+        let open = |head: &[u8]| {
+            let (header, mut plaintext) = (StreamHeader::read(&mut &*head)?, Vec::new());
+            decrypt(&header, &data_key(), &mut &chunk[..], &mut plaintext, |_| {})
+                .map(|_| (header, plaintext))
+        };
+        let mut header = StreamHeader::new(b"wrapped", &[7; 16]).unwrap();
+        for wrapped in [&b"longer than before"[..], b"short"] {
+            let (mut head, plaintext);
+            head = header.moved(wrapped).unwrap();
+            (header, plaintext) = open(&head).unwrap();
+            assert_eq!((header.wrapped_key(), &plaintext[..]), (wrapped, &b"dawn"[..]));
+            assert!(matches!(open(&head[..head.len() - 1]), Err(StreamError::Truncated)));
+            *head.last_mut().unwrap() ^= 1;
+            assert!(matches!(open(&head), Err(StreamError::Changed)));
+        }
     }
 
     const GOLDEN_CHUNK: &str = "e24f955e84451e5f99a95b1a4ca398fda6a377f1";

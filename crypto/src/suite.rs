@@ -5,10 +5,10 @@ use aes_siv::siv::Aes256Siv;
 use aws_lc_rs::aead::{self, AES_192_GCM, AES_256_GCM_SIV, Aad, LessSafeKey, Nonce, UnboundKey};
 use chacha20poly1305::XChaCha20Poly1305;
 
-use crate::envelope::{self, HEADER};
+use crate::detached::{self, TAG};
 use crate::{CryptographicFailure, SecretBytes, xaes};
 
-pub(crate) const TAG: usize = 16;
+pub(crate) const HEADER: usize = 1 + 1 + 16 + 4;
 
 /// Which algorithm encrypts; a number once given out is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -75,8 +75,8 @@ impl Suite {
     ) -> Result<[u8; TAG], CryptographicFailure> {
         match self {
             Self::XAes256Gcm => xaes::seal(sized(key)?, sized(nonce)?, aad, bytes),
-            Self::XChaCha20Poly1305 => envelope::seal::<XChaCha20Poly1305>(key, nonce, aad, bytes),
-            Self::Aes128Gcm => envelope::seal::<Aes128Gcm>(key, nonce, aad, bytes),
+            Self::XChaCha20Poly1305 => detached::seal::<XChaCha20Poly1305>(key, nonce, aad, bytes),
+            Self::Aes128Gcm => detached::seal::<Aes128Gcm>(key, nonce, aad, bytes),
             Self::Aes192Gcm => seal(&AES_192_GCM, key, nonce, aad, bytes),
             Self::Aes256GcmSiv => seal(&AES_256_GCM_SIV, key, nonce, aad, bytes),
             Self::Aes256Siv => siv(key)?
@@ -99,9 +99,9 @@ impl Suite {
                 xaes::open(sized(key)?, sized(nonce)?, aad, bytes, tag, plaintext)
             }),
             Self::XChaCha20Poly1305 => {
-                envelope::open::<XChaCha20Poly1305>(key, nonce, aad, bytes, tag)
+                detached::open::<XChaCha20Poly1305>(key, nonce, aad, bytes, tag)
             }
-            Self::Aes128Gcm => envelope::open::<Aes128Gcm>(key, nonce, aad, bytes, tag),
+            Self::Aes128Gcm => detached::open::<Aes128Gcm>(key, nonce, aad, bytes, tag),
             Self::Aes192Gcm => open(&AES_192_GCM, key, nonce, aad, bytes, tag),
             Self::Aes256GcmSiv => open(&AES_256_GCM_SIV, key, nonce, aad, bytes, tag),
             Self::Aes256Siv => SecretBytes::fill(bytes.len(), |plaintext| {

@@ -12,6 +12,7 @@
 //! 25  i   iv
 //! ..  2   ct_len, BE
 //! ..  n   ciphertext | tag
+//! ..      the public key, if there is one; it also ends the additional data
 //! ```
 //!
 //! The additional data is never stored: it is rebuilt from the record a blob stands in, so a blob
@@ -132,9 +133,20 @@ pub fn parse(blob: &[u8], place: &Place) -> Result<Wrapped, CryptographicFailure
     Ok(wrapped)
 }
 
+/// What [`parse`] takes of a blob, the length of the key in it, and the public key behind it.
+pub fn split(blob: &[u8]) -> Result<(&[u8], u16, &[u8]), CryptographicFailure> {
+    let parts = || {
+        let at = HEAD + 1 + usize::from(*blob.get(HEAD)?);
+        let length = u16::from_be_bytes(*blob.get(at..)?.first_chunk()?);
+        let (wrapped, public) = blob.split_at_checked(at + 2 + usize::from(length))?;
+        Some((wrapped, length.checked_sub(TAG.try_into().ok()?)?, public))
+    };
+    parts().ok_or(CryptographicFailure)
+}
+
 /// Which KEK a blob is under, with no check beyond its shape.
 pub fn kek_of(blob: &[u8]) -> Result<Kek, CryptographicFailure> {
-    parse_any(blob).map(|wrapped| wrapped.kek)
+    parse_any(split(blob)?.0).map(|wrapped| wrapped.kek)
 }
 
 fn parse_any(blob: &[u8]) -> Result<Wrapped, CryptographicFailure> {
@@ -199,6 +211,9 @@ mod tests {
             assert_eq!(hex::encode(&blob), expected);
             assert_eq!(parse(&blob, &PLACE), Ok(Wrapped { suite, kek: KEK, sealed }));
             assert_eq!(kek_of(&blob), Ok(KEK));
+            let with_public = [&blob[..], b"public"].concat();
+            assert_eq!(split(&with_public), Ok((&blob[..], 2, &b"public"[..])));
+            assert!((0..blob.len()).all(|length| split(&blob[..length]).is_err()));
 
             let label = hex::encode("strongroom.wrap.v1");
             let ids = format!("0010{}0010{}", "01".repeat(16), "02".repeat(16));

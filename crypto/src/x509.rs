@@ -4,6 +4,7 @@
 
 mod alternative;
 mod chain;
+mod error;
 mod subject;
 #[cfg(test)]
 mod tests;
@@ -14,6 +15,7 @@ use terms::{Algorithm, Encoding, Family, Scheme};
 use x509_parser::time::ASN1Time;
 
 pub use self::chain::Chain;
+pub use self::error::X509Error;
 pub use self::subject::Subject;
 use crate::der::{self, constructed, element, sequence};
 use crate::key::{Key, Signed, identifier};
@@ -38,31 +40,6 @@ const SIGNATURES: [(Scheme, &[u8]); 4] = [
     (Scheme::EcdsaSha384, b"\x06\x08\x2a\x86\x48\xce\x3d\x04\x03\x03"),
     (Scheme::EcdsaSha512, b"\x06\x08\x2a\x86\x48\xce\x3d\x04\x03\x04"),
 ];
-
-/// What is wrong with a name or a chain. Callers read it. Places count from 1.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum X509Error {
-    #[error("{what} has {got} {unit}, at most {max} are allowed")]
-    TooLong { what: &'static str, unit: &'static str, got: usize, max: usize },
-    #[error("part {0} of the subject is not TYPE=value; a subject looks like CN=name,O=company")]
-    NoAttribute(usize),
-    #[error(
-        "the subject has the unknown type {0:?}; known are CN, O, OU, C, ST, L, DC, emailAddress and serialNumber"
-    )]
-    UnknownAttribute(String),
-    #[error("{attribute} in the subject {rule}")]
-    Attribute { attribute: &'static str, rule: &'static str },
-    #[error("alternative name {place} {rule}")]
-    AlternativeName { place: usize, rule: &'static str },
-    #[error("there is no certificate; expected PEM that begins with -----BEGIN CERTIFICATE-----")]
-    NoCertificate,
-    #[error("PEM block {place} is labelled {label:?}; only certificates are accepted")]
-    OtherBlock { place: usize, label: String },
-    #[error("PEM block {0} is cut off or is not base64")]
-    Pem(usize),
-    #[error("certificate {0} is not an X.509 certificate in DER")]
-    Certificate(usize),
-}
 
 /// A certificate request in PEM.
 pub fn csr(key: &Key, subject: &Subject) -> Result<String, CryptoError> {

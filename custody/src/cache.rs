@@ -9,10 +9,11 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use crypto::key::Key;
 use crypto::{SecretBytes, Vault};
 use decision::{Lane, Subscriber};
-use domain::{Change, KeyState, Receipt};
-use terms::{KeyId, Version};
+use domain::{KeyState, Touched};
+use terms::{Algorithm, KeyId, Version};
 use wrapping::Unwrapper;
 
 use crate::metrics::CACHED_KEYS;
@@ -45,7 +46,7 @@ pub(crate) struct Cache {
 
 #[derive(Debug, Default)]
 struct Held {
-    keys: HashMap<(KeyId, Version), (Arc<SecretBytes>, Instant)>,
+    keys: HashMap<(KeyId, Version), (Arc<Key>, Instant)>,
     /// In the order they came; the oldest leave first.
     order: VecDeque<(KeyId, Version)>,
     turn: Turn,
@@ -102,7 +103,7 @@ impl Cache {
         Self { most, age, vault, held: Mutex::default() }
     }
 
-    pub(crate) fn get(&self, id: KeyId, version: Version) -> Option<Arc<SecretBytes>> {
+    pub(crate) fn get(&self, id: KeyId, version: Version) -> Option<Arc<Key>> {
         let held = self.lock();
         match held.keys.get(&(id, version)) {
             Some((key, since)) if since.elapsed() < self.age => Some(Arc::clone(key)),
@@ -120,21 +121,23 @@ impl Cache {
         &self,
         turn: Turn,
         (id, version): (KeyId, Version),
+        algorithm: Algorithm,
         mut key: SecretBytes,
-    ) -> Arc<SecretBytes> {
-        let Some(vault) = &self.vault else { return Arc::new(key) };
+    ) -> Arc<Key> {
+        let shared = |bytes| Arc::new(Key::new(algorithm, bytes));
+        let Some(vault) = &self.vault else { return shared(key) };
         let mut held = self.lock();
         if held.turn != turn || held.closed {
-            return Arc::new(key);
+            return shared(key);
         }
         while held.order.len() >= self.most {
             held.push_out();
         }
         let key = loop {
             match key.lock_in(vault) {
-                Ok(locked) => break Arc::new(locked),
+                Ok(locked) => break shared(locked),
                 // Larger than most: others make room for it, or it stays outside.
-                Err(refused) if held.order.is_empty() => return Arc::new(refused),
+                Err(refused) if held.order.is_empty() => return shared(refused),
                 Err(refused) => {
                     key = refused;
                     held.push_out();
@@ -184,14 +187,13 @@ impl Cache {
 /// On every node and whoever asked for the change: one that gave up waiting for its answer is no reason to
 /// keep a key.
 impl Subscriber for Cache {
-    fn applied(&self, _: &Change, receipt: &Receipt) {
-        if let Receipt::Version { key, .. } = receipt {
-            self.drop_key(*key);
-        }
-        if let Receipt::Key(key) = receipt
-            && key.state != KeyState::Enabled
-        {
-            self.drop_key(key.id);
+    fn touched(&self, keys: &[Touched]) {
+        for touched in keys {
+            match touched {
+                Touched::Key(key) if key.state != KeyState::Enabled => self.drop_key(key.id),
+                Touched::Version(id) => self.drop_key(*id),
+                Touched::Key(_) | Touched::Used(..) => {}
+            }
         }
     }
 
@@ -232,10 +234,9 @@ pub(crate) async fn guard(cache: &Cache, lane: &Lane, unwrapper: &Unwrapper) {
 
 #[cfg(test)]
 mod tests {
-    use domain::{DisableVersion, KeyVersion, Target, VersionState};
-    use terms::{Namespace, Revision, Time};
-
     use super::*;
+
+    const AES: Algorithm = Algorithm::Aes256Gcm;
 
     fn key(byte: u8) -> SecretBytes {
         SecretBytes::fill(32, |bytes| {
@@ -250,7 +251,7 @@ mod tests {
     }
 
     fn put(cache: &Cache, id: u8) {
-        cache.keep(cache.turn(), (KeyId([id; 16]), Version::FIRST), key(id));
+        cache.keep(cache.turn(), (KeyId([id; 16]), Version::FIRST), AES, key(id));
     }
 
     fn held(cache: &Cache, id: u8) -> bool {
@@ -281,17 +282,10 @@ mod tests {
     fn a_version_that_was_disabled_leaves_whoever_asked_for_it() {
         let cache = made(2, Duration::from_mins(1));
         (1..=2).for_each(|id| put(&cache, id));
-        let name = terms::KeyName::new("k").unwrap();
-        let target = Target { namespace: Namespace::default(), name, revision: None };
-        let version = KeyVersion {
-            version: Version::FIRST,
-            created_at: Time::default(),
-            state: VersionState::Destroyed { at: Time::default() },
-            revision: Revision(1),
-        };
-        let receipt = Receipt::Version { key: KeyId([1; 16]), version: Box::new(version) };
-        let change = DisableVersion { target, version: Version::FIRST }.into();
-        cache.applied(&change, &receipt);
+        cache.touched(&[
+            Touched::Version(KeyId([1; 16])),
+            Touched::Used(KeyId([2; 16]), terms::Time(1)),
+        ]);
         assert_eq!([1, 2].map(|id| held(&cache, id)), [false, true]);
         cache.replaced();
         assert!(!held(&cache, 2), "a snapshot may bring any change");
@@ -319,7 +313,7 @@ mod tests {
             KeyId(id)
         };
         for number in 0..KEYS {
-            cache.keep(cache.turn(), (id(number), Version::FIRST), key(1));
+            cache.keep(cache.turn(), (id(number), Version::FIRST), AES, key(1));
         }
         // Of many rounds the median: others use this machine, too.
         let mut rounds: Vec<_> = (0..99)
@@ -341,8 +335,8 @@ mod tests {
         for leave in [Cache::wipe, |cache: &Cache| cache.drop_key(KeyId([1; 16]))] {
             let turn = cache.turn();
             leave(&cache);
-            let unwrapped = cache.keep(turn, place, key(1));
-            assert_eq!(unwrapped.len(), 32, "whoever asked for it has it");
+            let unwrapped = cache.keep(turn, place, AES, key(1));
+            assert_eq!(unwrapped.stored().len(), 32, "whoever asked for it has it");
             assert!(!held(&cache, 1));
         }
         cache.close();
@@ -355,11 +349,11 @@ mod tests {
         let cache = made(4, Duration::from_mins(1));
         (1..=4).for_each(|id| put(&cache, id));
         let large = SecretBytes::random(200).unwrap();
-        cache.keep(cache.turn(), (KeyId([9; 16]), Version::FIRST), large);
+        cache.keep(cache.turn(), (KeyId([9; 16]), Version::FIRST), AES, large);
         assert!(held(&cache, 9));
         assert!((1..=4).all(|id| !held(&cache, id)), "all of them were in its way");
         let huge = SecretBytes::random(1_000).unwrap();
-        cache.keep(cache.turn(), (KeyId([8; 16]), Version::FIRST), huge);
+        cache.keep(cache.turn(), (KeyId([8; 16]), Version::FIRST), AES, huge);
         assert!(!held(&cache, 8), "it does not fit at all");
     }
 }

@@ -1,36 +1,55 @@
 //! The service for keys: one verb a file, and what they share.
 
+mod agree;
+mod backup;
+mod certificates;
 mod change;
+mod check;
 mod create;
 mod data_key;
 mod decrypt;
 mod due;
 mod encrypt;
+mod export;
+mod find;
+mod import;
+mod lineage;
+mod list;
+mod mac;
+mod perform;
+mod public;
 mod read;
 mod reencrypt;
 mod rotate;
+mod sign;
 mod unwrapped;
+mod wrap;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use decision::{Error, Invocation, Lane};
-use domain::{Key, Records, Traits, view};
-use serde::{Deserialize, Serialize};
-use terms::limits::DESCRIPTION_MAX;
-use terms::text::is_plain;
-use terms::{Algorithm, KeyName, Label, Purpose, Span};
+use decision::{Error, Invocation, Lane, Sight};
+use domain::{Key, view};
+use terms::KeyName;
 use wrapping::Unwrapper;
 
 use crate::cache::{Cache, CacheOptions};
+use crate::index::Index;
 
-pub use data_key::DataKey;
-pub use decrypt::{DecryptItem, Decrypted};
-pub use encrypt::{EncryptItem, Encrypted};
-pub use read::{KeyFilter, SeenVersion};
+pub use agree::{AgreeItem, DecapsulateItem, DeriveItem, EncapsulateItem};
+pub use certificates::{CertificateItem, CsrItem, StoredChain};
+pub use change::Report;
+pub use create::NewKey;
+pub use decrypt::DecryptItem;
+pub use encrypt::EncryptItem;
+pub use export::{ExportItem, Way};
+pub use import::{ImportItem, ImportParameters};
+pub use mac::{MacItem, VerifyMacItem};
+pub use perform::{Job, Output, Performed};
+pub use public::PublicVersion;
+pub use read::{SeenKey, SeenVersion};
 pub use reencrypt::ReencryptItem;
-
-const MIN_ROTATION: Span = Span::from_hours(1);
+pub use sign::{SignItem, Signable, VerifyItem};
+pub use wrap::{UnwrapItem, WrapItem};
 
 /// What is asked about keys, and done with them. Clones are the same service.
 #[derive(Clone, Debug)]
@@ -38,58 +57,26 @@ pub struct Keys {
     lane: Lane,
     unwrapper: Unwrapper,
     cache: Arc<Cache>,
+    index: Arc<Index>,
 }
 
 impl Keys {
     pub fn new(lane: Lane, unwrapper: Unwrapper, cache: CacheOptions) -> Self {
-        let cache = Arc::new(Cache::new(cache));
+        let (cache, index) = (Arc::new(Cache::new(cache)), Arc::<Index>::default());
         lane.subscribe(cache.clone());
-        Self { lane, unwrapper, cache }
+        lane.subscribe(index.clone());
+        Self { lane, unwrapper, cache, index }
     }
 }
 
-/// A key that is to be made.
-#[derive(Clone, Debug, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct NewKey {
-    pub name: KeyName,
-    pub algorithm: Algorithm,
-    pub purpose: Purpose,
-    pub description: String,
-    pub labels: BTreeMap<Label, Label>,
-    pub rotation_period: Option<Span>,
-    pub traits: Traits,
-    pub deletion_protection: bool,
+/// The key of a name in the namespace that was asked for, as its dates make it now.
+fn named(sight: &Sight<'_>, invocation: &Invocation, name: &KeyName) -> Result<Key, Error> {
+    let key = view::key(sight, &invocation.namespace, name)?;
+    Ok(dated(sight, key.ok_or_else(|| Error::NotFound(format!("the key {name}")))?))
 }
 
-fn check_description(description: &str) -> Result<(), Error> {
-    if description.len() > DESCRIPTION_MAX {
-        return Err(Error::Invalid(format!(
-            "`description` has {} bytes, at most {DESCRIPTION_MAX} are allowed",
-            description.len()
-        )));
-    }
-    if !is_plain(description) {
-        let why =
-            "`description` has a control or invisible character: allowed are line feeds and tabs";
-        return Err(Error::Invalid(why.into()));
-    }
-    Ok(())
-}
-
-fn check_labels(count: usize) -> Result<(), Error> {
-    Label::check_count(count).map_err(|error| Error::Invalid(error.to_string()))
-}
-
-fn check_rotation(period: Option<Span>) -> Result<(), Error> {
-    if period.is_some_and(|period| period < MIN_ROTATION) {
-        return Err(Error::Invalid("`rotation.period` must be at least 1h".into()));
-    }
-    Ok(())
-}
-
-/// The key of a name in the namespace that was asked for.
-fn named(records: &impl Records, invocation: &Invocation, name: &KeyName) -> Result<Key, Error> {
-    view::key(records, &invocation.namespace, name)?
-        .ok_or_else(|| Error::NotFound(format!("the key {name}")))
+fn dated(sight: &Sight<'_>, key: Key) -> Key {
+    let key = key.at(sight.now());
+    sight.holds_until(key.next_date());
+    key
 }

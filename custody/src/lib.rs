@@ -7,12 +7,11 @@
 #![forbid(unsafe_code)]
 
 mod cache;
+mod index;
 mod keys;
 mod metrics;
 
 pub use cache::CacheOptions;
-pub use keys::{
-    DataKey, DecryptItem, Decrypted, EncryptItem, Encrypted, KeyFilter, Keys, NewKey,
-    ReencryptItem, SeenVersion,
-};
+pub use index::KeyFilter;
+pub use keys::*;
 pub use metrics::METRICS;

@@ -98,7 +98,7 @@ impl<W> Queue<W> {
                 batch.bases.len() - 1
             });
             let details: usize = one.attribution.details.iter().map(|(_, value)| value.len()).sum();
-            bytes += 80 + one.attribution.request_id.len() + details + 24 * one.versions.len();
+            bytes += 80 + one.attribution.request_id.len() + details + 32 * one.versions.len();
             batch.uses.push(Use { basis, ..one });
             waiting.push(waiter);
         }

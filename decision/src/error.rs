@@ -3,7 +3,7 @@
 use domain::{KeyState, Reject};
 use raft_store::{BarrierError, ProposeError};
 use serde::{Deserialize, Serialize};
-use terms::NodeId;
+use terms::{NodeId, Time};
 use thiserror::Error;
 
 use crate::NoEntropy;
@@ -63,7 +63,11 @@ pub enum Error {
     #[error("{0}")]
     AuditDegraded(String),
     #[error("this version of the key has encrypted as many messages as is safe: rotate the key")]
+    BoundReached,
+    #[error("that needs more than the key's `limits_left`: an officer can raise `limits`")]
     LimitReached,
+    #[error("it was used within its `destruction_unused_for`: wait, or destroy it with `force`")]
+    InUse { last_used_at: Time },
 }
 
 impl From<domain::Broken> for Error {
@@ -112,6 +116,8 @@ impl From<Reject> for Error {
             Reject::IdempotencyKeyReused => Self::IdempotencyKeyReused,
             Reject::AlreadyDone { id } => Self::AlreadyDone { id: id.to_string() },
             Reject::TooManyIdempotencyKeys => Self::RateLimited(reject.to_string()),
+            Reject::OtherMaterial => Self::Cryptographic,
+            Reject::UnsupportedForKey(why) => Self::UnsupportedForKey(why),
             Reject::JoinRefused => Self::Forbidden,
             Reject::Revoked => Self::Unauthenticated,
             Reject::NeedsFormat { .. } => Self::WrongState(reject.to_string()),
@@ -139,7 +145,7 @@ impl Error {
             Self::Forbidden | Self::NeedsSignatures(_) => "forbidden",
             Self::NotFound(_) => "not_found",
             Self::AlreadyExists(_) => "already_exists",
-            Self::WrongState(_) => "wrong_state",
+            Self::WrongState(_) | Self::InUse { .. } => "wrong_state",
             Self::AlreadyDone { .. } => "already_done",
             Self::RevisionMismatch => "revision_mismatch",
             Self::Invalid(_) => "invalid_argument",
@@ -152,20 +158,12 @@ impl Error {
             Self::Internal(_) => "internal",
             Self::DryRun => "dry_run",
             Self::AuditDegraded(_) => "audit_degraded",
-            Self::LimitReached => "limit_reached",
+            Self::LimitReached | Self::BoundReached => "limit_reached",
         })
     }
 
     /// For what a key in this state does not allow, and what would change that.
     pub fn of_key_state(state: KeyState) -> Self {
-        let why = match state {
-            KeyState::Enabled => "the key is enabled",
-            KeyState::Disabled => "the key is disabled: enable it first",
-            KeyState::DestructionScheduled { .. } => {
-                "the key's destruction is scheduled: cancel it, then enable the key"
-            }
-            KeyState::Destroyed { .. } => "the key is destroyed, which is final: use another key",
-        };
-        Self::WrongState(why.into())
+        Self::WrongState(state.word().refusal("the key"))
     }
 }

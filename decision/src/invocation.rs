@@ -103,6 +103,11 @@ impl<T> Changed<T> {
         let Self { value, revision, replayed, index } = self;
         Changed { value: f(value), revision, replayed, index }
     }
+
+    pub fn try_map<U, E>(self, f: impl FnOnce(T) -> Result<U, E>) -> Result<Changed<U>, E> {
+        let Self { value, revision, replayed, index } = self;
+        Ok(Changed { value: f(value)?, revision, replayed, index })
+    }
 }
 
 /// The answer to a read, and the log index it is true of.

@@ -252,10 +252,15 @@ impl Lane {
         look: impl FnOnce(&Sight<'_>) -> Result<T, Error>,
     ) -> Result<(Permit<V>, T), Error> {
         let caller = self.identify(view, invocation)?;
-        authorize(&caller, V::ALLOWED)?;
-        let value = look(&Sight::new(view))?;
+        authorize(&caller, V::DUTIES)?;
+        let value = look(&Sight::new(view, self.time_of(view)?))?;
         self.notice_first_token(view, &caller);
         Ok((Permit::new(caller), value))
+    }
+
+    /// By its own clock alone, a leader that is behind the log would have every use superseded.
+    pub(crate) fn time_of(&self, view: &View<'_>) -> Result<Time, Error> {
+        Ok(self.now().max(view::now(view)?))
     }
 
     pub(crate) fn identify(

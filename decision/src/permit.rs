@@ -68,9 +68,9 @@
 use std::marker::PhantomData;
 
 use domain::{Principal, Records, view};
-use terms::{Time, TokenRole};
+use terms::Time;
 
-use crate::rights::Verb;
+use crate::rights::{Duties, Verb};
 use crate::trace::Caller;
 use crate::{Credential, Error};
 
@@ -106,12 +106,8 @@ impl<V: Verb> Permit<V> {
     }
 }
 
-pub(crate) fn authorize(caller: &Caller, allowed: &[TokenRole]) -> Result<(), Error> {
-    if allowed.iter().any(|role| caller.roles.contains(role)) {
-        Ok(())
-    } else {
-        Err(Error::Forbidden)
-    }
+pub(crate) fn authorize(caller: &Caller, duties: Duties) -> Result<(), Error> {
+    if duties.allow(&caller.roles) { Ok(()) } else { Err(Error::Forbidden) }
 }
 
 pub(crate) fn authenticate(

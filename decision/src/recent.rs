@@ -9,7 +9,6 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use audit::{Outcome, Stamp};
-use domain::{Change, Receipt};
 use raft_store::{AuditFiles, Subscriber};
 use terms::OperationId;
 use tokio::time::Instant;
@@ -94,8 +93,6 @@ impl Recent {
 }
 
 impl Subscriber for Recent {
-    fn applied(&self, _: &Change, _: &Receipt) {}
-
     fn appended(&self, first: u64, leaves: &[Vec<u8>]) {
         let mut window = self.window();
         for (index, leaf) in (first..).zip(leaves) {

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 
 use domain::{Anchor, Anchored, Broken, Record, Records};
+use terms::Time;
 
 /// The view on which one request is decided. For a use it notes what it served: whatever the decision
 /// reads is thereby compared at the commit, and nobody has to remember to name it.
@@ -10,15 +11,32 @@ pub struct Sight<'a> {
     records: &'a dyn Records,
     anchors: Option<RefCell<Vec<Anchor>>>,
     has_unanchored: Cell<bool>,
+    now: Time,
+    valid_until: Cell<Option<Time>>,
 }
 
 impl<'a> Sight<'a> {
-    pub(crate) fn new(records: &'a dyn Records) -> Self {
-        Self { records, anchors: None, has_unanchored: Cell::new(false) }
+    pub(crate) fn new(records: &'a dyn Records, now: Time) -> Self {
+        let (anchors, has_unanchored, valid_until) = Default::default();
+        Self { records, anchors, has_unanchored, now, valid_until }
     }
 
-    pub(crate) fn noting(records: &'a dyn Records) -> Self {
-        Self { anchors: Some(RefCell::default()), ..Self::new(records) }
+    pub(crate) fn noting(records: &'a dyn Records, now: Time) -> Self {
+        Self { anchors: Some(RefCell::default()), ..Self::new(records, now) }
+    }
+
+    /// The time of the decision: the later of this node's clock and the log's.
+    pub fn now(&self) -> Time {
+        self.now
+    }
+
+    /// The decision would be another one from this time on.
+    pub fn holds_until(&self, end: Option<Time>) {
+        self.valid_until.set(self.valid_until.get().into_iter().chain(end).min());
+    }
+
+    pub(crate) fn valid_until(&self) -> Option<Time> {
+        self.valid_until.get()
     }
 
     /// `None` if something was read that `apply` can not compare.
@@ -73,7 +91,7 @@ mod tests {
     fn a_use_can_rest_only_on_what_apply_compares() {
         let records = BTreeMap::new();
         let anchors = |look: fn(&Sight<'_>)| {
-            let sight = Sight::noting(&records);
+            let sight = Sight::noting(&records, Time(0));
             look(&sight);
             look(&sight);
             sight.into_anchors().map(|anchors| anchors.len())

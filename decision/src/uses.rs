@@ -3,7 +3,7 @@
 use std::future::Future;
 
 use audit::Tag;
-use domain::{Intent, Verdict, view};
+use domain::{Intent, Verdict};
 use raft_store::View;
 use terms::{KeyName, Time};
 
@@ -91,6 +91,7 @@ impl Lane {
             let answer = match verdict {
                 Verdict::Stands => held.map(|held| held.items),
                 Verdict::LimitReached => Err(Error::LimitReached),
+                Verdict::BoundReached => Err(Error::BoundReached),
                 Verdict::Superseded => {
                     SUPERSEDED.inc();
                     continue;
@@ -108,15 +109,16 @@ impl Lane {
         invocation: &Invocation,
         look: impl Fn(&Sight<'_>) -> Result<F, Error>,
     ) -> Result<Decided<F>, Error> {
-        let sight = Sight::noting(view);
-        let caller = self.identify(&sight, invocation)?;
-        let facts = authorize(&caller, V::ALLOWED).and_then(|()| look(&sight));
+        let at = self.time_of(view)?;
+        let sight = Sight::noting(view, at);
+        let mut caller = self.identify(&sight, invocation)?;
+        let facts = authorize(&caller, V::DUTIES).and_then(|()| look(&sight));
+        sight.holds_until(caller.valid_until);
+        caller.valid_until = sight.valid_until();
         if facts.is_ok() {
             self.notice_first_token(view, &caller);
         }
         let unanchored = || Error::Internal("a use rests on a record that nothing compares".into());
-        // By its own clock alone, a leader that is behind the log would have every use superseded.
-        let at = self.now().max(view::now(view)?);
         Ok(Decided { caller, anchors: sight.into_anchors().ok_or_else(unanchored)?, at, facts })
     }
 

@@ -55,7 +55,7 @@ pub mod view {
     pub use crate::sinks::view::{sink, sinks};
     pub use crate::succession::view::*;
     pub use crate::trail::view::*;
-    pub use crate::uses::view::usage;
+    pub use crate::uses::view::{key_usage, last_uses, usage};
     pub use crate::witnesses::view::witnesses;
 }
 

@@ -12,6 +12,7 @@ mod golden;
 mod keys;
 mod kits;
 mod laws;
+mod life;
 mod members;
 mod memory;
 mod operators;

@@ -10,18 +10,26 @@ use cluster::{
     AuthorityView, ClusterSettings, ClusterSettingsPatch, ClusterStatus, ExposedVersion,
     Forbidding, KitView, NewJoinToken, OperatorsView,
 };
-use custody::{DecryptItem, EncryptItem, Encrypted, KeyFilter, NewKey, ReencryptItem, SeenVersion};
+use custody::{
+    AgreeItem, CertificateItem, CsrItem, DecapsulateItem, DecryptItem, DeriveItem, EncapsulateItem,
+    EncryptItem, ExportItem, ImportItem, ImportParameters, KeyFilter, MacItem, NewKey,
+    PublicVersion, ReencryptItem, Report, SeenKey, SeenVersion, SignItem, StoredChain, UnwrapItem,
+    VerifyItem, VerifyMacItem, Way, WrapItem,
+};
 use decision::{Changed, Error, Invocation, Page, Seen};
-use domain::{Enrolment, Join, JoinToken, KekEpoch, Key, KeyPatch, KeyVersion, Member, Token};
+use domain::{Enrolment, Join, JoinToken, KekEpoch, KeyPatch, LifePatch, Member, Step, Token};
 use ledger::{Prune, Sink, Witness, WitnessConfig};
 use serde::{Deserialize, Serialize};
-use terms::{Action, KeyName, KitId, NodeId, Span, TokenId, TokenRole, Version};
+use terms::{
+    Action, Algorithm, HashAlgorithm, KeyName, KitId, NodeId, Scheme, Span, TokenId, TokenRole,
+    Version,
+};
 use trust::KitStatement;
 use zeroize::Zeroizing;
 
 use crate::forwarded;
 use crate::node::{Answering, Ask, Kind, Serving};
-use crate::recipient::{self, DataKey, Opened, Recipient, Secret, apart};
+use crate::recipient::{self, AllUsed, Recipient, Secret, Used, all_used, batch, jobs, one, used};
 use crate::services::Services;
 
 /// A page of a list, and where the next one begins.
@@ -106,6 +114,7 @@ asks! {
         Settled: Node,
         Health: Node,
         Openapi: Node,
+        ShowJwks: Node,
         MakeBackup: Here,
         ShowAudit: Here,
         SearchAudit: Here,
@@ -125,67 +134,165 @@ asks! {
     Authenticate {} Read -> () = |services, invocation| services.tokens.authenticate(invocation);
 
     // Keys
-    CreateKey { new: NewKey } Change(&new.name) -> Changed<Key> =
-        |services, invocation| services.keys.create_key(invocation, new.clone());
-    ListKeys { filter: KeyFilter, page: Page } Read -> Listed<Key> =
-        |services, invocation| services.keys.keys(invocation, filter.clone(), page.clone());
-    ShowKey { name: KeyName } Read(name) -> Seen<Key> =
-        |services, invocation| services.keys.key(invocation, name);
-    UpdateKey { name: KeyName, patch: KeyPatch } Change(name) -> Changed<Key> =
-        |services, invocation| services.keys.update_key(invocation, name, patch.clone());
-    RotateKey { name: KeyName } Change(name) -> Changed<Key> =
+    CreateKey { new: NewKey } Change(&new.name) -> Changed<SeenKey> =
+        |services, invocation| services.keys.create_key(invocation, new);
+    ListKeys { filter: KeyFilter, page: Page } Read -> Listed<SeenKey> =
+        |services, invocation| services.keys.keys(invocation, filter, page);
+    ShowKey { name: KeyName } Read(name) -> Seen<SeenKey> =
+        |services, invocation| async {
+            let mut seen = services.keys.key(invocation, name).await?;
+            seen.value.remains = services.cluster.overview.remains(&seen.value.key).await;
+            Ok(seen)
+        };
+    UpdateKey { name: KeyName, patch: KeyPatch, life: LifePatch } Change(name) -> Changed<SeenKey> =
+        |services, invocation| services.keys.update_key(invocation, name, patch, *life);
+    RotateKey { name: KeyName } Change(name) -> Changed<SeenKey> =
         |services, invocation| services.keys.rotate_key(invocation, name);
-    DisableKey { name: KeyName } Change(name) -> Changed<Key> =
-        |services, invocation| services.keys.disable_key(invocation, name);
-    EnableKey { name: KeyName } Change(name) -> Changed<Key> =
-        |services, invocation| services.keys.enable_key(invocation, name);
-    ScheduleKeyDestruction { name: KeyName, after: Option<Span> } Change(name) -> Changed<Key> =
-        |services, invocation| services.keys.schedule_key_destruction(invocation, name, *after);
-    CancelKeyDestruction { name: KeyName } Change(name) -> Changed<Key> =
-        |services, invocation| services.keys.cancel_key_destruction(invocation, name);
+    SetPrimary { name: KeyName, version: Version } Change(name) -> Changed<SeenKey> =
+        |services, invocation| services.keys.set_primary(invocation, name, *version);
+    ActivateKey { name: KeyName } Change(name) -> Changed<SeenKey> =
+        |services, invocation| services.keys.step_key(invocation, name, Step::Activate);
+    SuspendKey { name: KeyName } Change(name) -> Changed<SeenKey> =
+        |services, invocation| services.keys.step_key(invocation, name, Step::Suspend);
+    DisableKey { name: KeyName } Change(name) -> Changed<SeenKey> =
+        |services, invocation| services.keys.step_key(invocation, name, Step::Disable);
+    EnableKey { name: KeyName } Change(name) -> Changed<SeenKey> =
+        |services, invocation| services.keys.step_key(invocation, name, Step::Enable);
+    DeactivateKey { name: KeyName } Change(name) -> Changed<SeenKey> =
+        |services, invocation| services.keys.step_key(invocation, name, Step::Deactivate);
+    CancelKeyDestruction { name: KeyName } Change(name) -> Changed<SeenKey> =
+        |services, invocation| services.keys.step_key(invocation, name, Step::CancelDestruction);
+    CompromiseKey { name: KeyName, report: Report } Change(name) -> Changed<SeenKey> =
+        |services, invocation| services.keys.step_key(invocation, name, report.step());
+    ScheduleKeyDestruction { name: KeyName, after: Option<Span>, force: bool }
+        Change(name) -> Changed<SeenKey> = |services, invocation| {
+            services.keys.schedule_key_destruction(invocation, name, *after, *force)
+        };
 
     // Versions
     ListVersions { name: KeyName, page: Page } Read(name) -> Listed<SeenVersion> =
-        |services, invocation| services.keys.versions(invocation, name, page.clone());
-    DisableVersion { name: KeyName, version: Version } Change(name) -> Changed<KeyVersion> =
-        |services, invocation| services.keys.disable_version(invocation, name, *version);
-    EnableVersion { name: KeyName, version: Version } Change(name) -> Changed<KeyVersion> =
-        |services, invocation| services.keys.enable_version(invocation, name, *version);
-    ScheduleVersionDestruction { name: KeyName, version: Version, after: Option<Span> }
-        Change(name) -> Changed<KeyVersion> = |services, invocation| {
-            services.keys.schedule_version_destruction(invocation, name, *version, *after)
+        |services, invocation| services.keys.versions(invocation, name, page);
+    ActivateVersion { name: KeyName, version: Version } Change(name) -> Changed<SeenVersion> =
+        |services, invocation| services.keys.step_version(invocation, name, *version, Step::Activate);
+    SuspendVersion { name: KeyName, version: Version } Change(name) -> Changed<SeenVersion> =
+        |services, invocation| services.keys.step_version(invocation, name, *version, Step::Suspend);
+    DisableVersion { name: KeyName, version: Version } Change(name) -> Changed<SeenVersion> =
+        |services, invocation| services.keys.step_version(invocation, name, *version, Step::Disable);
+    EnableVersion { name: KeyName, version: Version } Change(name) -> Changed<SeenVersion> =
+        |services, invocation| services.keys.step_version(invocation, name, *version, Step::Enable);
+    DeactivateVersion { name: KeyName, version: Version } Change(name) -> Changed<SeenVersion> =
+        |services, invocation| services.keys.step_version(invocation, name, *version, Step::Deactivate);
+    CancelVersionDestruction { name: KeyName, version: Version }
+        Change(name) -> Changed<SeenVersion> = |services, invocation| {
+            services.keys.step_version(invocation, name, *version, Step::CancelDestruction)
         };
-    CancelVersionDestruction { name: KeyName, version: Version } Change(name) -> Changed<KeyVersion> =
-        |services, invocation| services.keys.cancel_version_destruction(invocation, name, *version);
+    CompromiseVersion { name: KeyName, version: Version, report: Report }
+        Change(name) -> Changed<SeenVersion> =
+        |services, invocation| services.keys.step_version(invocation, name, *version, report.step());
+    ScheduleVersionDestruction { name: KeyName, version: Version, after: Option<Span>, force: bool }
+        Change(name) -> Changed<SeenVersion> = |services, invocation| {
+            services.keys.schedule_version_destruction(invocation, (name, *version), *after, *force)
+        };
 
     // Uses
-    Encrypt { name: KeyName, items: Vec<EncryptItem> } Use(name) -> Vec<Result<Encrypted, Error>> =
-        |services, invocation| async {
-            apart(services.keys.encrypt(invocation, name, items).await?)
-        };
+    Encrypt { name: KeyName, items: Vec<EncryptItem> } Use(name) -> AllUsed =
+        |services, invocation| batch(&services.keys, invocation, name, jobs(items));
     Decrypt { name: KeyName, items: Vec<DecryptItem>, recipients: Vec<Option<Recipient>> }
-        Use(name) -> Vec<Result<Opened, Error>> = |services, invocation| {
+        Use(name) -> AllUsed = |services, invocation| {
             recipient::decrypt(&services.keys, invocation, Some(name), items, recipients)
         };
     /// The key is found from the ciphertext.
     DecryptAny { items: Vec<DecryptItem>, recipients: Vec<Option<Recipient>> }
-        Use -> Vec<Result<Opened, Error>> = |services, invocation| {
+        Use -> AllUsed = |services, invocation| {
             recipient::decrypt(&services.keys, invocation, None, items, recipients)
         };
-    Reencrypt { name: KeyName, items: Vec<ReencryptItem> } Use(name) -> Vec<Result<Encrypted, Error>> =
+    Reencrypt { name: KeyName, items: Vec<ReencryptItem> } Use(name) -> AllUsed =
         |services, invocation| async {
-            apart(services.keys.reencrypt(invocation, name, items).await?)
+            all_used(services.keys.reencrypt(invocation, name, items).await?, &[], invocation)
         };
     MakeDataKey {
         name: KeyName, bits: u16, aad: Vec<u8>, recipient: Option<Recipient>, wrapped_only: bool
-    } Use(name) -> DataKey = |services, invocation| {
-        let recipient = recipient.as_ref();
-        recipient::data_key(&services.keys, invocation, name, *bits, aad, recipient, *wrapped_only)
+    } Use(name) -> Used = |services, invocation| async {
+        recipient::check(&services.keys, recipient.as_ref())?;
+        let made = services.keys.data_key(invocation, name, *bits, aad).await?;
+        recipient::data_key(made, recipient.as_ref(), *wrapped_only, invocation)
+    };
+    MakeDataKeyPair {
+        name: KeyName, algorithm: Algorithm, aad: Vec<u8>, recipient: Option<Recipient>, wrapped_only: bool
+    } Use(name) -> Used = |services, invocation| async {
+        recipient::check(&services.keys, recipient.as_ref())?;
+        let made = services.keys.data_key_pair(invocation, name, *algorithm, aad).await?;
+        recipient::data_key(made, recipient.as_ref(), *wrapped_only, invocation)
     };
     DrawRandom { bytes: usize, recipient: Option<Recipient> } Use -> Secret =
-        |services, invocation| {
-            recipient::random(&services.keys, invocation, *bytes, recipient.as_ref())
+        |services, invocation| async {
+            recipient::check(&services.keys, recipient.as_ref())?;
+            let drawn = services.keys.random(invocation, *bytes).await?;
+            recipient::secret(drawn, recipient.as_ref(), invocation, ("", Version(0)))
         };
+    Hash { algorithm: HashAlgorithm, message: Vec<u8> } Use -> Vec<u8> =
+        |services, invocation| services.keys.hash(invocation, *algorithm, message);
+    Sign { name: KeyName, items: Vec<SignItem> } Use(name) -> AllUsed =
+        |services, invocation| batch(&services.keys, invocation, name, jobs(items));
+    Verify { name: KeyName, items: Vec<VerifyItem> } Use(name) -> AllUsed =
+        |services, invocation| batch(&services.keys, invocation, name, jobs(items));
+    Mac { name: KeyName, items: Vec<MacItem> } Use(name) -> AllUsed =
+        |services, invocation| batch(&services.keys, invocation, name, jobs(items));
+    VerifyMac { name: KeyName, items: Vec<VerifyMacItem> } Use(name) -> AllUsed =
+        |services, invocation| batch(&services.keys, invocation, name, jobs(items));
+    Agree { name: KeyName, item: AgreeItem, recipient: Option<Recipient> } Use(name) -> Used =
+        |services, invocation| one(&services.keys, invocation, name, item, recipient.as_ref());
+    Decapsulate { name: KeyName, item: DecapsulateItem, recipient: Option<Recipient> } Use(name) -> Used =
+        |services, invocation| one(&services.keys, invocation, name, item, recipient.as_ref());
+    Derive { name: KeyName, item: DeriveItem, recipient: Option<Recipient> } Use(name) -> Used =
+        |services, invocation| one(&services.keys, invocation, name, item, recipient.as_ref());
+    Unwrap { name: KeyName, item: UnwrapItem, recipient: Option<Recipient> } Use(name) -> Used =
+        |services, invocation| one(&services.keys, invocation, name, item, recipient.as_ref());
+    Wrap { name: KeyName, item: WrapItem } Use(name) -> Used =
+        |services, invocation| one(&services.keys, invocation, name, item, None);
+    Encapsulate { name: KeyName, recipient: Option<Recipient> } Use(name) -> Used =
+        |services, invocation| one(&services.keys, invocation, name, &EncapsulateItem, recipient.as_ref());
+
+    // Public keys and certificates
+    ShowPublicKey { name: KeyName, version: Option<Version> } Read(name) -> Seen<PublicVersion> =
+        |services, invocation| services.keys.public_key(invocation, name, *version);
+    MakeCsr { name: KeyName, item: CsrItem } Use(name) -> Used =
+        |services, invocation| one(&services.keys, invocation, name, item, None);
+    SignCertificate { name: KeyName, item: CertificateItem } Use(name) -> Used =
+        |services, invocation| async {
+            used(services.keys.sign_certificate(invocation, name, item).await?, None, invocation)
+        };
+    StoreCertificate { name: KeyName, pem: String } Change(name) -> Changed<StoredChain> =
+        |services, invocation| services.keys.store_chain(invocation, name, pem);
+    ListCertificates { name: KeyName, page: Page } Read(name) -> Listed<StoredChain> =
+        |services, invocation| services.keys.chains(invocation, name, page);
+
+    // Material on its way in and out
+    MakeImportParameters { name: KeyName, scheme: Scheme } Change(name) -> Changed<ImportParameters> =
+        |services, invocation| services.keys.import_parameters(invocation, name, *scheme);
+    ImportKey { name: KeyName, item: ImportItem } Change(name) -> Changed<SeenKey> =
+        |services, invocation| services.keys.import(invocation, name, item);
+    /// `under` is a key that wraps it.
+    ExportKey {
+        name: KeyName, item: ExportItem, recipient: Option<Recipient>, under: Option<(KeyName, Option<Scheme>)>
+    } Use(name) -> Used = |services, invocation| async {
+        recipient::check(&services.keys, recipient.as_ref())?;
+        let way = match (under, recipient) {
+            (Some((key, scheme)), _) => Way::Wrapped(key, *scheme),
+            (None, Some(_)) => Way::Sealed,
+            (None, None) => Way::Clear,
+        };
+        used(services.keys.export(invocation, name, item, way).await?, recipient.as_ref(), invocation)
+    };
+    BackUpKey { name: KeyName, recipient: Option<Recipient> } Use(name) -> Vec<u8> =
+        |services, invocation| async {
+            recipient::check(&services.keys, recipient.as_ref())?;
+            services.keys.back_up(invocation, name, recipient.as_ref().map(|it| &it.public[..])).await
+        };
+    RestoreKey { backup: Vec<u8>, name: Option<KeyName> } Change -> Changed<SeenKey> =
+        |services, invocation| services.keys.restore(invocation, backup, name.as_ref());
+    ShowBackupRecipient {} Read -> Seen<Vec<u8>> =
+        |services, invocation| services.keys.backup_recipient(invocation);
 
     // Tokens
     CreateToken { name: String, ttl: Option<Span>, roles: BTreeSet<TokenRole> }

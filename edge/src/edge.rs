@@ -114,7 +114,7 @@ impl<N: Node> Edge<N> {
     }
 
     /// Whether a stale read is answered. The status of the cluster is needed most when the node is cut off.
-    fn may_answer_alone(&self, action: Action) -> bool {
+    pub(crate) fn may_answer_alone(&self, action: Action) -> bool {
         let is_current = || self.node.led_ago().is_some_and(|ago| ago < self.options.stale_max);
         !self.node.was_removed() && (action == Action::ShowCluster || is_current())
     }

@@ -35,7 +35,10 @@ pub use cluster::{
     Phase, RecoveryPath, Role, Storage, StorageState,
 };
 pub use custody::{
-    DecryptItem, EncryptItem, Encrypted, KeyFilter, NewKey, ReencryptItem, SeenVersion,
+    AgreeItem, CertificateItem, CsrItem, DecapsulateItem, DecryptItem, DeriveItem, EncryptItem,
+    ExportItem, ImportItem, ImportParameters, KeyFilter, MacItem, NewKey, PublicVersion,
+    ReencryptItem, Report, SeenKey, SeenVersion, SignItem, Signable, StoredChain, UnwrapItem,
+    VerifyItem, VerifyMacItem, WrapItem,
 };
 
 pub use asks::kind;
@@ -48,7 +51,7 @@ pub use ledger::{Found, Prune, Reader, Search};
 pub use metrics::METRICS;
 pub use node::{Answering, Ask, Kind, Node, Record, Serving};
 pub use older::{Failed, Whole};
-pub use recipient::{DataKey, Opened, Recipient, Secret};
+pub use recipient::{Recipient, Secret, Used};
 pub use refusal::Refusal;
 pub use request::{Credential, OlderForm, Reach, Request};
 pub use services::Services;

@@ -1,18 +1,18 @@
-//! What leaves a key's use in the clear: plaintexts, data keys and random bytes, or the same sealed to the
-//! recipient that the caller named. They are sealed on the leader, so that no other node sees them.
+//! What a use answers. Its secret leaves in the clear, or sealed to the recipient that the caller named. It is
+//! sealed on the leader, so that no other node sees it.
 
 use crypto::SecretBytes;
-use crypto::seal::seal;
-use custody::{DecryptItem, Decrypted, Keys};
+use crypto::seal::{recipient_algorithm, seal};
+use custody::{Job, Keys, Output, Performed};
 use decision::{Error, Invocation};
 use serde::{Deserialize, Serialize};
-use terms::{KeyName, Version, sealing_info};
+use terms::{KeyName, Scheme, Version, sealing_info};
 
-/// Whom a plaintext is for: an X25519 key, and the digest of the additional data that it came with.
+/// Whom a secret is for: a raw public key, and the digest of the additional data that it came with.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Recipient {
-    pub public: [u8; 32],
+    pub public: Vec<u8>,
     pub aad_digest: [u8; 32],
 }
 
@@ -22,107 +22,136 @@ pub enum Secret {
     Sealed(Vec<u8>),
 }
 
+/// The answer to one item. Which fields say something depends on the use: see [`Output`].
 #[derive(Debug, Deserialize, Serialize)]
-pub struct Opened {
-    pub secret: Secret,
+pub struct Used {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<Secret>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bytes: Vec<u8>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub public_key: Vec<u8>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheme: Option<Scheme>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_invalid: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_compromised: bool,
     /// The key's name.
     pub key: String,
     pub version: Version,
 }
 
-#[derive(Debug, Deserialize, Serialize)]
-pub struct DataKey {
-    /// `None` where the caller wanted the ciphertext alone.
-    pub secret: Option<Secret>,
-    pub ciphertext: Vec<u8>,
-    /// The name of the key it is encrypted under.
-    pub key: String,
-    pub version: Version,
-}
+pub(crate) type AllUsed = Vec<Result<Used, Error>>;
 
 impl Recipient {
-    pub fn new(public: [u8; 32], aad: &[u8]) -> Self {
+    pub fn new(public: Vec<u8>, aad: &[u8]) -> Self {
         Self { public, aad_digest: crypto::sha256(aad) }
-    }
-
-    fn seal(
-        &self,
-        secret: &SecretBytes,
-        invocation: &Invocation,
-        key: &str,
-        version: Version,
-    ) -> Result<Secret, Error> {
-        let info = sealing_info(&invocation.request_id, key, version.0, &self.aad_digest);
-        // Keys of small order are the one way to fail.
-        let sealed = secret.expose(|secret| seal(&self.public, &info, secret));
-        sealed
-            .map(Secret::Sealed)
-            .map_err(|_| Error::Invalid("`recipient` is not an X25519 public key".into()))
     }
 }
 
-fn told(
+/// Before anything is used or counted.
+pub(crate) fn check(keys: &Keys, recipient: Option<&Recipient>) -> Result<(), Error> {
+    check_drafts(keys, recipient)?;
+    recipient.map_or(Ok(()), |it| seal(&it.public, &[], &[]).map(drop).map_err(|_| invalid()))
+}
+
+fn invalid() -> Error {
+    Error::Invalid("`recipient` is no valid public key".into())
+}
+
+fn check_drafts<'r>(
+    keys: &Keys,
+    recipients: impl IntoIterator<Item = &'r Recipient>,
+) -> Result<(), Error> {
+    let mut algorithms =
+        recipients.into_iter().filter_map(|it| recipient_algorithm(it.public.len()));
+    algorithms.try_for_each(|algorithm| keys.check_draft(algorithm))
+}
+
+pub(crate) fn secret(
     secret: SecretBytes,
     recipient: Option<&Recipient>,
     invocation: &Invocation,
-    key: &str,
-    version: Version,
+    (key, version): (&str, Version),
 ) -> Result<Secret, Error> {
-    match recipient {
-        None => Ok(Secret::Plain(secret)),
-        Some(recipient) => recipient.seal(&secret, invocation, key, version),
-    }
+    let Some(recipient) = recipient else { return Ok(Secret::Plain(secret)) };
+    let info = sealing_info(&invocation.request_id, key, version.0, &recipient.aad_digest);
+    let sealed = secret.expose(|secret| seal(&recipient.public, &info, secret));
+    sealed.map(Secret::Sealed).map_err(|_| invalid())
+}
+
+pub(crate) fn used(
+    Performed { output, key, version, is_compromised }: Performed,
+    recipient: Option<&Recipient>,
+    invocation: &Invocation,
+) -> Result<Used, Error> {
+    let Output { secret: plain, bytes, public_key, scheme, is_invalid } = output;
+    let secret = plain.map(|it| secret(it, recipient, invocation, (&key, version))).transpose()?;
+    Ok(Used { secret, bytes, public_key, scheme, is_invalid, is_compromised, key, version })
 }
 
 /// `recipients` are those of the items, in order.
+pub(crate) fn all_used(
+    results: Vec<Result<Performed, Error>>,
+    recipients: &[Option<Recipient>],
+    invocation: &Invocation,
+) -> Result<AllUsed, Error> {
+    let recipients = recipients.iter().map(Option::as_ref).chain(std::iter::repeat(None));
+    let each = results.into_iter().zip(recipients);
+    apart(each.map(|(result, recipient)| used(result?, recipient, invocation)).collect())
+}
+
+pub(crate) fn jobs<J: Job>(items: &[J]) -> Vec<&dyn Job> {
+    items.iter().map(|item| item as &dyn Job).collect()
+}
+
+/// For items whose answers have no secret.
+pub(crate) async fn batch(
+    keys: &Keys,
+    invocation: &Invocation,
+    name: &KeyName,
+    jobs: Vec<&dyn Job>,
+) -> Result<AllUsed, Error> {
+    all_used(keys.perform(invocation, name, &jobs).await?, &[], invocation)
+}
+
+pub(crate) async fn one(
+    keys: &Keys,
+    invocation: &Invocation,
+    name: &KeyName,
+    job: &dyn Job,
+    recipient: Option<&Recipient>,
+) -> Result<Used, Error> {
+    check(keys, recipient)?;
+    used(keys.perform(invocation, name, &[job]).await?.remove(0)?, recipient, invocation)
+}
+
 pub(crate) async fn decrypt(
     keys: &Keys,
     invocation: &Invocation,
     name: Option<&KeyName>,
-    items: &[DecryptItem],
+    items: &[custody::DecryptItem],
     recipients: &[Option<Recipient>],
-) -> Result<Vec<Result<Opened, Error>>, Error> {
-    let opened = keys.decrypt(invocation, name, items).await?;
-    let recipients = recipients.iter().map(Option::as_ref).chain(std::iter::repeat(None));
-    let told = opened.into_iter().zip(recipients).map(|(opened, recipient)| {
-        let Decrypted { plaintext, key, version } = opened?;
-        let secret = told(plaintext, recipient, invocation, &key, version)?;
-        Ok(Opened { secret, key, version })
-    });
-    apart(told.collect())
+) -> Result<AllUsed, Error> {
+    // A bad recipient fails its item alone, and no limit counts a decryption.
+    check_drafts(keys, recipients.iter().flatten())?;
+    all_used(keys.decrypt(invocation, name, items).await?, recipients, invocation)
 }
 
-pub(crate) async fn data_key(
-    keys: &Keys,
-    invocation: &Invocation,
-    name: &KeyName,
-    bits: u16,
-    aad: &[u8],
+/// For a caller who may want the ciphertext alone.
+pub(crate) fn data_key(
+    mut made: Performed,
     recipient: Option<&Recipient>,
     wrapped_only: bool,
-) -> Result<DataKey, Error> {
-    let custody::DataKey { plaintext, ciphertext, key, version } =
-        keys.data_key(invocation, name, bits, aad).await?;
-    let secret = if wrapped_only {
-        None
-    } else {
-        Some(told(plaintext, recipient, invocation, &key, version)?)
-    };
-    Ok(DataKey { secret, ciphertext, key, version })
-}
-
-pub(crate) async fn random(
-    keys: &Keys,
     invocation: &Invocation,
-    bytes: usize,
-    recipient: Option<&Recipient>,
-) -> Result<Secret, Error> {
-    let drawn = keys.random(invocation, bytes).await?;
-    told(drawn, recipient, invocation, "", Version(0))
+) -> Result<Used, Error> {
+    made.output.secret.take_if(|_| wrapped_only);
+    used(made, recipient, invocation)
 }
 
 /// The failure of one item stands in its place. Whether to go elsewhere is decided for all of them.
-pub(crate) fn apart<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Error>>, Error> {
+fn apart<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Error>>, Error> {
     let elsewhere = results.iter().find_map(|result| match result {
         Err(error @ (Error::DryRun | Error::NotLeader { .. } | Error::OutcomeUnknown)) => {
             Some(error.clone())
@@ -143,9 +172,10 @@ mod tests {
     #[test]
     fn only_the_recipient_opens_what_was_sealed_for_it() {
         let ours = crypto::seal::Recipient::generate().unwrap();
-        let recipient = Recipient::new(ours.public(), b"aad");
+        let recipient = Recipient::new(ours.public().to_vec(), b"aad");
         let secret = SecretBytes::from_zeroizing(b"hello".to_vec().into());
-        let told = told(secret, Some(&recipient), &invocation(), "a", Version(2)).unwrap();
+        let told =
+            super::secret(secret, Some(&recipient), &invocation(), ("a", Version(2))).unwrap();
         let Secret::Sealed(sealed) = told else { panic!("{told:?}") };
         let info = sealing_info("r-1", "a", 2, &crypto::sha256(b"aad"));
         ours.open(&info, &sealed).unwrap().expose(|bytes| assert_eq!(bytes, b"hello"));
@@ -155,9 +185,9 @@ mod tests {
 
     #[test]
     fn a_recipient_of_small_order_is_refused() {
-        let zero = Recipient::new([0; 32], b"");
+        let zero = Recipient::new(vec![0; 32], b"");
         let secret = SecretBytes::random(4).unwrap();
-        let refused = told(secret, Some(&zero), &invocation(), "a", Version(1));
+        let refused = super::secret(secret, Some(&zero), &invocation(), ("a", Version(1)));
         assert!(matches!(refused, Err(Error::Invalid(_))), "{refused:?}");
     }
 

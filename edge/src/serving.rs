@@ -99,6 +99,14 @@ impl Edge<Services> {
         settled
     }
 
+    /// The public keys that are for everybody. A node that is cut off may not know of a revocation.
+    pub fn published(&self) -> Result<Vec<custody::PublicVersion>, Refusal> {
+        if !self.may_answer_alone(Action::ShowJwks) {
+            return Err(crate::search::NO_LEADER.into());
+        }
+        Ok(self.node().keys.published()?)
+    }
+
     /// The audit log on this node, once the leader has noted the read and this node has caught up with it.
     pub async fn audit(
         &self,

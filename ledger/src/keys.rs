@@ -86,7 +86,7 @@ impl Ledger {
         self.unwrapper.check()?;
         let held = self.read(|view| view::version(view, key.id, key.primary))?.ok_or_else(gone)?;
         let bound = Bound::of(self.lane.lineage(), key, key.primary);
-        self.unwrapper.unwrap(&bound, held.state.wrapped().ok_or_else(gone)?).await
+        self.unwrapper.unwrap(&bound, held.wrapped.as_ref().ok_or_else(gone)?).await
     }
 
     async fn make_key(

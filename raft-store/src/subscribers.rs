@@ -3,12 +3,15 @@
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use domain::{Change, Receipt};
+use domain::{Change, Receipt, Touched};
 
 /// Called by the thread that applies the log, in the order of the log, when the records have changed and
 /// before the proposer is answered. It must be quick, and must not wait.
 pub trait Subscriber: Send + Sync {
-    fn applied(&self, change: &Change, receipt: &Receipt);
+    fn applied(&self, _change: &Change, _receipt: &Receipt) {}
+
+    /// What became of keys, whichever change did it.
+    fn touched(&self, _keys: &[Touched]) {}
 
     /// Leaves of the audit log, from this index on. Told before the records change.
     fn appended(&self, _first: u64, _leaves: &[Vec<u8>]) {}
@@ -27,6 +30,12 @@ impl Subscribers {
 
     pub(crate) fn applied(&self, change: &Change, receipt: &Receipt) {
         self.each(|subscriber| subscriber.applied(change, receipt));
+    }
+
+    pub(crate) fn touched(&self, keys: &[Touched]) {
+        if !keys.is_empty() {
+            self.each(|subscriber| subscriber.touched(keys));
+        }
     }
 
     pub(crate) fn appended(&self, first: u64, leaves: &[Vec<u8>]) {

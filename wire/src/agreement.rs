@@ -10,7 +10,7 @@ use crate::{Bytes64, SecretBase64};
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Agree {
-    /// PEM, or base64 of the raw key or of its SubjectPublicKeyInfo.
+    /// PEM, or base64 of the raw key or of its `SubjectPublicKeyInfo`.
     pub public_key: String,
     /// The primary version when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -120,7 +120,7 @@ pub struct DataKeyPairRequest {
 #[derive(Debug, Deserialize, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DataKeyPair {
-    /// SubjectPublicKeyInfo in DER.
+    /// `SubjectPublicKeyInfo` in DER.
     pub public_key: Bytes64,
     /// PKCS#8 in DER.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -18,6 +18,7 @@ pub struct Bytes64(pub Vec<u8>);
 /// Secret bytes in standard base64 (RFC 4648, section 4), with padding. Do not write them to a log.
 // Wiped when dropped. `Clone`, `PartialEq` and `Deref` are left out on purpose, and `Debug` prints no content. `Serialize`
 // is there because this type carries a plaintext to its caller.
+#[derive(Default)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "openapi", schema(value_type = String, format = Byte))]
 pub struct SecretBase64(Zeroizing<Vec<u8>>);

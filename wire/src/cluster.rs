@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    BackupStatus, Exposure, FormatSwitch, Installation, Kek, NodeId, NodeStatus, RecoveryKitStatus,
-    Span, Succession,
+    BackupStatus, Exposure, FormatSwitch, Installation, Kek, LastDestruction, NodeId, NodeStatus,
+    RecoveryKitStatus, Span, Succession,
 };
 
 /// The cluster, its nodes, and what it can lose.
@@ -48,6 +48,20 @@ pub struct ClusterStatus {
     /// Absent when a person founded the cluster with `strongroom init`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub installation: Option<Installation>,
+    /// Up to 100 keys that the rotation after a restore or a lost HSM left to their owners.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keys_to_rotate: Vec<KeyToRotate>,
+    /// Absent when nothing was destroyed in format 4 or later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_destruction: Option<LastDestruction>,
+}
+
+/// An imported or deterministic key that needs a new version.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct KeyToRotate {
+    pub namespace: String,
+    pub name: String,
 }
 
 /// How many nodes and how many zones the cluster can lose at once, from now, and still serve.

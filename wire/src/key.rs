@@ -107,12 +107,18 @@ pub struct Key {
     /// What was used within this time is destroyed only with `force`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destruction_unused_for: Option<Span>,
+    /// What is left of `limits`. It changes without a new revision.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub limits_left: Option<Limits>,
     /// It changes without a new revision.
     #[serde(default)]
     pub usage: Usage,
     /// The last 16, the oldest first.
     #[serde(default)]
     pub transitions: Vec<Transition>,
+    /// Only where one destroyed key is read. It changes without a new revision.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remains: Option<crate::Remains>,
     /// Increases with every change. The `ETag` is derived from it.
     pub revision: u64,
 }

@@ -114,7 +114,7 @@ impl<T> From<Result<T, Problem>> for Outcome<T> {
 }
 
 /// A value to encrypt.
-#[derive(Debug, DeriveDeserialize, Serialize)]
+#[derive(Debug, Default, DeriveDeserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Encrypt {

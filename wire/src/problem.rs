@@ -26,6 +26,9 @@ pub struct Problem {
     /// With `already_done`: the id of the resource that the first request created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
+    /// With `wrong_state`, where a destruction needs `force`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_used_at: Option<crate::Time>,
 }
 
 impl Problem {
@@ -38,6 +41,7 @@ impl Problem {
             code,
             request_id: None,
             id: None,
+            last_used_at: None,
         }
     }
 

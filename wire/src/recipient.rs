@@ -183,14 +183,19 @@ mod tests {
     #[test]
     fn clients_read_the_answers_of_a_server() {
         let secret = PlaintextOrSealed::Plaintext(SecretBase64::from(b"hi".to_vec()));
-        let answer = Plaintext { secret, key: "a".into(), version: 1 };
+        let answer = Plaintext { secret, key: "a".into(), version: 1, compromised: false };
         let json = serde_json::to_string(&answer).unwrap();
         let read: crate::Plaintext = serde_json::from_str(&json).unwrap();
         read.plaintext.expose(|bytes| assert_eq!(bytes, b"hi"));
         assert!(serde_json::from_str::<Sealed>(&json).is_err());
 
         let secret = PlaintextOrSealed::Sealed(Bytes64(b"hi".to_vec()));
-        let json = serde_json::to_string(&Plaintext { secret, key: "a".into(), version: 1 });
+        let json = serde_json::to_string(&Plaintext {
+            secret,
+            key: "a".into(),
+            version: 1,
+            compromised: false,
+        });
         let json = json.unwrap();
         assert_eq!(json, r#"{"sealed":"aGk=","key":"a","version":1}"#);
         let read: Sealed = serde_json::from_str(&json).unwrap();
@@ -211,8 +216,19 @@ mod tests {
     #[test]
     fn a_request_without_a_recipient_equals_the_plain_one() {
         let (ciphertext, aad) = (Bytes64(vec![1]), Bytes64(vec![2]));
-        let plain = crate::Decrypt { ciphertext: ciphertext.clone(), aad: aad.clone() };
-        let full = Decrypt { ciphertext, aad, recipient: None };
+        let plain = crate::Decrypt {
+            ciphertext: ciphertext.clone(),
+            aad: aad.clone(),
+            ..crate::Decrypt::default()
+        };
+        let full = Decrypt {
+            ciphertext,
+            aad,
+            recipient: None,
+            scheme: None,
+            version: None,
+            accept_compromised: false,
+        };
         let json = serde_json::to_string(&full).unwrap();
         assert_eq!(json, serde_json::to_string(&plain).unwrap());
         assert!(serde_json::from_str::<Decrypt>(&json).unwrap().recipient.is_none());

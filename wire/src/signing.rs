@@ -144,7 +144,7 @@ pub struct PublicKey {
     pub version: u32,
     #[cfg_attr(feature = "openapi", schema(value_type = Algorithm))]
     pub algorithm: Word<Algorithm>,
-    /// SubjectPublicKeyInfo.
+    /// `SubjectPublicKeyInfo`.
     pub pem: String,
     /// PKCS#1 DER for RSA, the uncompressed point for ECDSA and ECDH, else the bytes of the standard.
     pub raw: Bytes64,

@@ -110,7 +110,7 @@ pub struct ImportParameters {
     pub import_id: String,
     #[cfg_attr(feature = "openapi", schema(value_type = Scheme))]
     pub scheme: Word<Scheme>,
-    /// Raw X25519, or the SubjectPublicKeyInfo of RSA in DER.
+    /// Raw X25519, or the `SubjectPublicKeyInfo` of RSA in DER.
     pub public_key: Bytes64,
     /// The `info` of HPKE.
     pub info: Bytes64,

@@ -52,7 +52,14 @@ fn answers_round_trip() {
         "created_at": "2026-07-01T00:00:00.000Z", "updated_at": "2026-07-01T00:00:00.001Z",
         "description": "", "labels": {}, "rotation": {"period": "90d", "next_at": "2026-10-01T00:00:00.000Z"},
         "deletion_protection": false, "destroy_at": "2026-07-03T00:00:00.000Z", "exportable": false, "revision": 9,
+        "latest_version": 2, "decrypt_from": 1, "protect_from": 1, "usage": {"uses": 0, "bytes": 0}, "transitions": [],
     }));
+    let released = json!({
+        "name": "a", "id": "00ff", "algorithm": "aes-256-gcm", "purpose": "encrypt_decrypt", "state": "enabled",
+        "primary_version": 1, "created_at": "2026-07-01T00:00:00.000Z", "updated_at": "2026-07-01T00:00:00.000Z",
+        "description": "", "labels": {}, "deletion_protection": false, "exportable": false, "revision": 9,
+    });
+    assert_eq!(serde_json::from_value::<Key>(released).unwrap().primary_version, 1);
     round::<Health>(&json!({
         "node_id": 1, "phase": "serving", "role": "leader", "leader": 1,
         "hsm": {"kind": "pkcs11", "state": "healthy"}, "version": "0.1.0",
@@ -84,6 +91,7 @@ fn answers_have_words_of_tomorrow() {
         "primary_version": 1, "created_at": "2026-07-01T00:00:00.000Z",
         "updated_at": "2026-07-01T00:00:00.000Z", "description": "", "labels": {},
         "deletion_protection": false, "exportable": false, "protection": "enclave", "revision": 9,
+        "latest_version": 1, "decrypt_from": 1, "protect_from": 1, "usage": {"uses": 0, "bytes": 0}, "transitions": [],
     }));
     assert_eq!(key.algorithm.to_string(), "aes-512-gcm");
     let token = round::<wire::Token>(&json!({

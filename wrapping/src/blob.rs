@@ -1,13 +1,14 @@
 //! A key's bytes, its place in the state and the slot: where the three meet.
 
-use crypto::wrapped::{Kek, Place, Suite};
-use crypto::{CryptoError, CryptographicFailure, Sealed, SecretBytes};
+use crypto::key::PublicKey;
+use crypto::wrapped::{Kek, Place, Suite, Wrapped as Parsed};
+use crypto::{CryptographicFailure, Sealed, SecretBytes};
 use decision::Error;
 use domain::{KekEpoch, Key, Traits, Wrapped};
 use hsm::Slot;
 use terms::{Algorithm, Epoch, KeyId, Lineage, Purpose, Version};
 
-use crate::unserved;
+use crate::{internal, unserved};
 
 /// What a wrapped blob is bound to, apart from its length.
 #[derive(Clone, Copy, Debug)]
@@ -32,52 +33,76 @@ impl Bound {
         }
     }
 
-    /// The error says that no keys of this algorithm are made.
-    pub fn place(&self) -> Result<Place, Error> {
-        let material = self
-            .algorithm
-            .material()
-            .ok_or_else(|| Error::Internal(format!("no keys are made of {}", self.algorithm)))?;
-        Ok(Place {
+    /// For a key of so many bytes.
+    pub fn place(&self, length: u16) -> Place {
+        Place {
             lineage: self.lineage.0,
             key: self.key.0,
             version: self.version.0,
             purpose: self.purpose.number(),
-            algorithm: material.number,
-            length: material.bytes,
+            algorithm: self.algorithm.material().number,
+            length,
             flags: self.traits.number(),
-        })
+        }
     }
 }
 
-/// Makes a key of the slot's random numbers and wraps it under an epoch of the KEK, in the slot.
-pub(crate) async fn make(slot: &Slot, epoch: &KekEpoch, bound: &Bound) -> Result<Wrapped, Error> {
-    let place = bound.place()?;
-    let kek = kek(epoch);
-    let suite = slot.suite();
-    let aad = crypto::wrapped::aad(suite, kek, &place);
-    let length = usize::from(place.length);
-    let sealed = slot.make_wrapped(hsm::KekId(epoch.kek.0), length, aad).await.map_err(unserved)?;
-    Ok(Wrapped { epoch: epoch.epoch, blob: assemble(suite, kek, &sealed)? })
+/// What is authenticated with a key besides its KEK.
+struct Tied<'a> {
+    place: Place,
+    public: &'a [u8],
 }
 
-/// Wraps a key under an epoch of the KEK, in the slot.
+impl<'a> Tied<'a> {
+    fn of(bound: &Bound, blob: &'a [u8]) -> Result<(Self, Parsed), CryptographicFailure> {
+        let (wrapped, length, public) = crypto::wrapped::split(blob)?;
+        let place = bound.place(length);
+        Ok((Self { place, public }, crypto::wrapped::parse(wrapped, &place)?))
+    }
+
+    fn aad(&self, suite: Suite, kek: Kek) -> Vec<u8> {
+        [&crypto::wrapped::aad(suite, kek, &self.place), self.public].concat()
+    }
+
+    fn assemble(&self, suite: Suite, kek: Kek, sealed: &Sealed) -> Result<Wrapped, Error> {
+        let mut blob = crypto::wrapped::assemble(suite, kek, sealed).map_err(internal)?;
+        blob.extend_from_slice(self.public);
+        Ok(Wrapped { epoch: Epoch(kek.epoch), blob })
+    }
+}
+
+/// Makes a symmetric key of the slot's random numbers and wraps it under an epoch of the KEK, in the slot.
+pub(crate) async fn make(slot: &Slot, epoch: &KekEpoch, bound: &Bound) -> Result<Wrapped, Error> {
+    let length = bound.algorithm.material().bytes;
+    let (tied, kek, suite) =
+        (Tied { place: bound.place(length), public: &[] }, kek(epoch), slot.suite());
+    let sealed = slot.make_wrapped(hsm::KekId(kek.id), length.into(), tied.aad(suite, kek)).await;
+    tied.assemble(suite, kek, &sealed.map_err(unserved)?)
+}
+
+/// Wraps bytes under an epoch of the KEK, in the slot.
 pub async fn wrap(
     slot: &Slot,
     epoch: &KekEpoch,
     bound: &Bound,
     key: SecretBytes,
 ) -> Result<Wrapped, Error> {
-    let place = bound.place()?;
-    if key.len() != usize::from(place.length) {
-        let (expected, got) = (place.length, key.len());
-        return Err(Error::Internal(format!("expected a key of {expected} bytes, got {got}")));
-    }
-    let kek = kek(epoch);
-    let suite = slot.suite();
-    let aad = crypto::wrapped::aad(suite, kek, &place);
-    let sealed = slot.wrap(hsm::KekId(epoch.kek.0), key, aad).await.map_err(unserved)?;
-    Ok(Wrapped { epoch: epoch.epoch, blob: assemble(suite, kek, &sealed)? })
+    wrap_with(slot, epoch, bound, key, &[]).await
+}
+
+pub(crate) async fn wrap_with(
+    slot: &Slot,
+    epoch: &KekEpoch,
+    bound: &Bound,
+    key: SecretBytes,
+    public: &[u8],
+) -> Result<Wrapped, Error> {
+    let length =
+        u16::try_from(key.len()).map_err(|_| Error::Internal("a key is too long".into()))?;
+    let (tied, kek, suite) =
+        (Tied { place: bound.place(length), public }, kek(epoch), slot.suite());
+    let sealed = slot.wrap(hsm::KekId(kek.id), key, tied.aad(suite, kek)).await;
+    tied.assemble(suite, kek, &sealed.map_err(unserved)?)
 }
 
 /// Moves keys from one epoch of the KEK to another, in the slot. `None` stands for one that does not
@@ -88,29 +113,28 @@ pub async fn rewrap(
     keys: &[(Bound, Wrapped)],
 ) -> Result<Vec<Option<Wrapped>>, Error> {
     let suite = slot.suite();
-    let sealed = |(bound, wrapped): &(Bound, Wrapped)| {
-        let place = bound.place().ok()?;
-        let parsed = crypto::wrapped::parse(&wrapped.blob, &place).ok();
-        let parsed = parsed.filter(|parsed| parsed.kek.id == from.id)?;
-        Some(hsm::Rewrap {
-            aad: crypto::wrapped::aad(parsed.suite, parsed.kek, &place),
-            aad_after: crypto::wrapped::aad(suite, to, &place),
-            sealed: parsed.sealed,
-        })
-    };
-    let sealed: Vec<_> = keys.iter().map(sealed).collect();
-    let whole = sealed.iter().map(Option::is_some).collect::<Vec<_>>();
-    let blobs = sealed.into_iter().flatten().collect();
-    let moved = slot.rewrap(hsm::KekId(from.id), hsm::KekId(to.id), blobs).await;
-    let moved = moved.map_err(unserved)?;
-    let mut moved = moved.into_iter();
-    let mut wrapped = Vec::with_capacity(keys.len());
-    for whole in whole {
-        let sealed = if whole { moved.next().flatten() } else { None };
-        let assembled = sealed.map(|sealed| assemble(suite, to, &sealed)).transpose()?;
-        wrapped.push(assembled.map(|blob| Wrapped { epoch: Epoch(to.epoch), blob }));
+    let (mut whole, mut blobs) = (Vec::with_capacity(keys.len()), Vec::new());
+    for (bound, wrapped) in keys {
+        let found = Tied::of(bound, &wrapped.blob).ok().filter(|(_, it)| it.kek.id == from.id);
+        whole.push(found.map(|(tied, parsed)| {
+            let (aad, aad_after) = (tied.aad(parsed.suite, parsed.kek), tied.aad(suite, to));
+            blobs.push(hsm::Rewrap { aad, aad_after, sealed: parsed.sealed });
+            tied
+        }));
     }
-    Ok(wrapped)
+    let moved = slot.rewrap(hsm::KekId(from.id), hsm::KekId(to.id), blobs).await;
+    let mut moved = moved.map_err(unserved)?.into_iter();
+    let assembled = |tied: Option<Tied<'_>>| {
+        let tied = tied?;
+        Some(tied.assemble(suite, to, &moved.next().flatten()?))
+    };
+    whole.into_iter().map(assembled).map(Option::transpose).collect()
+}
+
+/// The public key that stands behind a wrapped one. It needs no slot, and is authenticated only by unwrapping.
+pub fn public_key(algorithm: Algorithm, wrapped: &Wrapped) -> Result<PublicKey, Error> {
+    let (_, _, public) = crypto::wrapped::split(&wrapped.blob).map_err(damaged)?;
+    Ok(PublicKey::new(algorithm, public.to_vec()))
 }
 
 /// The KEK of an epoch, as a blob names it.
@@ -120,15 +144,10 @@ pub fn kek(epoch: &KekEpoch) -> Kek {
 
 /// Unwraps a key in the slot, if the blob stands where it was made to stand.
 pub async fn unwrap(slot: &Slot, bound: &Bound, wrapped: &Wrapped) -> Result<SecretBytes, Error> {
-    let place = bound.place()?;
-    let damaged = |CryptographicFailure| Error::Internal("a wrapped key is damaged".into());
-    let crypto::wrapped::Wrapped { suite, kek, sealed } =
-        crypto::wrapped::parse(&wrapped.blob, &place).map_err(damaged)?;
-    let aad = crypto::wrapped::aad(suite, kek, &place);
-    slot.unwrap(hsm::KekId(kek.id), sealed, aad).await.map_err(unserved)
+    let (tied, Parsed { suite, kek, sealed }) = Tied::of(bound, &wrapped.blob).map_err(damaged)?;
+    slot.unwrap(hsm::KekId(kek.id), sealed, tied.aad(suite, kek)).await.map_err(unserved)
 }
 
-fn assemble(suite: Suite, kek: Kek, sealed: &Sealed) -> Result<Vec<u8>, Error> {
-    crypto::wrapped::assemble(suite, kek, sealed)
-        .map_err(|error: CryptoError| Error::Internal(error.to_string()))
+fn damaged(_: CryptographicFailure) -> Error {
+    Error::Internal("a wrapped key is damaged".into())
 }

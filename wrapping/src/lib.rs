@@ -5,13 +5,20 @@
 #![forbid(unsafe_code)]
 
 mod blob;
+mod generator;
 mod unwrapper;
 
 use decision::Error;
 use hsm::HsmError;
 
-pub use blob::{Bound, kek, rewrap, unwrap, wrap};
+pub use blob::{Bound, kek, public_key, rewrap, unwrap, wrap};
 pub use unwrapper::Unwrapper;
+
+/// For a failure of cryptography that is no fault of the caller.
+#[expect(clippy::needless_pass_by_value, reason = "it is what `map_err` gives")]
+pub fn internal(error: crypto::CryptoError) -> Error {
+    Error::Internal(error.to_string())
+}
 
 /// What a caller is told when the slot did not do something. The log has the reason.
 #[expect(clippy::needless_pass_by_value, reason = "it is what `map_err` gives")]

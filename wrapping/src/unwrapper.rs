@@ -7,11 +7,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crypto::SecretBytes;
+use crypto::key::{Key, PublicKey};
 use decision::Error;
 use domain::{KekEpoch, Wrapped};
 use hsm::Slot;
+use terms::Algorithm;
 
-use crate::{Bound, blob};
+use crate::generator::Generator;
+use crate::{Bound, blob, internal};
 
 /// Clones are the same one.
 #[derive(Clone, Debug)]
@@ -22,12 +25,15 @@ struct Inner {
     slot: Slot,
     holds_active: AtomicBool,
     holds_all: AtomicBool,
+    generator: Arc<Generator>,
 }
 
 impl Unwrapper {
     pub fn new(slot: Slot) -> Self {
         let (holds_active, holds_all) = (AtomicBool::new(false), AtomicBool::new(false));
-        Self(Arc::new(Inner { slot, holds_active, holds_all }))
+        let processors = std::thread::available_parallelism().map_or(1, usize::from);
+        let generator = Generator::new(processors);
+        Self(Arc::new(Inner { slot, holds_active, holds_all, generator }))
     }
 
     pub fn slot(&self) -> &Slot {
@@ -59,10 +65,27 @@ impl Unwrapper {
         if self.can_unwrap() { Ok(()) } else { Err(Error::HsmUnavailable) }
     }
 
-    /// Makes a key in the slot, wrapped under an epoch of the KEK.
+    /// Makes a key, wrapped under an epoch of the KEK: a symmetric one in the slot, a pair in memory.
     pub async fn make(&self, epoch: &KekEpoch, bound: &Bound) -> Result<Wrapped, Error> {
         self.check()?;
+        if bound.algorithm.has_public_key() {
+            return self.wrap(epoch, bound, self.generate(bound.algorithm).await?).await;
+        }
         blob::make(&self.0.slot, epoch, bound).await
+    }
+
+    /// In memory. It never blocks the thread for long.
+    pub async fn generate(&self, algorithm: Algorithm) -> Result<Key, Error> {
+        self.0.generator.generate(algorithm).await
+    }
+
+    /// With its public key, if it has one.
+    pub async fn wrap(&self, epoch: &KekEpoch, bound: &Bound, key: Key) -> Result<Wrapped, Error> {
+        self.check()?;
+        let public = bound.algorithm.has_public_key().then(|| key.public()).transpose();
+        let public = public.map_err(internal)?;
+        let public = public.as_ref().map_or(&[][..], PublicKey::raw);
+        blob::wrap_with(&self.0.slot, epoch, bound, key.into_stored(), public).await
     }
 
     /// Unwraps a key, if the blob stands where it was made to stand.

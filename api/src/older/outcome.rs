@@ -66,6 +66,7 @@ pub(crate) fn decode(payload: &Bytes) -> Outcome {
             };
             let location = None;
             Outcome::Answered(Reply {
+                max_age: None,
                 refuses_codings: false,
                 status,
                 body,

@@ -10,6 +10,8 @@ use super::json::text;
 pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
     let example = match (schema, field) {
         ("CreateJoinToken", "name_pattern" | "zone")
+        | ("Wrap", "key")
+        | ("RestoreKey", "name")
         | ("SinkOptions" | "SinkOptionsPatch", "address") => return None,
         ("SinkOptions" | "SinkOptionsPatch", "path") => json!("audit.jsonl"),
         ("Sink" | "CreateSink" | "SinkProgress", "id") => json!("local"),
@@ -18,7 +20,12 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         ("Witness" | "WitnessConfig", "url") => json!("https://witness.example.org"),
         ("CreateKey", "rotation") => json!({"period": "90d"}),
         ("CreateToken", "roles") => json!(["user"]),
-        ("PlaintextOrSealed", "plaintext") | ("Random", "random") => json!("aGVsbG8="),
+        ("Sign" | "Verify", "message")
+        | ("Wrap", "key_material")
+        | ("Signature" | "Verify", "signature")
+        | ("Agree", "public_key")
+        | ("PlaintextOrSealed", "plaintext")
+        | ("Random", "random") => json!("aGVsbG8="),
         ("TransferLeader", "to") => json!(2),
         ("Key" | "CreateKey", "name") | (_, "key" | "to_key") => json!("payments"),
         ("Token" | "CreateToken", "name") => json!("billing-service"),
@@ -26,7 +33,7 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         ("CreateJoinToken", "name") => json!("n4"),
         (_, "name") => json!("n2"),
         ("Join", "id") => json!("4"),
-        (_, "id" | "key_id" | "kek_id") => json!("9f86d081884c7d659a2feaa0c55ad015"),
+        (_, "id" | "import_id" | "key_id" | "kek_id") => json!("9f86d081884c7d659a2feaa0c55ad015"),
         (_, "cluster_id" | "lineage_id" | "from_cluster_id") => {
             json!("60303ae22b998861bce3b28f33eec1be")
         }
@@ -40,7 +47,9 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         (_, "namespace") => json!("default"),
         (_, "version") if schema == "Health" => json!(env!("CARGO_PKG_VERSION")),
         (_, "fingerprint") => json!("3f2a:91bc:07de:55a1"),
-        (_, "bundle") => json!("-----BEGIN CERTIFICATE-----\n...\n-----END CERTIFICATE-----\n"),
+        (_, "bundle" | "certificate") | ("CertificateRequest", "pem") => {
+            json!("-----BEGIN CERTIFICATE-----\n...\n-----END CERTIFICATE-----\n")
+        }
         (_, "profile") => json!("enforced"),
         (_, "value") => json!("2c26b46b68ffc68ff99b453c1d304134"),
         ("MakeBackup", "recipients") => {
@@ -53,7 +62,12 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         ("Problem", "code") => json!(wire::Code::WrongState),
         ("Problem", "request_id") => json!("0d4e1a52c2b94c5c"),
         ("DryRun", "dry_run") => json!(true),
-        ("DataKeyRequest", "bits") => json!(256),
+        ("DataKeyRequest" | "Derive", "bits") => json!(256),
+        ("DataKeyPairRequest", "algorithm") => json!("ed25519"),
+        (_, "subject") => json!("CN=shop,O=Example"),
+        ("CompromiseRequest" | "Compromise", "reason") => {
+            json!("A copy was found in a public repository")
+        }
         ("RandomRequest", "bytes") => json!(32),
         ("ScheduleDestruction", "after") => json!("30d"),
         (_, "period" | "kek_rotation_period") => json!("90d"),

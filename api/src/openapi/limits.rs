@@ -6,11 +6,12 @@
 use domain::KekPolicy;
 use serde_json::{Value, json};
 use terms::limits::{
-    AAD_MAX, BACKUP_RECIPIENTS_MAX, DESCRIPTION_MAX, JOIN_TOKEN_USES_MAX, KEEP_MAX, LABEL_MAX,
-    LABELS_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, RANDOM_MAX, ROTATE_BYTES_MIN, SINK_TEXT_MAX,
+    AAD_MAX, BACKUP_RECIPIENTS_MAX, CONTEXT_MAX, DERIVED_BITS_MAX, DESCRIPTION_MAX,
+    JOIN_TOKEN_USES_MAX, KEEP_MAX, KEY_MATERIAL_MAX, LABEL_MAX, LABELS_MAX, PAGE_SIZE_MAX,
+    PLAINTEXT_MAX, RANDOM_MAX, REASON_MAX, ROTATE_BYTES_MIN, SINK_TEXT_MAX, SUBJECT_MAX,
     TOKEN_NAME_MAX, WITNESSES_MAX,
 };
-use terms::{Algorithm, KeyName, NodeName, Purpose, host};
+use terms::{KeyName, NodeName, host};
 
 /// One line of text: no control characters. Invisible ones are refused too, but generators do not agree on how
 /// a pattern names them.
@@ -20,8 +21,6 @@ const TEXT: &str = r"^[^\x00-\x08\x0b-\x1f\x7f-\x9f]*$";
 /// Standard base64 with padding, whose last character has no bits that say nothing.
 const BASE64: &str =
     "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)?$";
-/// The same of 32 bytes.
-const KEY_32: &str = "^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$";
 const TIME: &str = r"^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?Z$";
 /// With so many digits it stays within 64 bits of milliseconds, as long as nobody tries hard.
 const SPAN: &str = "^([0-9]{1,8}(s|m|h|d|w)|[0-9]{1,19}ms){1,6}$";
@@ -47,17 +46,35 @@ pub(super) fn of_schema(name: &str) -> Option<Value> {
 /// The limits of a field of a request.
 pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
     Some(match (schema, field) {
-        ("CreateKey", "name") | ("Reencrypt", "to_key") => key_name(),
+        ("CreateKey" | "RestoreKey", "name") | ("Reencrypt", "to_key") | ("Wrap", "key") => {
+            key_name()
+        }
         ("CreateKey" | "UpdateKey", "description") => {
             json!({"pattern": TEXT, "maxLength": DESCRIPTION_MAX})
         }
         ("RotationRequest" | "RotationPatch", "next_at") => json!({"readOnly": true}),
-        ("CreateKey", "algorithm") => json!({"not": {"enum": not_served()}}),
-        ("CreateKey", "purpose") => json!({"not": {"enum": without_purpose()}}),
+        ("Verify", "signature") => json!({"pattern": "^[A-Za-z0-9+/=_-]*$"}),
+        ("Encrypt", "plaintext") | ("Sign" | "Verify" | "MakeMac" | "VerifyMac", "message") => {
+            bytes(PLAINTEXT_MAX)
+        }
+        ("Sign" | "Verify", "context") => bytes(CONTEXT_MAX),
+        ("Derive", "context") | ("DataKeyPairRequest", "aad") => bytes(AAD_MAX),
+        ("Derive", "bits") => json!({"minimum": 8, "maximum": DERIVED_BITS_MAX, "multipleOf": 8}),
+        ("Wrap", "key_material") => bytes(KEY_MATERIAL_MAX),
+        ("CompromiseRequest", "reason") => line(1, REASON_MAX),
+        ("Import", "import_id") => json!({"pattern": ID}),
+        (_, "version" | "decrypt_from" | "protect_from") => {
+            json!({"minimum": 1, "maximum": u32::MAX})
+        }
         (_, "statement" | "signature" | "signatures") => json!({"minLength": 4}),
         ("CreateKey", "labels") => labels(&json!("string")),
         ("UpdateKey", "labels") => labels(&json!(["string", "null"])),
-        ("AuditText", "text") | ("SinkOptionsPatch", "ca") | ("WitnessConfig", "vkey") => {
+        ("CsrRequest" | "SelfSigned", "subject") => json!({"maxLength": SUBJECT_MAX}),
+        ("AuditText", "text")
+        | ("SinkOptionsPatch", "ca")
+        | ("WitnessConfig", "vkey")
+        | ("Agree", "public_key")
+        | ("CertificateRequest", "pem") => {
             json!({"maxLength": wire::BODY_MAX})
         }
         ("AuditSettingsPatch", "retention") => {
@@ -78,11 +95,12 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         ("CreateJoinToken", "uses") => json!({"minimum": 1, "maximum": JOIN_TOKEN_USES_MAX}),
         ("CreateJoinToken", "auto_approve") => json!({"not": {"const": true}}),
         ("MakeBackup", "recipients") => json!({"minItems": 1, "maxItems": BACKUP_RECIPIENTS_MAX}),
-        ("Encrypt", "plaintext") => bytes(PLAINTEXT_MAX),
         ("Encrypt" | "Decrypt" | "Reencrypt" | "DataKeyRequest", "aad" | "to_aad") => {
             bytes(AAD_MAX)
         }
-        ("Decrypt" | "DataKeyRequest" | "RandomRequest", "recipient") => json!({"pattern": KEY_32}),
+        (_, "recipient") => {
+            json!({"minLength": base64_length(32), "maxLength": base64_length(1_568)})
+        }
         // 128, 192, 256 or 512. Of an `enum` generators would make a type of its own.
         ("DataKeyRequest", "bits") => {
             let others = json!({"enum": [320, 384, 448]});
@@ -99,16 +117,6 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         ("SettingsPatch", "rewrap_rate") => json!({"maximum": u32::MAX}),
         _ => return None,
     })
-}
-
-fn not_served() -> Vec<Algorithm> {
-    Algorithm::ALL.iter().copied().filter(|algorithm| !algorithm.is_served()).collect()
-}
-
-/// The purposes that no key of a served algorithm has.
-fn without_purpose() -> Vec<Purpose> {
-    let served: Vec<Purpose> = Algorithm::served().map(Algorithm::purpose).collect();
-    Purpose::ALL.iter().copied().filter(|purpose| !served.contains(purpose)).collect()
 }
 
 /// The schema of a parameter in a path or a query string.

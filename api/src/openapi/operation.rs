@@ -1,7 +1,7 @@
 //! One operation of the document, from its line in the table of routes.
 
 use axum::http::Method;
-use decision::duties;
+use decision::{Duties, duties};
 use edge::Kind;
 use serde_json::{Map, Value, json};
 use terms::Action;
@@ -53,8 +53,10 @@ pub(super) fn of(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> V
             "content": {media_type: {"schema": schema, "example": example}},
         });
     }
-    let roles = duties(route.action);
-    if !roles.is_empty() {
+    let Duties { roles, needs_all } = duties(route.action);
+    if needs_all {
+        operation["security"] = json!([{"bearer": roles}]);
+    } else if !roles.is_empty() {
         // Any of them is enough. OpenAPI 3.1 has the roles of a bearer token here.
         operation["security"] = roles.iter().map(|role| json!({"bearer": [role]})).collect();
     }
@@ -63,10 +65,14 @@ pub(super) fn of(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> V
 
 /// Who may, and what a schema can not say of the whole request.
 fn described(route: &Route) -> String {
-    let roles: Vec<String> = duties(route.action).iter().map(|role| format!("`{role}`")).collect();
+    let roles: Vec<String> =
+        duties(route.action).roles.iter().map(|role| format!("`{role}`")).collect();
     let who = match &roles[..] {
         [] => "Needs no token.".to_owned(),
         [role] => format!("Needs the role {role}."),
+        roles if duties(route.action).needs_all => {
+            format!("Needs the roles {}.", roles.join(" and "))
+        }
         roles => format!("Needs one of the roles {}.", roles.join(", ")),
     };
     let mut lines = vec![who];

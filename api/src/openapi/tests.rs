@@ -38,7 +38,20 @@ const CONTRACT: &str = "
     POST /v1/keys/{name}/versions/{version}/schedule-destruction
     POST /v1/keys/{name}/versions/{version}/cancel-destruction
     POST /v1/keys/{name}/encrypt  POST /v1/keys/{name}/decrypt  POST /v1/decrypt
-    POST /v1/keys/{name}/reencrypt  POST /v1/keys/{name}/data-key  POST /v1/random";
+    POST /v1/keys/{name}/reencrypt  POST /v1/keys/{name}/data-key  POST /v1/random
+    POST /v1/keys/{name}/activate  POST /v1/keys/{name}/suspend  POST /v1/keys/{name}/deactivate
+    POST /v1/keys/{name}/compromise  POST /v1/keys/{name}/primary
+    POST /v1/keys/{name}/versions/{version}/activate  POST /v1/keys/{name}/versions/{version}/suspend
+    POST /v1/keys/{name}/versions/{version}/deactivate
+    POST /v1/keys/{name}/versions/{version}/compromise
+    POST /v1/keys/{name}/data-key-pair  POST /v1/keys/{name}/sign  POST /v1/keys/{name}/verify
+    POST /v1/keys/{name}/mac  POST /v1/keys/{name}/verify-mac  POST /v1/hash
+    POST /v1/keys/{name}/agree  POST /v1/keys/{name}/encapsulate  POST /v1/keys/{name}/decapsulate
+    POST /v1/keys/{name}/derive  GET /v1/keys/{name}/public-key  GET /v1/jwks
+    POST /v1/keys/{name}/csr  POST /v1/keys/{name}/certificates  GET /v1/keys/{name}/certificates
+    POST /v1/keys/{name}/wrap  POST /v1/keys/{name}/unwrap  POST /v1/keys/{name}/import-parameters
+    POST /v1/keys/{name}/import  POST /v1/keys/{name}/export  POST /v1/keys/{name}/backup
+    POST /v1/keys/restore  GET /v1/backup-recipient";
 
 fn parsed() -> Value {
     document(crate::routes::table().routes.iter())
@@ -132,7 +145,17 @@ fn enumerations_are_the_words_of_the_api() {
     assert_eq!(words("TokenRole"), all(&["officer", "user", "auditor", "operator"]));
     assert_eq!(
         words("KeyState"),
-        all(&["enabled", "disabled", "destruction_scheduled", "destroyed"])
+        all(&[
+            "enabled",
+            "disabled",
+            "destruction_scheduled",
+            "destroyed",
+            "pending_import",
+            "pre_active",
+            "suspended",
+            "deactivated",
+            "compromised"
+        ])
     );
     assert_eq!(words("Code"), Code::ALL.iter().map(ToString::to_string).collect::<Vec<_>>());
     let algorithms = terms::Algorithm::ALL.iter().map(ToString::to_string).collect::<Vec<_>>();
@@ -205,7 +228,7 @@ fn every_operation_says_who_may_call_it() {
     for (path, item) in document["paths"].as_object().unwrap() {
         for operation in item.as_object().unwrap().values() {
             let named = operation["security"].as_array().is_some_and(|roles| !roles.is_empty());
-            assert_eq!(named, !path.starts_with("/v1/sys"), "{path}");
+            assert_eq!(named, !path.starts_with("/v1/sys") && path != "/v1/jwks", "{path}");
             assert!(text(&operation["description"]).starts_with("Needs "), "{path}");
         }
     }

@@ -140,9 +140,13 @@ async fn check(cluster: &DevCluster, leader: usize, acknowledged: u64) {
     let client = cluster.client();
     for key in keys.iter().step_by((keys.len() / TRIED).max(1)).take(TRIED) {
         let aad = Bytes64::default;
-        let item = Encrypt { plaintext: SecretBase64::from(vec![7; 64]), aad: aad() };
+        let item = Encrypt {
+            plaintext: SecretBase64::from(vec![7; 64]),
+            aad: aad(),
+            ..Encrypt::default()
+        };
         let Ciphertext { ciphertext, .. } = client.encrypt(&key.name, &item).await.expect("a use");
-        let back = Decrypt { ciphertext, aad: aad() };
+        let back = Decrypt { ciphertext, aad: aad(), ..Decrypt::default() };
         let Plaintext { plaintext, .. } = client.decrypt(&key.name, &back).await.expect("a use");
         plaintext.expose(|plaintext| assert_eq!(plaintext, vec![7; 64], "another plaintext"));
     }

@@ -122,9 +122,13 @@ fn show(rounds: &BTreeMap<String, Vec<Round>>, subjects: &[&str]) {
 async fn uses(target: &Target, bytes: usize) -> (Load, Load) {
     let (encrypt, decrypt) =
         (format!("/v1/keys/{NAME}/encrypt"), format!("/v1/keys/{NAME}/decrypt"));
-    let item = Encrypt { plaintext: SecretBase64::from(vec![7; bytes]), aad: Bytes64::default() };
+    let item = Encrypt {
+        plaintext: SecretBase64::from(vec![7; bytes]),
+        aad: Bytes64::default(),
+        ..Encrypt::default()
+    };
     let Ciphertext { ciphertext, .. } = target.ask(&encrypt, &item).await;
-    let back = Decrypt { ciphertext, aad: Bytes64::default() };
+    let back = Decrypt { ciphertext, aad: Bytes64::default(), ..Decrypt::default() };
     let Plaintext { plaintext, .. } = target.ask(&decrypt, &back).await;
     plaintext.expose(|plaintext| assert_eq!(plaintext, vec![7; bytes], "another plaintext"));
     (Load::same(target, &encrypt, &item), Load::same(target, &decrypt, &back))

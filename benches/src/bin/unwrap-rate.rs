@@ -88,7 +88,7 @@ async fn prepare(token: &Subject, keys: u64) {
     for key in 0..usize::try_from(keys).expect("few") {
         let secret = SecretBytes::random(32).expect("randomness");
         let one = wrapping::wrap(&slot, &epoch, &bound(key), secret).await.expect("wrapped");
-        let place = bound(key).place().expect("keys are made of it");
+        let place = bound(key).place(32);
         let parsed = wrapped::parse(&one.blob, &place).expect("as it was made");
         let aad = wrapped::aad(parsed.suite, parsed.kek, &place);
         blobs.push(Blob { sealed: parsed.sealed.to_bytes(), aad });

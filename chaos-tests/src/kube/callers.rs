@@ -153,7 +153,11 @@ impl Callers {
 
 impl Value {
     fn request(&self) -> Decrypt {
-        Decrypt { ciphertext: self.ciphertext.clone().into(), aad: Vec::new().into() }
+        Decrypt {
+            ciphertext: self.ciphertext.clone().into(),
+            aad: Vec::new().into(),
+            ..Decrypt::default()
+        }
     }
 }
 
@@ -188,7 +192,11 @@ impl Request {
                 Ok(Answer::Key { phase: Phase::Enabled, primary: key.primary_version })
             }
             Self::Encrypt { key, plaintext } => {
-                let body = Encrypt { plaintext: plaintext.clone().into(), aad: Vec::new().into() };
+                let body = Encrypt {
+                    plaintext: plaintext.clone().into(),
+                    aad: Vec::new().into(),
+                    ..Encrypt::default()
+                };
                 let made = client.encrypt(key, &body).await?;
                 let (version, Bytes64(ciphertext)) = (made.version, made.ciphertext);
                 let (key, plaintext) = (key.clone(), plaintext.clone());

@@ -87,7 +87,8 @@ impl Caller {
     ) -> (Outcome, Option<Value>) {
         let seed = self.random.draw();
         let aad: Bytes64 = key.to_owned().into_bytes().into();
-        let item = Encrypt { plaintext: Value::plaintext(seed, len).into(), aad };
+        let item =
+            Encrypt { plaintext: Value::plaintext(seed, len).into(), aad, ..Encrypt::default() };
         let mut value = None;
         let keep = |Ciphertext { ciphertext: Bytes64(ciphertext), version, .. }| {
             value = Some(Value { key: key.to_owned(), version, ciphertext, seed, len });
@@ -101,7 +102,11 @@ impl Caller {
     }
 
     pub async fn decrypt(&self, node: usize, value: &Value) -> Outcome {
-        let item = Decrypt { ciphertext: value.ciphertext.clone().into(), aad: value.aad() };
+        let item = Decrypt {
+            ciphertext: value.ciphertext.clone().into(),
+            aad: value.aad(),
+            ..Decrypt::default()
+        };
         let compare = |opened: Plaintext| {
             let expected = Value::plaintext(value.seed, value.len);
             if opened.plaintext.expose(|bytes| bytes == expected) {
@@ -165,7 +170,12 @@ fn told(key: &Key) -> Answer {
         KeyState::Disabled => Phase::Disabled,
         KeyState::DestructionScheduled => Phase::DestructionScheduled,
         KeyState::Destroyed => Phase::Destroyed,
-        KeyState::Unknown => return Answer::Wrong(format!("the state of key {}", key.name)),
+        KeyState::PendingImport
+        | KeyState::PreActive
+        | KeyState::Suspended
+        | KeyState::Deactivated
+        | KeyState::Compromised
+        | KeyState::Unknown => return Answer::Wrong(format!("the state of key {}", key.name)),
     };
     Answer::Key { phase, primary: key.primary_version }
 }

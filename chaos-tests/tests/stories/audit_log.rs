@@ -139,8 +139,10 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
         let said = typed(&cluster, &format!("audit verify {export} --operators operators"), 0);
         assert_eq!(said.contains("only a part"), export == part, "{said}");
     }
+    assert!(typed(&cluster, "audit verify part", 0).contains("only a part"));
     // Anybody can make this part from the whole.
-    for (export, said) in [("part", "leaf 0 is missing"), ("part --from 77", "leaf 334 is missing")]
+    for (export, said) in
+        [("part --whole", "leaf 0 is missing"), ("part --from 77", "leaf 334 is missing")]
     {
         assert!(typed(&cluster, &format!("audit verify {export}"), 1).contains(said), "{said}");
     }

@@ -70,7 +70,11 @@ async fn bad_input_is_told_apart_and_changes_nothing() {
 /// A full batch, whose ciphertexts are longer than its plaintexts, on every node.
 async fn what_encrypt_answers_is_taken(cluster: &DevCluster) {
     let plaintext = vec![7; 740];
-    let item = || wire::Encrypt { plaintext: plaintext.clone().into(), aad: Vec::new().into() };
+    let item = || wire::Encrypt {
+        plaintext: plaintext.clone().into(),
+        aad: Vec::new().into(),
+        ..wire::Encrypt::default()
+    };
     for node in cluster.alive() {
         let client = cluster.direct(node);
         let batch = (0..wire::BATCH_MAX).map(|_| item()).collect();
@@ -81,12 +85,16 @@ async fn what_encrypt_answers_is_taken(cluster: &DevCluster) {
             ciphertext: ciphertext.clone(),
             aad: Vec::new().into(),
             to_key: Some("theirs".into()),
-            to_aad: None,
+            ..wire::Reencrypt::default()
         });
         let anew = client.reencrypt_batch("mine", anew.collect()).await.expect("its ciphertexts");
         assert!(anew.iter().all(Result::is_ok));
         let sealed = sealed.into_iter();
-        let items = sealed.map(|ciphertext| wire::Decrypt { ciphertext, aad: Vec::new().into() });
+        let items = sealed.map(|ciphertext| wire::Decrypt {
+            ciphertext,
+            aad: Vec::new().into(),
+            ..wire::Decrypt::default()
+        });
         let opened = client.decrypt_batch("mine", items.collect()).await.expect("its ciphertexts");
         for opened in opened {
             let is_same = |opened: &[u8]| opened == plaintext;

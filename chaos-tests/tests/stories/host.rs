@@ -93,7 +93,9 @@ async fn a_change_is_one_line_in_the_log_and_a_lost_log_stops_no_rotation() {
     cluster.terminate(0);
     cluster.await_end(0).await;
     let log = fs::read_to_string(server_log(&cluster, 0)).unwrap();
-    let lines: Vec<_> = log.lines().filter(|line| line.contains("CreateKey")).collect();
+    let is_created =
+        |line: &&str| line.contains("CreateKey") && !line.contains(r#""by":"cluster""#);
+    let lines: Vec<_> = log.lines().filter(is_created).collect();
     assert!(
         matches!(lines[..], [line] if line.contains("token:") && line.contains("ledger") && line.contains("operation")),
         "{log}"

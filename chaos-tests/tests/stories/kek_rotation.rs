@@ -270,9 +270,14 @@ where
 /// A use of a key there and back.
 async fn opens(client: &client::Client, key: &str) -> Result<(), String> {
     let said = |error: client::Error| error.to_string();
-    let item = Encrypt { plaintext: b"plain".to_vec().into(), aad: Vec::new().into() };
+    let item = Encrypt {
+        plaintext: b"plain".to_vec().into(),
+        aad: Vec::new().into(),
+        ..Encrypt::default()
+    };
     let made = client.encrypt(key, &item).await.map_err(said)?;
-    let item = Decrypt { ciphertext: made.ciphertext, aad: Vec::new().into() };
+    let item =
+        Decrypt { ciphertext: made.ciphertext, aad: Vec::new().into(), ..Decrypt::default() };
     let opened = client.decrypt(key, &item).await.map_err(said)?;
     let same = opened.plaintext.expose(|bytes| bytes == b"plain");
     if same { Ok(()) } else { Err(format!("{key} opened to other bytes")) }

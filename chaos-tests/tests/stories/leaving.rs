@@ -225,9 +225,14 @@ impl Load {
             .await
             .expect("a key can be made");
         let plaintext: Bytes64 = b"attack at dawn".to_vec().into();
-        let item = Encrypt { plaintext: plaintext.0.into(), aad: Bytes64::default() };
+        let item = Encrypt {
+            plaintext: plaintext.0.into(),
+            aad: Bytes64::default(),
+            ..Encrypt::default()
+        };
         let made = client.encrypt("load", &item).await.expect("it encrypts");
-        let opens = Decrypt { ciphertext: made.ciphertext, aad: Bytes64::default() };
+        let opens =
+            Decrypt { ciphertext: made.ciphertext, aad: Bytes64::default(), ..Decrypt::default() };
         let mut load = Self {
             stop: Arc::default(),
             asked: Arc::default(),

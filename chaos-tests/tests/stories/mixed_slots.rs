@@ -68,12 +68,20 @@ async fn every_kind_of_slot_leads_and_opens_what_the_others_wrapped() {
 async fn make(client: &Client, key: &str) -> Vec<u8> {
     let create = CreateKey { name: key.to_owned(), ..CreateKey::default() };
     client.create_key(&create).await.expect("made");
-    let item = Encrypt { plaintext: key.as_bytes().to_vec().into(), aad: Vec::new().into() };
+    let item = Encrypt {
+        plaintext: key.as_bytes().to_vec().into(),
+        aad: Vec::new().into(),
+        ..Encrypt::default()
+    };
     client.encrypt(key, &item).await.expect("encrypted").ciphertext.0
 }
 
 async fn open(client: &Client, key: &str, ciphertext: &[u8]) {
-    let item = Decrypt { ciphertext: ciphertext.to_vec().into(), aad: Vec::new().into() };
+    let item = Decrypt {
+        ciphertext: ciphertext.to_vec().into(),
+        aad: Vec::new().into(),
+        ..Decrypt::default()
+    };
     let opened = client.decrypt(key, &item).await;
     let opened = opened.unwrap_or_else(|error| panic!("{key}: {error}"));
     opened.plaintext.expose(|plaintext| assert_eq!(plaintext, key.as_bytes()));

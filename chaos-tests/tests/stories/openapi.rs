@@ -174,10 +174,9 @@ async fn every_call_needs_the_duties_that_the_document_names() {
         let client = client_as(&cluster, token(&cluster, &[*role]).await);
         for (request, operation) in examples(&document) {
             let id = operation["operationId"].as_str().expect("an id");
-            let named = operation["security"].as_array().into_iter().flatten();
-            let mut named = named.filter_map(|one| one["bearer"][0].as_str());
+            let mut named = operation["security"].as_array().into_iter().flatten();
             let is_open = operation.get("security").is_none();
-            let may = is_open || named.any(|name| name == role.as_str());
+            let may = is_open || named.any(|one| one["bearer"] == serde_json::json!([role]));
             calls += 1;
             if id == "tail_audit" && may {
                 // Its answer does not end.

@@ -47,8 +47,11 @@ impl Work {
                     let name = format!("{prefix}-{number}");
                     let key = CreateKey { name: name.clone(), ..CreateKey::default() };
                     client.create_key(&key).await.expect("nobody torments this cluster");
-                    let item =
-                        Encrypt { plaintext: plaintext(&name).into(), aad: Bytes64::default() };
+                    let item = Encrypt {
+                        plaintext: plaintext(&name).into(),
+                        aad: Bytes64::default(),
+                        ..Encrypt::default()
+                    };
                     let made_of = client.encrypt(&name, &item).await.expect("it encrypts");
                     values.insert(name, made_of.ciphertext.0);
                     made.fetch_add(1, Ordering::Relaxed);
@@ -125,7 +128,10 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     figure("seconds to make them", began.elapsed().as_secs());
 
     // Before the backup: one is disabled, one destroyed; one is to be destroyed and will be spared.
-    let at_once = ScheduleDestruction { after: Some(wire::Span::from_millis(0)) };
+    let at_once = ScheduleDestruction {
+        after: Some(wire::Span::from_millis(0)),
+        ..ScheduleDestruction::default()
+    };
     let settings = wire::SettingsPatch {
         min_destruction_after: wire::Patch::Set(wire::Span::from_millis(0)),
         ..wire::SettingsPatch::default()
@@ -324,7 +330,11 @@ async fn open_all(client: &Client, values: &BTreeMap<String, Vec<u8>>) -> usize 
         callers.spawn(async move {
             let mut opened = 0;
             while let Some((name, value)) = all.get(next.fetch_add(1, Ordering::Relaxed)) {
-                let item = Decrypt { ciphertext: value.clone().into(), aad: Bytes64::default() };
+                let item = Decrypt {
+                    ciphertext: value.clone().into(),
+                    aad: Bytes64::default(),
+                    ..Decrypt::default()
+                };
                 let found = client.decrypt(name, &item).await;
                 let found = found.unwrap_or_else(|error| panic!("{name}: {error}"));
                 opened += usize::from(found.plaintext.expose(|bytes| bytes == plaintext(name)));

@@ -130,9 +130,14 @@ async fn no_key_is_written_down_or_sent() {
 }
 
 pub(super) async fn use_key(client: &Client, name: &str, plaintext: &[u8]) {
-    let item = Encrypt { plaintext: plaintext.to_vec().into(), aad: Bytes64::default() };
+    let item = Encrypt {
+        plaintext: plaintext.to_vec().into(),
+        aad: Bytes64::default(),
+        ..Encrypt::default()
+    };
     let sealed = client.encrypt(name, &item).await.expect("encrypted");
-    let item = Decrypt { ciphertext: sealed.ciphertext, aad: Bytes64::default() };
+    let item =
+        Decrypt { ciphertext: sealed.ciphertext, aad: Bytes64::default(), ..Decrypt::default() };
     client.decrypt(name, &item).await.expect("decrypted");
 }
 

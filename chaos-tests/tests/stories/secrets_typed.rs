@@ -25,7 +25,11 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
     }
     let mut lines = String::from("\u{feff}# of the table\r\n\r\n");
     for number in 0..3_u8 {
-        let item = Encrypt { plaintext: vec![number].into(), aad: b"row".to_vec().into() };
+        let item = Encrypt {
+            plaintext: vec![number].into(),
+            aad: b"row".to_vec().into(),
+            ..Encrypt::default()
+        };
         let made = client.encrypt("old", &item).await.expect("encrypted");
         lines.extend([made.ciphertext.to_string(), " \r\n".to_owned()]);
     }
@@ -44,7 +48,7 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
     let printed = String::from_utf8(output.stdout).expect("text");
     for (number, line) in (0_u8..).zip(printed.lines()) {
         let ciphertext = wire::Bytes64::parse(line).expect("base64");
-        let item = Decrypt { ciphertext, aad: Vec::new().into() };
+        let item = Decrypt { ciphertext, aad: Vec::new().into(), ..Decrypt::default() };
         let opened = client.decrypt("new", &item).await.expect("decrypted").plaintext;
         opened.expose(|plaintext| assert_eq!(plaintext, [number]));
     }
@@ -58,7 +62,11 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
     let made = answer(&cluster, &["data-key", "--key", "new", "--bits", "128", "--aad", "x"]).await;
     let bytes =
         |field: &str| wire::Bytes64::parse(made[field].as_str().expect("text")).expect("base64").0;
-    let item = Decrypt { ciphertext: bytes("ciphertext").into(), aad: b"x".to_vec().into() };
+    let item = Decrypt {
+        ciphertext: bytes("ciphertext").into(),
+        aad: b"x".to_vec().into(),
+        ..Decrypt::default()
+    };
     let opened = client.decrypt("new", &item).await.expect("decrypted").plaintext;
     opened.expose(|plaintext| assert_eq!(plaintext, bytes("plaintext")));
     assert_eq!(bytes("plaintext").len(), 16);

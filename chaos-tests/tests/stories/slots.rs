@@ -229,7 +229,11 @@ impl Story {
     }
 
     async fn use_key(&self, name: &str) -> Result<(), Error> {
-        let item = Encrypt { plaintext: b"value".to_vec().into(), aad: Vec::new().into() };
+        let item = Encrypt {
+            plaintext: b"value".to_vec().into(),
+            aad: Vec::new().into(),
+            ..Encrypt::default()
+        };
         self.client.encrypt(name, &item).await.map(drop)
     }
 

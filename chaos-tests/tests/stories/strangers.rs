@@ -160,7 +160,11 @@ async fn watch(client: &Client, process: u32, end: impl Future<Output = ()>) -> 
             client
                 .encrypt(
                     "treasure",
-                    &Encrypt { plaintext: b"honest".to_vec().into(), aad: Bytes64::default() },
+                    &Encrypt {
+                        plaintext: b"honest".to_vec().into(),
+                        aad: Bytes64::default(),
+                        ..Encrypt::default()
+                    },
                 )
                 .await
                 .expect("an honest caller is served");

@@ -114,7 +114,8 @@ async fn metrics(cluster: &DevCluster, program: &Path) -> List {
     let follower = cluster.direct((leader + 1) % cluster.nodes.len());
     let key = CreateKey { name: "measured".into(), ..CreateKey::default() };
     follower.create_key(&key).await.expect("it is forwarded");
-    let item = Encrypt { plaintext: b"x".to_vec().into(), aad: Bytes64::default() };
+    let item =
+        Encrypt { plaintext: b"x".to_vec().into(), aad: Bytes64::default(), ..Encrypt::default() };
     follower.encrypt("measured", &item).await.expect("it is forwarded");
     cluster.client().snapshot().await.expect("a snapshot");
 

@@ -1,5 +1,5 @@
-//! Which leaves an export must have. Anybody can cut one at either end and make its header fit, so its own
-//! word about its range does not count.
+//! Which leaves an export must have. Anybody can cut one at either end and make its header fit, so an auditor who
+//! expects more than a part has to say so.
 
 use std::ops::Range;
 
@@ -9,10 +9,13 @@ use crate::Failure;
 
 #[derive(Args, Debug)]
 pub(super) struct Extent {
-    /// The first leaf that it must have; default: the oldest that was not pruned
+    /// Demand every leaf under its checkpoint that was not pruned
+    #[arg(long)]
+    whole: bool,
+    /// Demand the leaves from this one on
     #[arg(long, value_name = "LEAF")]
     from: Option<u64>,
-    /// The last leaf that it must have; default: the last one under its checkpoint
+    /// Demand the leaves up to this one
     #[arg(long, value_name = "LEAF")]
     to: Option<u64>,
 }
@@ -20,6 +23,9 @@ pub(super) struct Extent {
 impl Extent {
     /// `kept` goes from the minimum that the exported leaves record to the size of the checkpoint.
     pub(super) fn check(&self, exported: Range<u64>, kept: Range<u64>) -> Result<(), Failure> {
+        if !self.whole && self.from.or(self.to).is_none() {
+            return Ok(());
+        }
         let Range { start, end } = exported;
         let (first, last) = (self.from.unwrap_or(kept.start), self.to.unwrap_or(kept.end - 1));
         let Some(missing) = [first, last.min(end)].into_iter().find(|it| !exported.contains(it))
@@ -27,7 +33,7 @@ impl Extent {
             return Ok(());
         };
         Err(Failure::local(format_args!(
-            "leaf {missing} is missing: the export has only the leaves {start} to {newest} of {size}. If it was cut on purpose, give --from {start} --to {newest}",
+            "leaf {missing} is missing: the export has only the leaves {start} to {newest} of {size}",
             newest = end - 1,
             size = kept.end,
         )))
@@ -39,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_export_has_all_that_is_kept_unless_a_part_is_asked_for() {
+    fn an_export_has_the_leaves_that_are_demanded() {
         for (exported, kept, from, to, missing) in [
             (0..100, 0..100, None, None, None),
             (0..90, 0..100, None, None, Some(90)),
@@ -56,7 +62,7 @@ mod tests {
             (0..100, 0..100, Some(200), None, Some(200)),
         ] {
             let case = format!("{exported:?} of {kept:?}, from {from:?} to {to:?}");
-            let refusal = Extent { from, to }.check(exported, kept).err();
+            let refusal = Extent { whole: true, from, to }.check(exported, kept).err();
             let named = refusal.map(|why| why.to_string().split(' ').nth(1).unwrap().parse());
             assert_eq!(named, missing.map(Ok::<u64, _>), "{case}");
         }

@@ -1,36 +1,27 @@
 //! Files of `strongroom encrypt`.
 //!
-//! The key of the chunks is bound to the whole header (docs/file-format.md), so a new header needs new chunks.
-//! A file therefore gets a new data key as well. Its plaintext goes from one thread to another, and to no disk.
+//! A file gets a new header before the same chunks, and its data key does not leave the cluster. Where that key
+//! may be known, the file gets a new one: then its plaintext goes from one thread to another, and to no disk.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 use crypto::SecretBytes;
 use crypto::stream::{self, StreamError, StreamHeader};
-use wire::{Decrypt, Encrypt};
+use wire::{Decrypt, Encrypt, Reencrypt};
 
-use super::Campaign;
 use super::replacement::{self, Replacement};
 use super::report::Why;
-use super::routes::Old;
-use crate::ciphertext::batches;
+use super::state::{Campaign, Envelope};
+use crate::batches::batches;
 
 /// Files of one batch. Few, because the data keys of a batch that is interrupted were made in vain.
 const WAITING_MAX: usize = 64;
 const DATA_KEY_BYTES: usize = 32;
-
-pub(super) struct Envelope {
-    path: PathBuf,
-    /// Its device and inode.
-    identity: (u64, u64),
-    wrapped: Vec<u8>,
-    old: Old,
-}
 
 /// The data key of a file, and its next one.
 struct DataKeys {
@@ -50,7 +41,7 @@ impl Campaign<'_> {
             None => {}
             Some(old) if self.options.dry_run => self.report.leave(old, 1),
             Some(old) => {
-                self.waiting.push(Envelope { path: path.to_path_buf(), identity, wrapped, old })
+                self.waiting.push(Envelope { path: path.to_path_buf(), identity, wrapped, old });
             }
         }
         if self.waiting.len() == WAITING_MAX {
@@ -66,10 +57,39 @@ impl Campaign<'_> {
             self.options.aad.len().max(self.options.to_aad.as_ref().map_or(0, String::len));
         for of_one_key in waiting.chunk_by(|one, other| one.old.key == other.old.key) {
             for batch in batches(of_one_key, |it| (it.wrapped.len() + aad_length) * 4 / 3) {
-                let opened = self.open_data_keys(batch);
-                self.rewrite_opened(opened);
+                if self.options.new_data_key || self.options.accept_compromised {
+                    let opened = self.open_data_keys(batch);
+                    self.rewrite_opened(opened);
+                } else {
+                    self.move_headers(batch);
+                }
             }
         }
+    }
+
+    fn move_headers(&mut self, batch: &[Envelope]) {
+        let item = |envelope: &Envelope| Reencrypt {
+            ciphertext: envelope.wrapped.clone().into(),
+            aad: self.aad(),
+            to_key: self.options.to_key.clone(),
+            to_aad: self.to_aad(),
+            accept_compromised: false,
+        };
+        let items = batch.iter().map(item).collect();
+        let results = self.ask(batch.len(), |cluster| cluster.reencrypt(&batch[0].old.key, items));
+        for (envelope, wrapped) in batch.iter().zip(results) {
+            self.tell_progress(&envelope.path);
+            let moved = wrapped.map(|wrapped| self.move_header(envelope, &wrapped.ciphertext.0));
+            self.account_for(envelope, moved);
+        }
+    }
+
+    /// The header grows, and a write in place would not be atomic: so the chunks are copied.
+    fn move_header(&self, envelope: &Envelope, wrapped: &[u8]) -> Result<(), StreamError> {
+        let (header, mut source, mut replacement) = self.begin(envelope)?;
+        replacement.writer.write_all(&header.moved(wrapped)?)?;
+        io::copy(&mut source, &mut replacement.writer)?;
+        Ok(replacement.finish()?)
     }
 
     fn open_data_keys<'e>(&mut self, batch: &'e [Envelope]) -> Vec<(&'e Envelope, DataKeys)> {
@@ -109,31 +129,32 @@ impl Campaign<'_> {
         let results = self.ask(opened.len(), |cluster| cluster.encrypt(key, items));
         for ((envelope, keys), wrapped) in opened.into_iter().zip(results) {
             self.tell_progress(&envelope.path);
-            let rewritten = wrapped.and_then(|wrapped| {
-                self.rewrite(envelope, &keys, &wrapped.ciphertext.0).map_err(|error| {
-                    if self.interrupted.load(Ordering::Relaxed) {
-                        Why::Stopped
-                    } else {
-                        Why::local(error)
-                    }
-                })
-            });
-            match rewritten {
-                Ok(()) => {
-                    self.report.reencrypted += 1;
-                    self.report.rewritten_files += 1;
-                }
-                Err(why) => self.give_up(envelope, why),
-            }
+            let rewritten =
+                wrapped.map(|wrapped| self.rewrite(envelope, &keys, &wrapped.ciphertext.0));
+            self.account_for(envelope, rewritten);
         }
     }
 
-    fn rewrite(
+    /// What the cluster answered, and in it what became of the file.
+    fn account_for(&mut self, envelope: &Envelope, outcome: Result<Result<(), StreamError>, Why>) {
+        match outcome {
+            Ok(Ok(())) => {
+                self.report.reencrypted += 1;
+                self.report.rewritten_files += 1;
+            }
+            Ok(Err(_)) if self.interrupted.load(Ordering::Relaxed) => {
+                self.give_up(envelope, Why::Stopped);
+            }
+            Ok(Err(error)) => self.give_up(envelope, Why::local(error)),
+            Err(why) => self.give_up(envelope, why),
+        }
+    }
+
+    /// The file behind its header, and what will take its place.
+    fn begin(
         &self,
         envelope: &Envelope,
-        keys: &DataKeys,
-        wrapped: &[u8],
-    ) -> Result<(), StreamError> {
+    ) -> Result<(StreamHeader, impl io::Read + Send, Replacement), StreamError> {
         let file = File::open(&envelope.path)?;
         let before = file.metadata()?;
         let mut source =
@@ -142,7 +163,16 @@ impl Campaign<'_> {
         if header.wrapped_key() != envelope.wrapped {
             return Err(replacement::changed().into());
         }
-        let mut replacement = Replacement::begin(&envelope.path, before)?;
+        Ok((header, source, Replacement::begin(&envelope.path, before)?))
+    }
+
+    fn rewrite(
+        &self,
+        envelope: &Envelope,
+        keys: &DataKeys,
+        wrapped: &[u8],
+    ) -> Result<(), StreamError> {
+        let (header, mut source, mut replacement) = self.begin(envelope)?;
         let (mut plaintext, mut into_pipe) = io::pipe()?;
         thread::scope(|scope| {
             let decrypting = thread::Builder::new()

@@ -12,11 +12,12 @@ use std::path::Path;
 use serde_json::value::RawValue;
 use wire::{BATCH_MAX, Bytes64, Reencrypt};
 
+use super::pointer::Pointer;
 use super::replacement::Replacement;
 use super::report::Why;
 use super::routes::Old;
-use super::{Campaign, Pointer};
-use crate::ciphertext::batches;
+use super::state::Campaign;
+use crate::batches::batches;
 
 pub(super) const LINE_MAX: usize = 16 << 20;
 /// A piece ends with the line that makes it this long, or that fills a batch.

@@ -4,16 +4,20 @@ use std::cell::{Cell, RefCell};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
 use std::path::PathBuf;
 
+use client::Error;
 use crypto::stream::{self, StreamHeader};
 use crypto::{Header, SecretBytes, Suite};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use wire::{Ciphertext, Decrypt, Encrypt, Key, Keys, Plaintext, Problem};
+use wire::{Bytes64, Ciphertext, Code, Decrypt, Encrypt, Key, Keys, Plaintext, Problem};
 
+use super::cluster::Results;
 use super::*;
 use crate::testing::typed;
 
 const PRIMARY: u32 = 2;
+
+type Event = fn(&Scene, usize) -> Result<(), Error>;
 
 /// A folder, and a cluster with the keys `a` and `b`. The id of a key is its letter, sixteen times.
 struct Scene {
@@ -21,7 +25,7 @@ struct Scene {
     /// The sizes of the batches so far.
     batches: RefCell<Vec<usize>>,
     /// What happens before a batch is answered, by the number of those before it.
-    before_batch: Cell<fn(&Self, usize) -> Result<(), Error>>,
+    before_batch: Cell<Event>,
     interrupted: AtomicBool,
 }
 
@@ -34,10 +38,10 @@ fn encrypted(key: &str, version: u32, aad: &[u8], plaintext: &[u8]) -> Bytes64 {
     crypto::encrypt(header, &secret(), aad, plaintext).unwrap().into()
 }
 
-fn decrypted(key: &str, aad: &[u8], ciphertext: &[u8]) -> Result<Vec<u8>, Problem> {
+fn decrypted(key: &str, aad: &[u8], ciphertext: &[u8]) -> Result<Vec<u8>, Code> {
     assert_eq!(Header::parse(ciphertext).unwrap().key, [key.as_bytes()[0]; 16]);
     let opened = crypto::decrypt(&secret(), aad, ciphertext);
-    Ok(opened.map_err(|_| Problem::new(Code::CryptographicFailure))?.expose(<[u8]>::to_vec))
+    Ok(opened.map_err(|_| Code::CryptographicFailure)?.expose(<[u8]>::to_vec))
 }
 
 fn made(key: &str, aad: &Bytes64, plaintext: &[u8]) -> Ciphertext {
@@ -106,11 +110,15 @@ impl Scene {
     fn answer<I, T>(
         &self,
         batch: Vec<I>,
-        each: impl Fn(I) -> Result<T, Problem>,
+        each: impl Fn(I) -> Result<T, Code>,
     ) -> Result<Results<T>, Error> {
         self.before_batch.get()(self, self.batches.borrow().len())?;
         self.batches.borrow_mut().push(batch.len());
-        Ok(batch.into_iter().map(each).collect())
+        let mut results = Vec::new();
+        for item in batch {
+            results.push(each(item).map_err(Problem::new));
+        }
+        Ok(results)
     }
 
     /// The report and the exit code of a campaign over the folder.
@@ -175,10 +183,15 @@ fn encrypted_files_move_once_and_keep_their_content_and_mode() {
     assert_eq!((&report["left"], &report["other_keys"], code), (&left("a", 2), &json!(1), 0));
     assert!(scene.batches.borrow().is_empty());
 
+    let before = fs::read(scene.path("below/large")).unwrap();
     let (report, code) = scene.run("");
+    assert!(
+        fs::read(scene.path("below/large")).unwrap().ends_with(&before[200..]),
+        "the chunks stay"
+    );
     let counts = ["reencrypted", "current", "skipped_files"].map(|name| report[name].as_u64());
     assert_eq!((counts, &report["left"], code), ([3, 1, 3].map(Some), &json!([]), 0));
-    assert_eq!(scene.batches.take(), [2, 2, 1, 1]);
+    assert_eq!(scene.batches.take(), [2, 1]);
     assert!(scene.read_envelope("below/large", "a", b"") == (PRIMARY, large));
     assert_eq!(scene.read_envelope("empty", "b", b""), (PRIMARY, Vec::new()));
     assert_eq!(fs::metadata(scene.path("small")).unwrap().mode() & 0o777, 0o440);
@@ -186,9 +199,13 @@ fn encrypted_files_move_once_and_keep_their_content_and_mode() {
     assert!(scene.batches.borrow().is_empty());
 
     for reencrypted in [3, 0] {
-        assert_eq!(scene.run("--key a --to-key b --to-aad new").0["reencrypted"], reencrypted);
+        assert_eq!(
+            scene.run("--key a --to-key b --to-aad new --new-data-key").0["reencrypted"],
+            reencrypted
+        );
         assert_eq!(scene.read_envelope("small", "b", b"new"), (PRIMARY, b"small".to_vec()));
     }
+    assert!(!fs::read(scene.path("below/large")).unwrap().ends_with(&before[200..]));
 }
 
 #[test]
@@ -204,7 +221,7 @@ fn a_file_that_can_not_be_rewritten_stays_as_it_is() {
 
     let (refused, code) = scene.run("--key a --aad wrong");
     assert_eq!((&refused["left"], code), (&left("a", 3), 2));
-    let (report, code) = scene.run("");
+    let (report, code) = scene.run("--new-data-key");
     assert_eq!((&report["left"], &report["reencrypted"], code), (&left("a", 2), &json!(1), 1));
     let failures = report["failures"].to_string();
     for told in ["does not open", "2 hard links", "no ciphertext of a key"] {

@@ -6,8 +6,9 @@ use std::path::{Path, PathBuf};
 
 use crypto::stream::MAGIC;
 
+use super::replacement;
 use super::report::Why;
-use super::{Campaign, replacement};
+use super::state::Campaign;
 
 /// Of the files in a directory that are taken as JSON lines.
 const EXTENSIONS: [&str; 2] = ["jsonl", "ndjson"];

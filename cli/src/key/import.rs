@@ -122,7 +122,9 @@ fn expected(algorithm: Algorithm) -> String {
         Family::Hmac => "16 to 1024 bytes".to_owned(),
         Family::Rsa => format!("PKCS#8 with a modulus of {} bits", 8 * bytes),
         Family::Ecdh if algorithm == Algorithm::X25519 => format!("{bytes} bytes, or PKCS#8"),
-        Family::Ecdsa | Family::Ecdh => "PKCS#8 with a key on that curve".to_owned(),
+        Family::Ecdsa | Family::Ecdh => {
+            "PKCS#8 with a key on that curve (`openssl pkcs8 -topk8 -nocrypt` converts)".to_owned()
+        }
         Family::EdDsa | Family::MlDsa | Family::Kem => {
             format!("a seed of {bytes} bytes, or PKCS#8 with the seed")
         }

@@ -11,6 +11,15 @@ use crate::output::confirm;
 use crate::{Failure, values};
 
 #[derive(Args, Debug)]
+pub struct Deactivate {
+    #[command(flatten)]
+    target: Target,
+    /// Do not ask for confirmation
+    #[arg(long)]
+    yes: bool,
+}
+
+#[derive(Args, Debug)]
 pub struct Compromise {
     #[command(flatten)]
     target: Target,
@@ -35,18 +44,29 @@ pub(super) enum Step {
     CancelDestruction,
 }
 
+impl Deactivate {
+    pub(super) fn confirmed(self) -> Result<(Target, Step), Failure> {
+        confirm_end(&self.target, "deactivated", self.yes)?;
+        Ok((self.target, Step::Deactivate))
+    }
+}
+
 impl Compromise {
-    /// Asks a person. A script is not asked, as with `destroy`.
     pub(super) fn confirmed(self) -> Result<(Target, Step), Failure> {
         let Self { target, reason, occurred_at, yes } = self;
-        let of = target.version.map(|version| format!("version {version} of ")).unwrap_or_default();
-        let question = format!(
-            "Once compromised, {of}{} never encrypts or signs again, and this is final. Go on?",
-            target.name
-        );
-        confirm(&question, yes || !std::io::stdin().is_terminal())?;
+        confirm_end(&target, "compromised", yes)?;
         Ok((target, Step::Compromise(CompromiseRequest { reason, occurred_at })))
     }
+}
+
+/// Asks a person. A script is not asked, as with `destroy`.
+fn confirm_end(target: &Target, state: &str, yes: bool) -> Result<(), Failure> {
+    let of = target.version.map(|version| format!("version {version} of ")).unwrap_or_default();
+    let question = format!(
+        "Once {state}, {of}{} never encrypts or signs again, and this is final. Go on?",
+        target.name
+    );
+    confirm(&question, yes || !std::io::stdin().is_terminal())
 }
 
 impl Step {

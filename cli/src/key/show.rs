@@ -55,6 +55,7 @@ fn details(key: &Key) -> Vec<(&'static str, Option<String>)> {
         value.map(|value| value.to_string())
     }
     let limits = key.limits.clone().unwrap_or_default();
+    let left = key.limits_left.clone().unwrap_or_default();
     let above = |version: u32, least: u32| text((version > least).then_some(version));
     let used = key.usage.last_used_at;
     vec![
@@ -72,9 +73,12 @@ fn details(key: &Key) -> Vec<(&'static str, Option<String>)> {
         ("destruction unused for", text(key.destruction_unused_for)),
         ("max uses", text(limits.uses)),
         ("max bytes", text(limits.bytes)),
+        ("uses left", text(left.uses)),
+        ("bytes left", text(left.bytes)),
         ("uses", text(used.and(Some(key.usage.uses)))),
         ("bytes", text(used.and(Some(key.usage.bytes)))),
         ("last used", text(used)),
+        ("wrapped material", key.remains.as_ref().map(crate::remains::describe)),
     ]
 }
 

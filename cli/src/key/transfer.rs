@@ -111,7 +111,7 @@ impl Backup {
 
 impl Restore {
     pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
-        let backup = brought::bytes(&self.file)?;
+        let backup = brought::bytes(&self.file, "backup")?;
         if backup.0.len() > KEY_BACKUP_MAX {
             let got = backup.0.len();
             let why = format_args!(

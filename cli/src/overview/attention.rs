@@ -1,6 +1,6 @@
 //! What needs a person: one line each, none for what passes by itself.
 
-use wire::{ClusterStatus, HsmState, NodeStatus, OutgoingEpoch, StorageState};
+use wire::{ClusterStatus, HsmState, KeyToRotate, NodeStatus, OutgoingEpoch, StorageState};
 
 use crate::kek;
 use crate::output::count;
@@ -11,7 +11,18 @@ pub(super) fn lines(cluster: &ClusterStatus) -> Vec<String> {
         .iter()
         .flat_map(|node| of_node(node).into_iter().map(|line| about(node, &line)));
     let epochs = cluster.kek.outgoing.iter().filter_map(damaged);
-    nodes.chain(epochs).chain(cluster.exposures.iter().map(kek::exposure)).collect()
+    let exposures = cluster.exposures.iter().map(kek::exposure);
+    nodes.chain(epochs).chain(exposures).chain(to_rotate(&cluster.keys_to_rotate)).collect()
+}
+
+fn to_rotate(keys: &[KeyToRotate]) -> Option<String> {
+    let named = |KeyToRotate { namespace, name }: &KeyToRotate| match namespace.as_str() {
+        "default" => name.clone(),
+        _ => format!("{namespace}/{name}"),
+    };
+    let names: Vec<_> = keys.iter().map(named).collect();
+    let why = "imported and deterministic keys were not rotated after a restore or a lost HSM";
+    (!names.is_empty()).then(|| format!("{why}; their owners must do that: {}", names.join(", ")))
 }
 
 /// Only what the nodes themselves warn of.
@@ -103,6 +114,14 @@ mod tests {
         cluster.kek.outgoing[0].damaged = 1;
         let lines = lines(&cluster);
         assert!(lines[0].contains("1 key version under it cannot be opened"), "{lines:?}");
+    }
+
+    #[test]
+    fn keys_that_wait_for_their_owners_are_named() {
+        let mut cluster = cluster();
+        let key = |namespace: &str| KeyToRotate { namespace: namespace.into(), name: "a".into() };
+        cluster.keys_to_rotate = vec![key("default"), key("shop")];
+        assert!(lines(&cluster)[0].ends_with("their owners must do that: a, shop/a"));
     }
 
     #[test]

@@ -179,7 +179,6 @@ mod tests {
         assert_eq!(found, names.len());
         assert!(!leaf.is_ca());
         assert!(root.is_ca());
-        let stored = usize::from(Algorithm::EcdsaP256.material().unwrap().bytes);
-        assert_eq!(ca.key.len(), stored, "what the state takes for this algorithm");
+        assert_eq!(ca.key.len(), 138, "released programs unwrap no other length");
     }
 }

@@ -193,7 +193,7 @@ impl Certificates {
         let missing = || Error::Internal("the cluster has no CA".into());
         let (authority, key, version) = found.ok_or_else(missing)?;
         let bound = Bound::of(self.lane.lineage(), &key, version.version);
-        let wrapped = version.state.wrapped().ok_or_else(missing)?;
+        let wrapped = version.wrapped.as_ref().ok_or_else(missing)?;
         let secret = self.unwrapper.unwrap(&bound, wrapped).await?;
         authority::issue(&authority.certificate_pem, &secret, &names, spki, self.lane.now())
             .map_err(|error| Error::Internal(error.to_string()))

@@ -5,7 +5,7 @@ use domain::{RotateExposed, view};
 use terms::NodeId;
 use tokio::time::Instant;
 
-use super::renewal::{Renewal, at_once};
+use super::renewal::{Renewal, next_keys};
 
 /// Rotates the next keys whose primary version a lost slot could open. Those of the cluster itself
 /// stay on the list.
@@ -16,7 +16,7 @@ pub(crate) async fn rotate(renewal: &Renewal, node: NodeId, until: Instant) -> R
         let exposure = exposures.into_iter().find(|exposure| exposure.node == node);
         let after = exposure.as_ref().and_then(|exposure| exposure.rotation.upto);
         let mut keys = Vec::new();
-        for key in view::keys_by_id(view, after, at_once(rate))? {
+        for key in next_keys(view, after, rate)? {
             let held = view::version(view, key.id, key.primary)?;
             let since = match (&exposure, held) {
                 (Some(exposure), Some(held)) => {

@@ -48,7 +48,7 @@ pub(crate) fn under(
     let mut stuck = 0;
     for (key, version) in damaged {
         let held = view::version(records, *key, *version)?;
-        let wrapped = held.as_ref().and_then(|held| held.state.wrapped());
+        let wrapped = held.as_ref().and_then(|held| held.wrapped.as_ref());
         stuck += u64::from(wrapped.is_some_and(|blob| blob.epoch == epoch));
     }
     Ok(Under { all: view::count_under(records, epoch)?, damaged: stuck })

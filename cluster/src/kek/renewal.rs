@@ -1,11 +1,12 @@
 //! Next versions for many keys: what follows a succession, and the loss of a slot.
 //!
 //! Keys are taken in the order of their ids, some at a time, no faster than blobs may be wrapped. Keys
-//! of the cluster itself are left as they are: what they signed would be void.
+//! of the cluster itself are left as they are: what they signed would be void. So are those whose
+//! callers a new version would break: imported and deterministic ones.
 
 use decision::{Error, Lane};
-use domain::{Asks, Change, KekEpoch, Key, KeyState, NextVersion, ReceiptOf, Reject};
-use terms::{Namespace, Purpose};
+use domain::{Asks, Change, KekEpoch, Key, NextVersion, ReceiptOf, Records, Reject, view};
+use terms::{Family, KeyId, Namespace};
 use tokio::time::Instant;
 use wrapping::{Bound, Unwrapper};
 
@@ -22,8 +23,21 @@ pub(crate) struct Renewal {
 
 /// Keys looked at by one command: as many as a limit lets through in a moment, so that the other steps
 /// of the ceremonies do not wait, and the command is not late when they are wrapped.
-pub(crate) fn at_once(rate: u32) -> usize {
+fn at_once(rate: u32) -> usize {
     batch(rate).min(BATCH)
+}
+
+/// The keys of the next command. It ends with the first of RSA, which takes seconds to make.
+pub(crate) fn next_keys(
+    records: &impl Records,
+    after: Option<KeyId>,
+    rate: u32,
+) -> Result<Vec<Key>, Error> {
+    let mut keys = view::keys_by_id(records, after, at_once(rate))?;
+    if let Some(slow) = keys.iter().position(|key| key.algorithm.family() == Family::Rsa) {
+        keys.truncate(slow + 1);
+    }
+    Ok(keys)
 }
 
 impl Renewal {
@@ -39,17 +53,16 @@ impl Renewal {
         rate: u32,
     ) -> Result<Vec<NextVersion>, Error> {
         let rotates = |key: &Key| {
-            let alive = matches!(key.state, KeyState::Enabled | KeyState::Disabled);
             let callers = key.namespace != Namespace::system();
-            alive && callers && key.purpose == Purpose::EncryptDecrypt
+            callers && key.may_protect_again() && !key.is_rotated_by_its_owner()
         };
         let keys: Vec<Key> = keys.into_iter().filter(rotates).collect();
         self.pace.take(rate, keys.len()).await;
         let mut items = Vec::with_capacity(keys.len());
         for key in keys {
-            let next = Bound::of(self.lane.lineage(), &key, key.primary.next());
+            let next = Bound::of(self.lane.lineage(), &key, key.latest().next());
             let wrapped = self.unwrapper.make(epoch, &next).await?;
-            items.push(NextVersion { key: key.id, from: key.primary, wrapped });
+            items.push(NextVersion { key: key.id, from: key.latest(), wrapped });
         }
         Ok(items)
     }

@@ -89,7 +89,7 @@ impl Rewrapper {
                 let key = view::key_by_id(view, id)?;
                 let held = view::version(view, id, version)?;
                 if let (Some(key), Some(held)) = (key, held)
-                    && let Some(wrapped) = held.state.wrapped()
+                    && let Some(wrapped) = &held.wrapped
                 {
                     found.push((Bound::of(self.lane.lineage(), &key, version), wrapped.clone()));
                 }

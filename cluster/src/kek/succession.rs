@@ -8,7 +8,7 @@ use decision::{Error, active_epoch};
 use domain::{RotateSucceeded, Succession, view};
 use tokio::time::Instant;
 
-use super::renewal::{Renewal, at_once};
+use super::renewal::{Renewal, next_keys};
 use crate::metrics::{SUCCESSION_KEYS, SUCCESSION_KEYS_ROTATED};
 
 /// Rotates the next keys of the old cluster. Those of the cluster itself have their bytes under the
@@ -18,7 +18,7 @@ pub(crate) async fn rotate(renewal: &Renewal, until: Instant) -> Result<(), Erro
     let (last, keys, epoch) = renewal.lane.replica().read(|view| {
         let last = view::successions(view)?.pop();
         let after = last.as_ref().and_then(|last| last.rotation.upto);
-        let keys = view::keys_by_id(view, after, at_once(rate))?;
+        let keys = next_keys(view, after, rate)?;
         Ok::<_, Error>((last, keys, active_epoch(view)?))
     })?;
     let Some(last) = last else { return Ok(()) };

@@ -1,8 +1,8 @@
 //! The log's time, which only moves when the leader moves it.
 //!
 //! A tick carries the clocks of a majority, and `apply` takes their median, so no single clock
-//! carries the cluster's time away. Ticks come at the start of a leadership, every 20 seconds, when a
-//! destruction is due, and when a proposal was refused because the log's time is far behind.
+//! carries the cluster's time away. Ticks come at the start of a leadership, every 20 seconds, when
+//! something is due for a key, and when a proposal was refused because the log's time is far behind.
 //!
 //! The same readings show whose clock is wrong. A leader whose own clock is hands over.
 
@@ -21,6 +21,8 @@ use crate::messenger::Messenger;
 use crate::protocol::{Message, Reply};
 
 const LOOK: Duration = Duration::from_secs(1);
+/// After a tick for what was due: there may be more.
+const LOOK_AGAIN: Duration = Duration::from_millis(100);
 const TICK: Duration = Duration::from_secs(20);
 const READING: Duration = Duration::from_millis(500);
 const LIMIT: Duration = Duration::from_secs(5);
@@ -50,15 +52,18 @@ impl LogClock {
         let mut ticked: Option<(u64, Instant)> = None;
         loop {
             let term = leader.borrow_and_update().filter(|(_, node)| *node == self.lane.node_id());
+            let mut pause = LOOK;
             if let Some((term, _)) = term {
                 let fresh =
                     ticked.is_some_and(|(in_term, at)| in_term == term && at.elapsed() < TICK);
                 let due = self.destructions_due();
-                if !fresh || !due.is_empty() {
+                let is_due = !due.is_empty() || self.has_dates_due();
+                if !fresh || is_due {
                     match self.tick(Instant::now() + LIMIT).await {
                         Ok(_) => {
                             ticked = Some((term, Instant::now()));
                             self.log_destroyed(due);
+                            pause = if is_due { LOOK_AGAIN } else { LOOK };
                         }
                         Err(error) => tracing::debug!(%error, "no tick"),
                     }
@@ -77,7 +82,7 @@ impl LogClock {
                     let outcome = self.tick(Instant::now() + LIMIT).await;
                     self.lane.log_time().tell(outcome);
                 }
-                () = tokio::time::sleep(LOOK) => {}
+                () = tokio::time::sleep(pause) => {}
             }
         }
     }
@@ -142,6 +147,11 @@ impl LogClock {
         let told = told.collect::<Vec<_>>().join(", ");
         let told = if told.is_empty() { Ok(()) } else { Err(told + ": synchronise it") };
         self.warnings.tell(Setting::Clock, told);
+    }
+
+    fn has_dates_due(&self) -> bool {
+        let now = self.lane.now();
+        self.lane.replica().read(|view| view::has_dates_due(view, now)).unwrap_or_default()
     }
 
     fn destructions_due(&self) -> Vec<(KeyId, Option<Version>)> {

@@ -42,9 +42,13 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     let invocation = cluster.invocation();
     let status = cluster.leader().overview.show(&invocation).await.unwrap().value;
     let [exposure] = &status.exposures[..] else { panic!("{:?}", status.exposures) };
-    assert_eq!((exposure.exposure.node, exposure.versions), (lost, 71), "the CA's key counts");
+    assert_eq!(
+        (exposure.exposure.node, exposure.versions),
+        (lost, 72),
+        "the keys of the CA and the lineage count"
+    );
     let rotation = &exposure.exposure.rotation;
-    assert_eq!((rotation.keys, rotation.passed), (71, 71));
+    assert_eq!((rotation.keys, rotation.passed), (72, 72));
 
     let (mut listed, mut after) = (BTreeSet::new(), None);
     loop {
@@ -57,10 +61,10 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
             break;
         }
     }
-    assert_eq!(listed.len(), 71);
+    assert_eq!(listed.len(), 72);
     assert!(listed.contains(&("k0".into(), 1)) && !listed.contains(&("k0".into(), 2)));
     let versions =
-        cluster.keys().versions(&invocation, &named("k0"), page(10, None)).await.unwrap().value.0;
+        cluster.keys().versions(&invocation, &named("k0"), &page(10, None)).await.unwrap().value.0;
     let exposed: Vec<bool> = versions.iter().map(|one| one.exposed_at.is_some()).collect();
     assert_eq!(exposed, [true, false]);
     cluster.stop().await;

@@ -80,7 +80,7 @@ impl Cluster {
                     let leader = lanes.iter().find(|(lane, _)| lane.is_leader());
                     let made = match leader {
                         Some((_, keys)) => {
-                            keys.create_key(&invocation, plain(&format!("load-{number}"))).await
+                            keys.create_key(&invocation, &plain(&format!("load-{number}"))).await
                         }
                         None => Err(Error::NotLeader { leader: None }),
                     };

@@ -66,9 +66,9 @@ async fn a_kit_brings_back_what_every_slot_lost() {
     let key = cluster.leader().replica().read(|view| {
         let key = view::key(view, &Namespace::default(), "k").unwrap().unwrap();
         let held = view::version(view, key.id, key.primary).unwrap().unwrap();
-        (Bound::of(cluster.leader().lane.lineage(), &key, key.primary), held.state)
+        (Bound::of(cluster.leader().lane.lineage(), &key, key.primary), held.wrapped)
     });
-    let domain::VersionState::Enabled(wrapped) = key.1 else { panic!("it is enabled") };
+    let wrapped = key.1.expect("it has material");
     wrapping::unwrap(&slot, &key.0, &wrapped).await.expect("the key opens");
     slot.close().await;
 

@@ -40,7 +40,11 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
         .await;
     let used = cluster.decrypts("k", &ciphertext).await;
     assert!(used.is_err());
-    cluster.keys().disable_key(&cluster.invocation(), &named("k")).await.unwrap();
+    cluster
+        .keys()
+        .step_key(&cluster.invocation(), &named("k"), domain::Step::Disable)
+        .await
+        .unwrap();
 
     // It ends by itself.
     cluster.put_back(second);
@@ -51,7 +55,11 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
             leader.is_some_and(|leader| leader.unwrapper.can_unwrap())
         })
         .await;
-    cluster.keys().enable_key(&cluster.invocation(), &named("k")).await.unwrap();
+    cluster
+        .keys()
+        .step_key(&cluster.invocation(), &named("k"), domain::Step::Enable)
+        .await
+        .unwrap();
     cluster.decrypts("k", &ciphertext).await.unwrap();
     cluster.stop().await;
 }
@@ -87,6 +95,10 @@ async fn members_without_slots_reach_each_other_and_one_takes_care() {
             others.iter().any(|node| cluster.health(node.0).role == Role::Caretaker)
         })
         .await;
-    cluster.keys().disable_key(&cluster.invocation(), &named("k")).await.unwrap();
+    cluster
+        .keys()
+        .step_key(&cluster.invocation(), &named("k"), domain::Step::Disable)
+        .await
+        .unwrap();
     cluster.stop().await;
 }

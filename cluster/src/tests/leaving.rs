@@ -45,7 +45,11 @@ async fn a_caretaker_leads_after_the_last_healthy_leader_died() {
                 && cluster.nodes.values().any(Node::is_leader)
         })
         .await;
-    cluster.keys().disable_key(&cluster.invocation(), &named("k")).await.unwrap();
+    cluster
+        .keys()
+        .step_key(&cluster.invocation(), &named("k"), domain::Step::Disable)
+        .await
+        .unwrap();
     cluster.stop().await;
 }
 
@@ -77,7 +81,11 @@ async fn followers_hold_a_connection_before_they_need_it() {
         .await;
     cluster.vanish(cluster.leader().node_id().0).await;
     cluster.until("a caretaker leads", |cluster| cluster.nodes.values().any(Node::is_leader)).await;
-    cluster.keys().disable_key(&cluster.invocation(), &named("k")).await.unwrap();
+    cluster
+        .keys()
+        .step_key(&cluster.invocation(), &named("k"), domain::Step::Disable)
+        .await
+        .unwrap();
     cluster.stop().await;
 }
 
@@ -91,8 +99,16 @@ async fn a_revocation_does_not_wait_for_clocks() {
         // As if there had been no leader for two minutes.
         node.clock.0.store(120_000, Ordering::Relaxed);
     }
-    cluster.keys().disable_key(&cluster.invocation(), &named("k")).await.unwrap();
-    cluster.keys().enable_key(&cluster.invocation(), &named("k")).await.unwrap();
+    cluster
+        .keys()
+        .step_key(&cluster.invocation(), &named("k"), domain::Step::Disable)
+        .await
+        .unwrap();
+    cluster
+        .keys()
+        .step_key(&cluster.invocation(), &named("k"), domain::Step::Enable)
+        .await
+        .unwrap();
     cluster.stop().await;
 }
 
@@ -109,7 +125,11 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
         |cluster: &Cluster| others.iter().all(|node| !cluster.node(node.0).condition.is_fit());
     cluster.until("nobody can take it over", are_unfit).await;
     cluster.nodes[&wrong.0].clock.0.store(300_000, Ordering::Relaxed);
-    cluster.keys().disable_key(&cluster.invocation(), &named("k")).await.unwrap();
+    cluster
+        .keys()
+        .step_key(&cluster.invocation(), &named("k"), domain::Step::Disable)
+        .await
+        .unwrap();
     assert_eq!(cluster.leader().node_id(), wrong);
     let told = cluster.leader().condition.warnings().lines().join("\n");
     assert!(told.contains("s ahead of the others"), "{told}");
@@ -121,7 +141,11 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
             cluster.nodes.values().any(|node| node.is_leader() && node.node_id() != wrong)
         })
         .await;
-    cluster.keys().enable_key(&cluster.invocation(), &named("k")).await.unwrap();
+    cluster
+        .keys()
+        .step_key(&cluster.invocation(), &named("k"), domain::Step::Enable)
+        .await
+        .unwrap();
     cluster.stop().await;
 }
 

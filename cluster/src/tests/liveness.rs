@@ -86,9 +86,15 @@ impl Cluster {
                 let invocation =
                     Invocation { deadline: Instant::now() + bound / 4, ..self.invocation() };
                 let done = if disable {
-                    node.keys.disable_key(&invocation, &named("k")).await.map(drop)
+                    node.keys
+                        .step_key(&invocation, &named("k"), domain::Step::Disable)
+                        .await
+                        .map(drop)
                 } else {
-                    node.keys.enable_key(&invocation, &named("k")).await.map(drop)
+                    node.keys
+                        .step_key(&invocation, &named("k"), domain::Step::Enable)
+                        .await
+                        .map(drop)
                 };
                 match done {
                     Ok(()) => return Ok(began.elapsed()),

@@ -15,8 +15,8 @@ async fn three_nodes_join_and_each_can_open_what_another_wrapped() {
     let status = cluster.leader().overview.show(&cluster.invocation()).await.unwrap().value;
     assert_eq!((status.survives.nodes, status.survives.zones), (1, 1));
     assert_eq!((status.kek.copies, status.kek.sites), (3, 3));
-    assert_eq!(status.kek.rewrapped, status.kek.total, "the CA's key and the caller's");
-    assert_eq!(status.kek.total, 2);
+    assert_eq!(status.kek.rewrapped, status.kek.total, "of the CA, the lineage and the caller");
+    assert_eq!(status.kek.total, 3);
 
     for to in [NodeId(2), NodeId(3), NodeId(1)] {
         cluster.leader().leadership.transfer(&cluster.invocation(), Some(to)).await.unwrap();

@@ -11,7 +11,7 @@ use aws_lc_rs::signature::{self, KeyPair, RsaParameters, RsaSignatureEncoding, U
 use terms::{Algorithm, Family, Scheme};
 use zeroize::Zeroizing;
 
-use super::material::{Pkcs8, pkcs8};
+use super::pkcs8::{Pkcs8, pkcs8};
 use super::{PublicKey, Signed, row, secret};
 use crate::der::Reader;
 use crate::{CryptoError, SecretBytes};

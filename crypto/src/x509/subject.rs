@@ -1,12 +1,12 @@
 //! Distinguished names, from and to their text (RFC 4514). The text begins with the last part of the
 //! DER: `CN=a,O=b` is `a` within `b`.
 
+use terms::limits::SUBJECT_MAX;
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
 use super::{X509Error, alternative};
 use crate::der::{self, IA5_STRING, PRINTABLE_STRING, UTF8_STRING};
 
-const NAME_BYTES_MAX: usize = 1024;
 /// These need a backslash wherever they stand.
 const SPECIAL: &str = "\"+,;<>\\";
 
@@ -44,8 +44,8 @@ impl Subject {
     /// Takes a name like `CN=a,O=b`, and alternative names that begin with `dns:`, `ip:`, `uri:` or
     /// `email:`. Blanks around types and values are dropped unless they are escaped.
     pub fn parse(name: &str, san: &[String]) -> Result<Self, X509Error> {
-        if name.len() > NAME_BYTES_MAX {
-            let (got, max) = (name.len(), NAME_BYTES_MAX);
+        if name.len() > SUBJECT_MAX {
+            let (got, max) = (name.len(), SUBJECT_MAX);
             return Err(X509Error::TooLong { what: "the subject", unit: "bytes", got, max });
         }
         let mut escaped = false;

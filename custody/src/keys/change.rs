@@ -1,44 +1,127 @@
 //! Changes that need no slot: a revocation never does.
 
-use decision::{ChangeKeys, Changed, Error, Invocation, TRIES};
+use decision::{ChangeKeys, Changed, Error, Invocation, Sight, TRIES};
 use domain::{
-    Asks, CancelKeyDestruction, CancelVersionDestruction, Change, DisableKey, DisableVersion,
-    EnableKey, EnableVersion, Key, KeyChange, KeyPatch, KeyVersion, ReceiptOf, Reject,
-    ScheduleKeyDestruction, ScheduleVersionDestruction, Target, UpdateKey,
+    AmendKey, Asks, CancelKeyDestruction, CancelVersionDestruction, Change, DisableKey,
+    DisableVersion, EnableKey, EnableVersion, KeyChange, KeyPatch, LifePatch, Receipt, Reject,
+    ScheduleKeyDestruction, ScheduleVersionDestruction, SetPrimary, Step, TakeStep, Target,
+    UpdateKey, view,
 };
-use terms::{KeyId, KeyName, Revision, Span, Version};
+use serde::{Deserialize, Serialize};
+use terms::limits::REASON_MAX;
+use terms::text::is_plain_line;
+use terms::{KeyName, Operation, Revision, Span, Time, Version};
 
-use super::{Keys, check_description, check_labels, check_rotation};
+use super::{Keys, SeenKey, SeenVersion, check, named};
+
+/// Of a compromise.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Report {
+    pub reason: String,
+    pub occurred_at: Option<Time>,
+}
+
+impl Report {
+    pub fn step(&self) -> Step {
+        Step::Compromise { occurred_at: self.occurred_at, reason: self.reason.clone() }
+    }
+}
+
+/// Any change of a key, answered with whatever its receipt is.
+struct Any(KeyChange);
+
+impl Asks for Any {
+    type Group = KeyChange;
+    type Receipt = Receipt;
+}
+
+impl From<Any> for Change {
+    fn from(Any(change): Any) -> Self {
+        change.into()
+    }
+}
 
 impl Keys {
     pub async fn update_key(
         &self,
         invocation: &Invocation,
         name: &KeyName,
-        patch: KeyPatch,
-    ) -> Result<Changed<Key>, Error> {
+        patch: &KeyPatch,
+        life: LifePatch,
+    ) -> Result<Changed<SeenKey>, Error> {
         if let Some(description) = &patch.description {
-            check_description(description)?;
+            check::description(description)?;
         }
-        check_labels(patch.labels.len())?;
-        check_rotation(patch.rotation_period.flatten())?;
-        self.change(invocation, name, |target| UpdateKey { target, patch: patch.clone() }).await
+        check::labels(patch.labels.len())?;
+        let look =
+            |sight: &Sight<'_>| check::rotation(sight, patch.rotation_period.flatten(), &life);
+        let change = |target| {
+            let patch = patch.clone();
+            // What an older format knows is said as it knows it; here and below.
+            if life.is_empty() {
+                UpdateKey { target, patch }.into()
+            } else {
+                AmendKey { target, patch, life }.into()
+            }
+        };
+        self.changed_key(read(self.change(invocation, name, &look, &change).await?)?)
     }
 
-    pub async fn enable_key(
+    pub async fn set_primary(
         &self,
         invocation: &Invocation,
         name: &KeyName,
-    ) -> Result<Changed<Key>, Error> {
-        self.change(invocation, name, |target| EnableKey { target }).await
+        version: Version,
+    ) -> Result<Changed<SeenKey>, Error> {
+        let change = |target| SetPrimary { target, version }.into();
+        self.changed_key(read(self.change(invocation, name, &|_| Ok(()), &change).await?)?)
     }
 
-    pub async fn disable_key(
+    pub async fn step_key(
         &self,
         invocation: &Invocation,
         name: &KeyName,
-    ) -> Result<Changed<Key>, Error> {
-        self.change(invocation, name, |target| DisableKey { target }).await
+        step: Step,
+    ) -> Result<Changed<SeenKey>, Error> {
+        self.changed_key(read(self.step(invocation, name, None, step).await?)?)
+    }
+
+    pub async fn step_version(
+        &self,
+        invocation: &Invocation,
+        name: &KeyName,
+        version: Version,
+        step: Step,
+    ) -> Result<Changed<SeenVersion>, Error> {
+        self.changed_version(read(self.step(invocation, name, Some(version), step).await?)?)
+    }
+
+    async fn step(
+        &self,
+        invocation: &Invocation,
+        name: &KeyName,
+        version: Option<Version>,
+        step: Step,
+    ) -> Result<Changed<Receipt>, Error> {
+        if let Step::Compromise { reason, .. } = &step {
+            check::length("reason", reason.len(), REASON_MAX)?;
+            if reason.is_empty() || !is_plain_line(reason) {
+                return Err(Error::Invalid("`reason` is one line of visible text".into()));
+            }
+        }
+        let change = |target| match (&step, version) {
+            (Step::Enable, None) => EnableKey { target }.into(),
+            (Step::Disable, None) => DisableKey { target }.into(),
+            (Step::CancelDestruction, None) => CancelKeyDestruction { target }.into(),
+            (Step::Enable, Some(version)) => EnableVersion { target, version }.into(),
+            (Step::Disable, Some(version)) => DisableVersion { target, version }.into(),
+            (Step::CancelDestruction, Some(version)) => {
+                CancelVersionDestruction { target, version }.into()
+            }
+            (step, version) => TakeStep { target, version, step: step.clone() }.into(),
+        };
+        self.change(invocation, name, &|_| Ok(()), &change).await
     }
 
     pub async fn schedule_key_destruction(
@@ -46,85 +129,40 @@ impl Keys {
         invocation: &Invocation,
         name: &KeyName,
         after: Option<Span>,
-    ) -> Result<Changed<Key>, Error> {
-        let change = |target| ScheduleKeyDestruction { target, after };
-        self.change(invocation, name, change).await
-    }
-
-    pub async fn cancel_key_destruction(
-        &self,
-        invocation: &Invocation,
-        name: &KeyName,
-    ) -> Result<Changed<Key>, Error> {
-        self.change(invocation, name, |target| CancelKeyDestruction { target }).await
-    }
-
-    pub async fn enable_version(
-        &self,
-        invocation: &Invocation,
-        name: &KeyName,
-        version: Version,
-    ) -> Result<Changed<KeyVersion>, Error> {
-        let change = |target| EnableVersion { target, version };
-        self.change_version(invocation, name, change).await
-    }
-
-    pub async fn disable_version(
-        &self,
-        invocation: &Invocation,
-        name: &KeyName,
-        version: Version,
-    ) -> Result<Changed<KeyVersion>, Error> {
-        let change = |target| DisableVersion { target, version };
-        self.change_version(invocation, name, change).await
+        is_forced: bool,
+    ) -> Result<Changed<SeenKey>, Error> {
+        let look = |sight: &Sight<'_>| {
+            if is_forced { Ok(()) } else { check_unused(sight, invocation, name, None) }
+        };
+        let change = |target| ScheduleKeyDestruction { target, after }.into();
+        self.changed_key(read(self.change(invocation, name, &look, &change).await?)?)
     }
 
     pub async fn schedule_version_destruction(
         &self,
         invocation: &Invocation,
-        name: &KeyName,
-        version: Version,
+        (name, version): (&KeyName, Version),
         after: Option<Span>,
-    ) -> Result<Changed<KeyVersion>, Error> {
-        let change = |target| ScheduleVersionDestruction { target, version, after };
-        self.change_version(invocation, name, change).await
+        is_forced: bool,
+    ) -> Result<Changed<SeenVersion>, Error> {
+        let look = |sight: &Sight<'_>| {
+            if is_forced { Ok(()) } else { check_unused(sight, invocation, name, Some(version)) }
+        };
+        let change = |target| ScheduleVersionDestruction { target, version, after }.into();
+        self.changed_version(read(self.change(invocation, name, &look, &change).await?)?)
     }
 
-    pub async fn cancel_version_destruction(
+    pub(super) async fn change(
         &self,
         invocation: &Invocation,
         name: &KeyName,
-        version: Version,
-    ) -> Result<Changed<KeyVersion>, Error> {
-        let change = |target| CancelVersionDestruction { target, version };
-        self.change_version(invocation, name, change).await
-    }
-
-    async fn change_version<C>(
-        &self,
-        invocation: &Invocation,
-        name: &KeyName,
-        change: impl Fn(Target) -> C,
-    ) -> Result<Changed<KeyVersion>, Error>
-    where
-        C: Asks<Group = KeyChange, Receipt = (KeyId, KeyVersion)> + Into<Change>,
-    {
-        Ok(self.change(invocation, name, change).await?.map(|(_, version)| version))
-    }
-
-    async fn change<C>(
-        &self,
-        invocation: &Invocation,
-        name: &KeyName,
-        change: impl Fn(Target) -> C,
-    ) -> Result<Changed<C::Receipt>, Error>
-    where
-        C: Asks<Group = KeyChange, Receipt: ReceiptOf> + Into<Change>,
-    {
+        look: &(dyn Fn(&Sight<'_>) -> Result<(), Error> + Sync),
+        change: &(dyn Fn(Target) -> KeyChange + Sync),
+    ) -> Result<Changed<Receipt>, Error> {
         let mut revision = invocation.precondition.first();
         for _ in 0..TRIES {
-            let permit = self.lane.admit::<ChangeKeys>(invocation).await?;
-            let change = change(target(invocation, name, revision));
+            let (permit, _) = self.lane.facts::<ChangeKeys, _>(invocation, look).await?;
+            let change = Any(change(target(invocation, name, revision)));
             match self.lane.propose(invocation, permit, change).await? {
                 Err(reject) => revision = Some(meant(invocation, reject)?),
                 Ok(done) => return Ok(done),
@@ -132,6 +170,36 @@ impl Keys {
         }
         Err(Error::RevisionMismatch)
     }
+}
+
+/// It guards against a mistake, so a use that comes between this look and the commit is of no matter.
+fn check_unused(
+    sight: &Sight<'_>,
+    invocation: &Invocation,
+    name: &KeyName,
+    version: Option<Version>,
+) -> Result<(), Error> {
+    let key = named(sight, invocation, name)?;
+    let of_cluster = view::key_settings(sight)?.destruction_unused_for;
+    let usage = match version {
+        Some(version) => view::usage(sight, key.id, version)?,
+        None => view::key_usage(sight, key.id)?,
+    };
+    match usage.last.zip(key.life.destruction_unused_for.max(of_cluster)) {
+        Some((last, unused))
+            if last.plus(unused) > sight.now()
+                && key.state.word().allows(Operation::ScheduleDestruction) =>
+        {
+            Err(Error::InUse { last_used_at: last })
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn read<T: domain::ReceiptOf>(done: Changed<Receipt>) -> Result<Changed<T>, Error> {
+    done.try_map(|receipt| {
+        T::read(receipt).map_err(|_| Error::Internal("the receipt is of another change".into()))
+    })
 }
 
 pub(super) fn target(
@@ -146,4 +214,17 @@ pub(super) fn target(
 pub(super) fn meant(invocation: &Invocation, reject: Reject) -> Result<Revision, Error> {
     let Reject::RevisionMismatch { current } = reject else { return Err(reject.into()) };
     if invocation.precondition.holds_for(current) { Ok(current) } else { Err(reject.into()) }
+}
+
+/// After a rejection of a change that brings wrapped bytes. It is made anew where somebody else added a
+/// version, or a new epoch was activated.
+pub(super) fn again(
+    invocation: &Invocation,
+    reject: Reject,
+    revision: &mut Option<Revision>,
+) -> Result<Error, Error> {
+    if !matches!(reject, Reject::StaleEpoch { .. } | Reject::StaleVersion { .. }) {
+        *revision = Some(meant(invocation, reject.clone())?);
+    }
+    Ok(reject.into())
 }

@@ -1,34 +1,31 @@
 //! Decrypts what a version of a key encrypted, be the version old or new.
 
-use std::collections::HashMap;
-use std::collections::hash_map::Entry;
 use std::sync::Arc;
 
-use crypto::{Header, SecretBytes};
-use decision::{Asking, Error, Held, Invocation, Sight};
-use domain::{Key, Records, view};
+use crypto::key::Key;
+use crypto::{Header, Suite};
+use decision::{Asking, Error, Invocation, Permit, Sight, UseKeys};
+use domain::view;
 use serde::{Deserialize, Serialize};
 use terms::limits::AAD_MAX;
-use terms::{KeyId, KeyName, Version};
-use tokio::time::Instant;
+use terms::{KeyId, KeyName, KeyUse, Scheme, Version};
 
-use super::encrypt::{check_batch, check_length};
-use super::unwrapped::{Usable, usable};
-use super::{Keys, named};
+use super::encrypt::suite;
+use super::find::{Choice, Finder, Found, Usable, check_key};
+use super::perform::{Job, Output, Results, each};
+use super::{Keys, check, dated, named};
 
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct DecryptItem {
     pub ciphertext: Vec<u8>,
     pub aad: Vec<u8>,
-}
-
-#[derive(Debug)]
-pub struct Decrypted {
-    pub plaintext: SecretBytes,
-    /// The key's name.
-    pub key: String,
-    pub version: Version,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheme: Option<Scheme>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<Version>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub accept_compromised: bool,
 }
 
 impl Keys {
@@ -39,86 +36,91 @@ impl Keys {
         invocation: &Invocation,
         name: Option<&KeyName>,
         items: &[DecryptItem],
-    ) -> Result<Vec<Result<Decrypted, Error>>, Error> {
-        check_batch(items.len())?;
+    ) -> Results {
+        check::batch(items.len())?;
+        let jobs: Vec<_> = items.iter().map(|item| item as &dyn Job).collect();
         let aad = items.iter().map(|item| &item.aad[..]).collect();
         let bytes = items.iter().map(|item| item.ciphertext.len()).sum();
-        let look = |view: &Sight<'_>| {
-            let key = name.map(|name| named(view, invocation, name)).transpose()?;
-            each(
-                invocation,
-                items.iter().map(|item| version_of(view, invocation, key.as_ref(), item)),
-            )
+        let look = |sight: &Sight<'_>| {
+            let key = name.map(|name| named(sight, invocation, name)).transpose()?.map(Arc::new);
+            let finder = Finder::new(sight);
+            each(invocation, items.iter().map(|item| item.find(&finder, invocation, key.as_ref())))
         };
-        let compute = |permit, found: Vec<Result<Usable, Error>>| async move {
-            let (uses, mut held) = (self.uses(permit), Held::for_items(items.len()));
-            let mut opened = HashMap::<(KeyId, Version), Result<Arc<SecretBytes>, Error>>::new();
-            for (item, found) in items.iter().zip(found) {
-                // Each item may name a version of its own, and so take the slot's time.
-                if Instant::now() >= invocation.deadline {
-                    return Err(Error::HsmUnavailable);
-                }
-                match found {
-                    Ok(usable) => {
-                        let key = match opened.entry(usable.id()) {
-                            Entry::Occupied(known) => known.get().clone(),
-                            Entry::Vacant(place) => {
-                                place.insert(uses.unwrapped(&usable).await).clone()
-                            }
-                        };
-                        held.push(
-                            key.and_then(|key| decrypt_with(&usable, &key, item)),
-                            Some(usable.id()),
-                            None,
-                        );
-                    }
-                    Err(refusal) => held.push(Err(refusal), None, None),
-                }
-            }
-            Ok(held)
-        };
+        let compute =
+            |permit: Permit<UseKeys>, found| self.uses(permit, invocation).run_all(&jobs, found);
         self.lane.release(invocation, Asking { key: name, aad, bytes }, look, compute).await
     }
 }
 
-/// What was found for each item. A dry run fails as a whole.
-pub(super) fn each<T>(
-    invocation: &Invocation,
-    found: impl Iterator<Item = Result<T, Error>>,
-) -> Result<Vec<Result<T, Error>>, Error> {
-    found.map(|item| if invocation.dry_run { item.map(Ok) } else { Ok(item) }).collect()
+impl DecryptItem {
+    /// The version that the ciphertext names, if this key (or any, where none is given) made it. One of RSA
+    /// names none.
+    pub(super) fn find(
+        &self,
+        finder: &Finder<'_>,
+        invocation: &Invocation,
+        key: Option<&Arc<domain::Key>>,
+    ) -> Result<Found, Error> {
+        check::length("aad", self.aad.len(), AAD_MAX)?;
+        if let Some(key) = key.filter(|key| suite(key).is_none() || !decrypts(key)) {
+            check_key(key, KeyUse::Decrypt, self.accept_compromised)?;
+            self.check(key)?;
+            return finder.find(key, KeyUse::Decrypt, self.choice());
+        }
+        let header = Header::parse(&self.ciphertext).map_err(|_| Error::Cryptographic)?;
+        let key = match key {
+            Some(key) => Some(Arc::clone(key)),
+            None => view::key_by_id(finder.sight, KeyId(header.key))?
+                .filter(|key| key.namespace == invocation.namespace && decrypts(key))
+                .map(|key| Arc::new(dated(finder.sight, key))),
+        };
+        let version = Version(header.version);
+        let key = key
+            .filter(|key| key.id.0 == header.key && self.version.is_none_or(|it| it == version))
+            .ok_or(Error::Cryptographic)?;
+        self.check(&key)?;
+        match finder.find(&key, KeyUse::Decrypt, Choice { version: Some(version), ..self.choice() })
+        {
+            Ok(_) if suite(&key) != Some(header.suite) => Err(Error::Cryptographic),
+            // A version that never was: the ciphertext is not ours.
+            Err(Error::NotFound(_)) => Err(Error::Cryptographic),
+            found => found,
+        }
+    }
 }
 
-/// The version that a ciphertext names, if this key (or any, where none is given) made it.
-pub(super) fn version_of(
-    records: &impl Records,
-    invocation: &Invocation,
-    key: Option<&Key>,
-    item: &DecryptItem,
-) -> Result<Usable, Error> {
-    check_length("aad", item.aad.len(), AAD_MAX)?;
-    let header = Header::parse(&item.ciphertext).map_err(|_| Error::Cryptographic)?;
-    let found = match key {
-        Some(key) if key.id.0 == header.key => key.clone(),
-        Some(_) => return Err(Error::Cryptographic),
-        None => view::key_by_id(records, KeyId(header.key))?
-            .filter(|key| key.namespace == invocation.namespace)
-            .ok_or(Error::Cryptographic)?,
-    };
-    let usable = match usable(records, found, Version(header.version)) {
-        // A version that never was: the ciphertext is not ours.
-        Err(Error::NotFound(_)) => return Err(Error::Cryptographic),
-        other => other?,
-    };
-    if usable.suite == header.suite { Ok(usable) } else { Err(Error::Cryptographic) }
+fn decrypts(key: &domain::Key) -> bool {
+    KeyUse::Decrypt.fits(key.algorithm, key.purpose)
 }
 
-pub(super) fn decrypt_with(
-    usable: &Usable,
-    key: &SecretBytes,
-    item: &DecryptItem,
-) -> Result<Decrypted, Error> {
-    let plaintext = crypto::decrypt(key, &item.aad, &item.ciphertext)
-        .map_err(|crypto::CryptographicFailure| Error::Cryptographic)?;
-    Ok(Decrypted { plaintext, key: usable.key.name.to_string(), version: usable.version })
+impl Job for DecryptItem {
+    fn what(&self) -> KeyUse {
+        KeyUse::Decrypt
+    }
+
+    fn choice(&self) -> Choice {
+        Choice::any(self.version, self.accept_compromised)
+    }
+
+    fn bytes(&self) -> usize {
+        let overhead =
+            Header::parse(&self.ciphertext).map(|header| header.suite).map(Suite::overhead);
+        self.ciphertext.len().saturating_sub(overhead.unwrap_or(0))
+    }
+
+    fn aad(&self) -> &[u8] {
+        &self.aad
+    }
+
+    fn check(&self, key: &domain::Key) -> Result<(), Error> {
+        check::encryption_scheme(key, self.scheme, &self.aad).map(drop)
+    }
+
+    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+        let plaintext = match check::encryption_scheme(&usable.key, self.scheme, &self.aad)? {
+            Some(scheme) => key.decrypt_oaep(scheme, &self.ciphertext),
+            None => crypto::decrypt(key.stored(), &self.aad, &self.ciphertext),
+        };
+        plaintext.map(Output::secret).map_err(|_| Error::Cryptographic)
+    }
 }

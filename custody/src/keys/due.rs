@@ -1,69 +1,76 @@
-//! What goes on without being asked: rotations that are due, and the end of what the cache holds.
+//! What goes on without being asked: rotations that are due, and the end of what memory holds.
 
 use std::time::Duration;
 
 use decision::{Error, active_epoch};
 use domain::{RotateKey, Target, view};
-use terms::KeyId;
+use terms::{KeyId, Time};
 use tokio::time::Instant;
 
 use super::Keys;
 use crate::cache;
 
-const LOOK: Duration = Duration::from_secs(1);
+const LOOK: Duration = Duration::from_millis(250);
 const LIMIT: Duration = Duration::from_secs(5);
-/// Rotations begun in one pass.
+/// Rotations that are looked up at once.
 const AT_ONCE: usize = 16;
 
 impl Keys {
     /// Nothing is held any more once this ends.
     pub async fn keep(self) {
         let guard = cache::guard(&self.cache, &self.lane, &self.unwrapper);
-        tokio::join!(guard, self.rotate_in_time());
+        tokio::join!(guard, self.lead(), self.index.keep());
     }
 
-    async fn rotate_in_time(&self) {
+    async fn lead(&self) {
         loop {
             tokio::time::sleep(LOOK).await;
             if self.lane.is_leader() && self.unwrapper.can_unwrap() {
-                self.rotate_what_is_due().await;
+                if let Err(error) = self.make_lineage_key(Instant::now() + LIMIT).await {
+                    tracing::debug!(%error, "the key of the lineage is not made yet");
+                }
+                while self.rotate_what_is_due().await == AT_ONCE {}
             }
         }
     }
 
-    async fn rotate_what_is_due(&self) {
+    /// Returns how many were rotated.
+    async fn rotate_what_is_due(&self) -> usize {
         let found = self.lane.replica().read(|view| {
-            let time = self.lane.now().min(view::now(view)?.plus(domain::MAX_JUMP));
-            view::rotations_due(view, time, AT_ONCE)
+            let now = self.lane.now().min(view::now(view)?.plus(domain::MAX_JUMP));
+            Ok::<_, Error>((now, view::rotations_due(view, now, AT_ONCE)?))
         });
-        for key in found.unwrap_or_default() {
-            if let Err(error) = self.rotate_due(key, Instant::now() + LIMIT).await {
-                tracing::warn!(%key, %error, "a due rotation failed; it is tried again");
+        let (now, keys) = found.unwrap_or_default();
+        let mut rotated = 0;
+        for key in keys {
+            match self.rotate_due(key, now).await {
+                Ok(is_done) => rotated += usize::from(is_done),
+                Err(error) => {
+                    tracing::warn!(%key, %error, "a due rotation failed; it is tried again");
+                }
             }
         }
+        rotated
     }
 
-    /// A race with a caller's rotation may be lost: then there is nothing left to do.
-    async fn rotate_due(&self, id: KeyId, until: Instant) -> Result<(), Error> {
-        let found = self
+    /// Once for each due time: the change names the revision that was due, whichever leader proposes it.
+    async fn rotate_due(&self, id: KeyId, now: Time) -> Result<bool, Error> {
+        let (key, epoch) = self
             .lane
             .replica()
             .read(|view| Ok::<_, Error>((view::key_by_id(view, id)?, active_epoch(view)?)))?;
-        let (Some(key), epoch) = found else { return Ok(()) };
-        let wrapped = self.fresh(&key, &epoch).await?;
-        let change = RotateKey {
-            target: Target {
-                namespace: key.namespace.clone(),
-                name: key.name.clone(),
-                revision: Some(key.revision),
-            },
-            from: key.primary,
-            wrapped,
+        let Some(key) = key.filter(|key| key.rotates_at().is_some_and(|at| at <= now)) else {
+            return Ok(false);
         };
-        match self.lane.propose_as_cluster(change, until).await? {
-            Ok(_) => tracing::info!(key = %key.id, "rotated when due"),
-            Err(reject) => tracing::info!(key = %key.id, %reject, "the due rotation was overtaken"),
+        let wrapped = self.fresh(&key, &epoch).await?;
+        let (from, revision) = (key.latest(), Some(key.revision));
+        let target = Target { namespace: key.namespace, name: key.name, revision };
+        let change = RotateKey { target, from, wrapped };
+        let outcome = self.lane.propose_as_cluster(change, Instant::now() + LIMIT).await?;
+        match &outcome {
+            Ok(_) => tracing::info!(key = %id, "rotated when due"),
+            Err(reject) => tracing::info!(key = %id, %reject, "the due rotation was overtaken"),
         }
-        Ok(())
+        Ok(outcome.is_ok())
     }
 }

@@ -1,13 +1,15 @@
-//! Encrypts small values under the primary version of a key.
+//! Encrypts small values: with a header that names key and version, or as a bare block of RSA.
 
-use crypto::{Header, SecretBytes};
-use decision::{Asking, Error, Held, Invocation, Sight};
+use crypto::key::Key;
+use crypto::{Header, SecretBytes, Suite};
+use decision::Error;
 use serde::{Deserialize, Serialize};
-use terms::limits::{AAD_MAX, BATCH_MAX, PLAINTEXT_MAX};
-use terms::{KeyName, Version};
+use terms::limits::{AAD_MAX, PLAINTEXT_MAX};
+use terms::{KeyUse, Scheme, Version};
 
-use super::unwrapped::{Usable, primary};
-use super::{Keys, named};
+use super::check;
+use super::find::{Choice, Usable};
+use super::perform::{Job, Output};
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -15,71 +17,75 @@ pub struct EncryptItem {
     #[serde(with = "crypto::between_members")]
     pub plaintext: SecretBytes,
     pub aad: Vec<u8>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheme: Option<Scheme>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<Version>,
 }
 
-#[derive(Clone, Debug, Deserialize, Serialize)]
-pub struct Encrypted {
-    pub ciphertext: Vec<u8>,
-    /// The key's name.
-    pub key: String,
-    pub version: Version,
-}
+impl Job for EncryptItem {
+    fn what(&self) -> KeyUse {
+        KeyUse::Encrypt
+    }
 
-impl Keys {
-    /// Results come in the order of the items; the outer error is about all of them.
-    pub async fn encrypt(
-        &self,
-        invocation: &Invocation,
-        name: &KeyName,
-        items: &[EncryptItem],
-    ) -> Result<Vec<Result<Encrypted, Error>>, Error> {
-        check_batch(items.len())?;
-        let aad = items.iter().map(|item| &item.aad[..]).collect();
-        let bytes = items.iter().map(|item| item.plaintext.len()).sum();
-        let look = |view: &Sight<'_>| primary(view, named(view, invocation, name)?);
-        let compute = |permit, usable: Usable| async move {
-            let key = self.uses(permit).unwrapped(&usable).await?;
-            let mut held = Held::for_items(items.len());
-            for EncryptItem { plaintext, aad } in items {
-                let encrypted =
-                    plaintext.expose(|plaintext| encrypt_under(&usable, &key, aad, plaintext));
-                held.push(encrypted, None, Some(usable.id()));
-            }
-            Ok(held)
-        };
-        self.lane.release(invocation, Asking { key: Some(name), aad, bytes }, look, compute).await
+    fn choice(&self) -> Choice {
+        Choice::of(self.version)
+    }
+
+    fn bytes(&self) -> usize {
+        self.plaintext.len()
+    }
+
+    fn aad(&self) -> &[u8] {
+        &self.aad
+    }
+
+    fn check(&self, key: &domain::Key) -> Result<(), Error> {
+        if self.plaintext.len() > PLAINTEXT_MAX {
+            let got = self.plaintext.len();
+            return Err(Error::Invalid(format!(
+                "`plaintext` has {got} bytes, at most {PLAINTEXT_MAX} are allowed: encrypt more with a data key"
+            )));
+        }
+        check::length("aad", self.aad.len(), AAD_MAX)?;
+        // Elsewhere it would only serve to go on under a version that was replaced for a reason.
+        if self.version.is_some() && !key.algorithm.is_deterministic() {
+            let why = format!(
+                "a key of {} encrypts under its primary version: leave out `version`",
+                key.algorithm
+            );
+            return Err(Error::UnsupportedForKey(why));
+        }
+        check::encryption_scheme(key, self.scheme, &self.aad).map(drop)
+    }
+
+    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+        encrypt_under(usable, key, self.scheme, &self.aad, &self.plaintext).map(Output::public)
     }
 }
 
 pub(super) fn encrypt_under(
     usable: &Usable,
-    key: &SecretBytes,
+    key: &Key,
+    scheme: Option<Scheme>,
     aad: &[u8],
-    plaintext: &[u8],
-) -> Result<Encrypted, Error> {
-    if plaintext.len() > PLAINTEXT_MAX {
-        let got = plaintext.len();
-        return Err(Error::Invalid(format!(
-            "`plaintext` has {got} bytes, at most {PLAINTEXT_MAX} are allowed: encrypt more with a data key"
-        )));
-    }
-    check_length("aad", aad.len(), AAD_MAX)?;
-    let header = Header { suite: usable.suite, key: usable.key.id.0, version: usable.version.0 };
-    let ciphertext = crypto::encrypt(header, key, aad, plaintext)
-        .map_err(|error| Error::Internal(error.to_string()))?;
-    Ok(Encrypted { ciphertext, key: usable.key.name.to_string(), version: usable.version })
+    plaintext: &SecretBytes,
+) -> Result<Vec<u8>, Error> {
+    let ciphertext = match check::encryption_scheme(&usable.key, scheme, aad)? {
+        Some(scheme) => {
+            let public = usable.public()?;
+            plaintext.expose(|plaintext| public.encrypt_oaep(scheme, plaintext))
+        }
+        None => {
+            let suite =
+                suite(&usable.key).ok_or_else(|| Error::Internal("the key has no suite".into()))?;
+            let header = Header { suite, key: usable.key.id.0, version: usable.version.0 };
+            plaintext.expose(|plaintext| crypto::encrypt(header, key.stored(), aad, plaintext))
+        }
+    };
+    ciphertext.map_err(check::failed)
 }
 
-pub(super) fn check_batch(items: usize) -> Result<(), Error> {
-    if (1..=BATCH_MAX).contains(&items) {
-        return Ok(());
-    }
-    Err(Error::Invalid(format!("`batch` has {items} items, from 1 to {BATCH_MAX} are allowed")))
-}
-
-pub(super) fn check_length(what: &str, got: usize, most: usize) -> Result<(), Error> {
-    if got <= most {
-        return Ok(());
-    }
-    Err(Error::Invalid(format!("`{what}` has {got} bytes, at most {most} are allowed")))
+pub(super) fn suite(key: &domain::Key) -> Option<Suite> {
+    key.algorithm.material().suite.and_then(Suite::of_number)
 }

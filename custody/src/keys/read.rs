@@ -1,111 +1,101 @@
 //! Keys and versions as they are, without their bytes.
 
-use decision::{Error, Invocation, Page, ReadKeys, Seen};
-use domain::{Key, KeyState, KeyVersion, view};
+use decision::{Changed, Error, Invocation, Page, ReadKeys, Seen, Sight};
+use domain::{Key, KeyVersion, Records, Transition, Usage, view};
 use serde::{Deserialize, Serialize};
-use terms::{Algorithm, KeyName, Time, Version};
+use terms::{KeyId, KeyName, Time, Version};
 
 use super::{Keys, named};
 
-/// Records looked at for one page: a filter that fits nothing must not read a whole namespace.
-const LOOKED_AT: usize = 5000;
-
-/// Which keys to list; `None` is any. States are compared without their times.
-#[derive(Clone, Debug, Default, Deserialize, Serialize)]
-#[serde(deny_unknown_fields)]
-pub struct KeyFilter {
-    pub state: Option<KeyState>,
-    pub algorithm: Option<Algorithm>,
-    pub label: Option<(String, String)>,
+/// A key, and what other records say of it.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct SeenKey {
+    pub key: Key,
+    pub usage: Usage,
+    pub transitions: Vec<Transition>,
+    /// Of the primary version.
+    pub material_expires_at: Option<Time>,
+    /// Of a destroyed key that is shown. Another service knows it.
+    pub remains: Option<domain::Remains>,
 }
 
-/// A version, and since when somebody with a lost slot and the log can open it.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct SeenVersion {
     pub version: KeyVersion,
+    pub usage: Usage,
+    /// Since when somebody with a lost slot and the log can open it.
     pub exposed_at: Option<Time>,
 }
 
-impl KeyFilter {
-    fn fits(&self, key: &Key) -> bool {
-        let same =
-            |state: KeyState| std::mem::discriminant(&state) == std::mem::discriminant(&key.state);
-        self.state.is_none_or(same)
-            && self.algorithm.is_none_or(|algorithm| algorithm == key.algorithm)
-            && self.label.as_ref().is_none_or(|(name, value)| has(key, name, value))
+impl SeenKey {
+    pub(super) fn of(records: &impl Records, key: Key) -> Result<Self, Error> {
+        let mut transitions = view::transitions(records, &key)?;
+        // The key may be that of a remembered answer.
+        transitions.retain(|transition| transition.revision <= key.revision);
+        let primary = key.traits.is_imported().then(|| view::version(records, key.id, key.primary));
+        let material_expires_at =
+            primary.transpose()?.flatten().and_then(|it| it.material_expires_at());
+        let usage = view::key_usage(records, key.id)?;
+        Ok(Self { key, usage, transitions, material_expires_at, remains: None })
     }
-}
-
-fn has(key: &Key, name: &str, value: &str) -> bool {
-    key.labels.iter().any(|label| (label.0.as_str(), label.1.as_str()) == (name, value))
 }
 
 impl Keys {
-    pub async fn key(&self, invocation: &Invocation, name: &KeyName) -> Result<Seen<Key>, Error> {
-        self.lane.look::<ReadKeys, _>(invocation, |view| named(view, invocation, name)).await
-    }
-
-    /// A page may hold fewer keys than asked for though more follow: the second value says where.
-    pub async fn keys(
+    pub async fn key(
         &self,
         invocation: &Invocation,
-        filter: KeyFilter,
-        page: Page,
-    ) -> Result<Seen<(Vec<Key>, Option<String>)>, Error> {
-        self.lane
-            .look::<ReadKeys, _>(invocation, |view| {
-                let (mut found, mut after) = (Vec::new(), page.after);
-                for _ in 0..LOOKED_AT.div_ceil(page.size) {
-                    let chunk =
-                        view::keys(view, &invocation.namespace, after.as_deref(), page.size + 1)?;
-                    let more = chunk.len() > page.size;
-                    for key in chunk.into_iter().take(page.size) {
-                        if found.len() == page.size {
-                            return Ok((found, after));
-                        }
-                        after = Some(key.name.to_string());
-                        if filter.fits(&key) {
-                            found.push(key);
-                        }
-                    }
-                    if !more {
-                        return Ok((found, None));
-                    }
-                    if found.len() == page.size {
-                        break;
-                    }
-                }
-                Ok((found, after))
-            })
-            .await
+        name: &KeyName,
+    ) -> Result<Seen<SeenKey>, Error> {
+        let look = |sight: &Sight<'_>| SeenKey::of(sight, named(sight, invocation, name)?);
+        self.lane.look::<ReadKeys, _>(invocation, look).await
     }
 
     pub async fn versions(
         &self,
         invocation: &Invocation,
         name: &KeyName,
-        page: Page,
+        page: &Page,
     ) -> Result<Seen<(Vec<SeenVersion>, Option<String>)>, Error> {
-        let after = match &page.after {
-            Some(text) => Some(Version(text.parse().map_err(|_| {
-                Error::Invalid("`page_token` is not one that this list gave".into())
-            })?)),
-            None => None,
+        let after = version_after(page)?;
+        let look = |sight: &Sight<'_>| {
+            let key = named(sight, invocation, name)?;
+            let mut versions = view::versions(sight, key.id, after, page.size + 1)?;
+            let more = versions.len() > page.size;
+            versions.truncate(page.size);
+            let next = versions.last().filter(|_| more).map(|last| last.version.to_string());
+            let exposures = view::exposures(sight)?;
+            let seen = versions.into_iter().map(|version| {
+                let exposed_at = view::exposed_at(sight, &exposures, key.id, &version)?;
+                let usage = view::usage(sight, key.id, version.version)?;
+                Ok(SeenVersion { version: version.without_bytes(), usage, exposed_at })
+            });
+            Ok((seen.collect::<Result<_, Error>>()?, next))
         };
-        self.lane
-            .look::<ReadKeys, _>(invocation, |view| {
-                let key = named(view, invocation, name)?;
-                let mut versions = view::versions(view, key.id, after, page.size + 1)?;
-                let more = versions.len() > page.size;
-                versions.truncate(page.size);
-                let next = versions.last().filter(|_| more).map(|last| last.version.to_string());
-                let exposures = view::exposures(view)?;
-                let seen = versions.into_iter().map(|version| {
-                    let exposed_at = view::exposed_at(view, &exposures, key.id, &version)?;
-                    Ok(SeenVersion { version, exposed_at })
-                });
-                Ok((seen.collect::<Result<_, Error>>()?, next))
-            })
-            .await
+        self.lane.look::<ReadKeys, _>(invocation, look).await
     }
+
+    pub(super) fn changed_key(&self, done: Changed<Key>) -> Result<Changed<SeenKey>, Error> {
+        done.try_map(|key| self.lane.replica().read(|view| SeenKey::of(view, key)))
+    }
+
+    pub(super) fn changed_version(
+        &self,
+        done: Changed<(KeyId, KeyVersion)>,
+    ) -> Result<Changed<SeenVersion>, Error> {
+        done.try_map(|(key, version)| {
+            let usage = self.lane.replica().read(|view| view::usage(view, key, version.version))?;
+            Ok(SeenVersion { version, usage, exposed_at: None })
+        })
+    }
+}
+
+pub(super) fn version_after(page: &Page) -> Result<Option<Version>, Error> {
+    page.after
+        .as_deref()
+        .map(|text| text.parse().map(Version).map_err(|_| foreign_token()))
+        .transpose()
+}
+
+pub(super) fn foreign_token() -> Error {
+    Error::Invalid("`page_token` is not one that this list gave".into())
 }

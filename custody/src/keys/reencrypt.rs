@@ -1,21 +1,24 @@
 //! From one version, or key, to another, without the plaintext leaving.
 
-use decision::{Asking, Error, Held, Invocation, Sight};
+use std::sync::Arc;
+
+use decision::{Asking, Error, Held, Invocation, Permit, Sight, UseKeys};
 use domain::Key;
 use serde::{Deserialize, Serialize};
-use terms::KeyName;
-use tokio::time::Instant;
+use terms::limits::AAD_MAX;
+use terms::{KeyName, KeyUse};
 
-use super::decrypt::{DecryptItem, decrypt_with, each, version_of};
-use super::encrypt::{Encrypted, check_batch, encrypt_under};
-use super::unwrapped::{Usable, Uses, primary};
-use super::{Keys, named};
+use super::decrypt::DecryptItem;
+use super::encrypt::encrypt_under;
+use super::find::{Choice, Finder, Found, Usable};
+use super::perform::{Job, Output, Performed, Results, each};
+use super::unwrapped::Uses;
+use super::{Keys, check, named};
 
-#[derive(Clone, Debug, Deserialize, Serialize)]
+#[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReencryptItem {
-    pub ciphertext: Vec<u8>,
-    pub aad: Vec<u8>,
+    pub from: DecryptItem,
     /// Another key; the same one, at its primary version, where there is none.
     pub to_key: Option<String>,
     /// Other additional data; the same where there is none.
@@ -28,33 +31,25 @@ impl Keys {
         invocation: &Invocation,
         name: &KeyName,
         items: &[ReencryptItem],
-    ) -> Result<Vec<Result<Encrypted, Error>>, Error> {
-        check_batch(items.len())?;
-        let aad = items
-            .iter()
-            .flat_map(|item| [&item.aad[..], item.to_aad.as_deref().unwrap_or_default()])
-            .collect();
-        let bytes = items.iter().map(|item| item.ciphertext.len()).sum();
-        let look = |view: &Sight<'_>| {
-            let key = named(view, invocation, name)?;
-            each(invocation, items.iter().map(|item| way(view, invocation, &key, item)))
+    ) -> Results {
+        check::batch(items.len())?;
+        let aad = items.iter().flat_map(|item| [&item.from.aad[..], item.aad()]).collect();
+        let bytes = items.iter().map(|item| item.from.ciphertext.len()).sum();
+        let look = |sight: &Sight<'_>| {
+            let (key, finder) = (Arc::new(named(sight, invocation, name)?), Finder::new(sight));
+            each(invocation, items.iter().map(|item| item.way(&finder, invocation, &key)))
         };
-        let compute = |permit, found: Vec<Result<Way, Error>>| async move {
-            let (uses, mut held) = (self.uses(permit), Held::for_items(items.len()));
+        let compute = |permit: Permit<UseKeys>, found: Vec<Result<(Found, Found), Error>>| async move {
+            let (mut uses, mut held) =
+                (self.uses(permit, invocation), Held::for_items(items.len()));
             for (item, found) in items.iter().zip(found) {
-                // Each item may name keys of its own, and so take the slot's time.
-                if Instant::now() >= invocation.deadline {
-                    return Err(Error::HsmUnavailable);
-                }
                 match found {
-                    Ok((from_item, from, to)) => {
-                        held.push(
-                            uses.moved(item, &from_item, &from, &to).await,
-                            Some(from.id()),
-                            Some(to.id()),
-                        );
+                    Ok((from, to)) => {
+                        let (from, opened) = uses.run(&item.from, &from).await?;
+                        let moved = uses.moved(item, opened, from, &to[0]).await;
+                        held.push(moved, Some(from.id()), Some(to[0].id()), item.from.bytes());
                     }
-                    Err(refusal) => held.push(Err(refusal), None, None),
+                    Err(refusal) => held.push(Err(refusal), None, None, 0),
                 }
             }
             Ok(held)
@@ -63,37 +58,42 @@ impl Keys {
     }
 }
 
-/// What is opened, with which version, and the version that it goes to.
-type Way = (DecryptItem, Usable, Usable);
+impl ReencryptItem {
+    fn aad(&self) -> &[u8] {
+        self.to_aad.as_ref().unwrap_or(&self.from.aad)
+    }
 
-fn way(
-    view: &Sight<'_>,
-    invocation: &Invocation,
-    key: &Key,
-    item: &ReencryptItem,
-) -> Result<Way, Error> {
-    let opened = DecryptItem { ciphertext: item.ciphertext.clone(), aad: item.aad.clone() };
-    let from = version_of(view, invocation, Some(key), &opened)?;
-    let to = match item.to_key.as_deref().map(KeyName::new) {
-        Some(Ok(to)) => named(view, invocation, &to)?,
-        Some(Err(_)) => return Err(Error::Invalid("`to_key` is no name of a key".into())),
-        None => key.clone(),
-    };
-    Ok((opened, from, primary(view, to)?))
+    /// The versions that may open it, and the one that it goes to.
+    fn way(
+        &self,
+        finder: &Finder<'_>,
+        invocation: &Invocation,
+        key: &Arc<Key>,
+    ) -> Result<(Found, Found), Error> {
+        let from = self.from.find(finder, invocation, Some(key))?;
+        let to = match self.to_key.as_deref().map(KeyName::new) {
+            Some(Ok(to)) => Arc::new(named(finder.sight, invocation, &to)?),
+            Some(Err(_)) => return Err(Error::Invalid("`to_key` is no name of a key".into())),
+            None => Arc::clone(key),
+        };
+        let found = finder.find(&to, KeyUse::Encrypt, Choice::default())?;
+        check::length("to_aad", self.aad().len(), AAD_MAX)?;
+        check::encryption_scheme(&to, None, self.aad())?;
+        Ok((from, found))
+    }
 }
 
 impl Uses<'_> {
     async fn moved(
-        &self,
+        &mut self,
         item: &ReencryptItem,
-        from_item: &DecryptItem,
+        opened: Result<Output, Error>,
         from: &Usable,
         to: &Usable,
-    ) -> Result<Encrypted, Error> {
-        let key = self.unwrapped(from).await?;
-        let opened = decrypt_with(from, &key, from_item)?;
+    ) -> Result<Performed, Error> {
+        let plaintext = opened?.secret.ok_or(Error::Cryptographic)?;
         let key = self.unwrapped(to).await?;
-        let aad = item.to_aad.as_ref().unwrap_or(&item.aad);
-        opened.plaintext.expose(|plaintext| encrypt_under(to, &key, aad, plaintext))
+        let moved = Output::public(encrypt_under(to, &key, None, item.aad(), &plaintext)?);
+        Ok(Performed { is_compromised: from.is_compromised, ..moved.by(to) })
     }
 }

@@ -1,111 +1,96 @@
 //! From a version in the state to its bytes in memory, through the cache or the slot.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crypto::{SecretBytes, Suite};
-use decision::{Error, Permit, UseKeys};
-use domain::{Key, KeyState, KeyVersion, Records, VersionState, Wrapped, view};
+use crypto::SecretBytes;
+use crypto::key::Key;
+use decision::{Error, Invocation, Permit, Unwraps};
+use domain::{Wrapped, view};
 use terms::{KeyId, Protection, Version};
+use tokio::time::Instant;
 use wrapping::Bound;
 
 use super::Keys;
+use super::find::Usable;
 
-/// A version that may be used, as one view showed it.
-#[derive(Debug)]
-pub(super) struct Usable {
-    pub(super) key: Key,
-    pub(super) version: Version,
-    pub(super) suite: Suite,
-    wrapped: Wrapped,
+/// A permit to use keys, spent: whoever has it may have them unwrapped. Each is once for all its items.
+pub(super) struct Uses<'a> {
+    keys: &'a Keys,
+    deadline: Instant,
+    opened: BTreeMap<(KeyId, Version), Result<Arc<Key>, Error>>,
 }
-
-impl Usable {
-    pub(super) fn id(&self) -> (KeyId, Version) {
-        (self.key.id, self.version)
-    }
-}
-
-/// The version that a key encrypts with.
-pub(super) fn primary(records: &impl Records, key: Key) -> Result<Usable, Error> {
-    let primary = key.primary;
-    usable(records, key, primary)
-}
-
-/// Reads a version of a key if both allow uses.
-pub(super) fn usable(records: &impl Records, key: Key, version: Version) -> Result<Usable, Error> {
-    if key.state != KeyState::Enabled {
-        return Err(Error::of_key_state(key.state));
-    }
-    let suite = key.algorithm.material().and_then(|material| Suite::of_number(material.suite?));
-    let suite = suite
-        .ok_or_else(|| Error::UnsupportedForKey("the key's algorithm does not encrypt".into()))?;
-    let Some(KeyVersion { state, .. }) = view::version(records, key.id, version)? else {
-        return Err(Error::NotFound(format!("version {version} of the key {}", key.name)));
-    };
-    match state {
-        VersionState::Enabled(wrapped) => Ok(Usable { key, version, suite, wrapped }),
-        VersionState::Disabled(_) => {
-            Err(Error::WrongState(format!("version {version} is disabled: enable it first")))
-        }
-        VersionState::DestructionScheduled { .. } => {
-            let why = "is scheduled: cancel it, then enable the version";
-            Err(Error::WrongState(format!("the destruction of version {version} {why}")))
-        }
-        VersionState::Destroyed { .. } => {
-            Err(Error::WrongState(format!("version {version} is destroyed, which is final")))
-        }
-    }
-}
-
-/// A permit to use keys, spent: whoever has it may have them unwrapped.
-pub(super) struct Uses<'a>(&'a Keys);
 
 impl Keys {
-    pub(super) fn uses(&self, permit: Permit<UseKeys>) -> Uses<'_> {
+    pub(super) fn uses<V: Unwraps>(&self, permit: Permit<V>, invocation: &Invocation) -> Uses<'_> {
         permit.spend();
-        Uses(self)
+        Uses { keys: self, deadline: invocation.deadline, opened: BTreeMap::new() }
     }
 }
 
 impl Uses<'_> {
-    /// From the cache, or by the slot.
-    pub(super) async fn unwrapped(&self, usable: &Usable) -> Result<Arc<SecretBytes>, Error> {
-        let Self(Keys { lane, unwrapper, cache }) = self;
+    /// Each item may take the slot's time, or the processor's.
+    fn check_time(&self) -> Result<(), Error> {
+        if Instant::now() < self.deadline { Ok(()) } else { Err(Error::HsmUnavailable) }
+    }
+
+    pub(super) async fn unwrapped(&mut self, usable: &Usable) -> Result<Arc<Key>, Error> {
+        if let Some(known) = self.opened.get(&usable.id()) {
+            // A batch of these would keep other requests from the thread for seconds.
+            if usable.key.algorithm.has_public_key() {
+                tokio::task::yield_now().await;
+                self.check_time()?;
+            }
+            return known.clone();
+        }
+        let key = self.cached_or_unwrapped(usable).await;
+        self.opened.insert(usable.id(), key.clone());
+        key
+    }
+
+    async fn cached_or_unwrapped(&mut self, usable: &Usable) -> Result<Arc<Key>, Error> {
+        let Keys { unwrapper, cache, .. } = self.keys;
         // Also when the bytes are cached: a caretaker does not use keys.
         unwrapper.check()?;
         if let Some(key) = cache.get(usable.key.id, usable.version) {
             return Ok(key);
         }
-        let turn = cache.turn();
-        let bound = Bound::of(lane.lineage(), &usable.key, usable.version);
-        let mut key = unwrapper.unwrap(&bound, &usable.wrapped).await;
-        if let Err(Error::HsmUnavailable) = key
-            && let Some(wrapped) = self.rewrapped(usable)?
-        {
-            key = unwrapper.unwrap(&bound, &wrapped).await;
-        }
+        let (turn, algorithm) = (cache.turn(), usable.key.algorithm);
+        let key = self.uncached(usable).await;
         match usable.key.traits.protection {
             Protection::Software if self.is_still(usable) => {
-                Ok(cache.keep(turn, (usable.key.id, usable.version), key?))
+                Ok(cache.keep(turn, usable.id(), algorithm, key?))
             }
-            Protection::Software | Protection::Hsm => Ok(Arc::new(key?)),
+            Protection::Software | Protection::Hsm => Ok(Arc::new(Key::new(algorithm, key?))),
         }
     }
 
-    /// The view is older than the turn of the cache, so a revocation between the two ended no turn.
-    fn is_still(&self, Usable { key, version, .. }: &Usable) -> bool {
-        self.0.lane.replica().read(|view| {
-            let now = view::key(view, &key.namespace, &key.name).ok().flatten();
-            now.is_some_and(|key| usable(view, key, *version).is_ok())
-        })
+    pub(super) async fn uncached(&mut self, usable: &Usable) -> Result<SecretBytes, Error> {
+        let Keys { lane, unwrapper, .. } = self.keys;
+        self.check_time()?;
+        let bound = Bound::of(lane.lineage(), &usable.key, usable.version);
+        let key = unwrapper.unwrap(&bound, &usable.wrapped).await;
+        if let Err(Error::HsmUnavailable) = key
+            && let Some(wrapped) = self.rewrapped(usable)?
+        {
+            return unwrapper.unwrap(&bound, &wrapped).await;
+        }
+        key
+    }
+
+    /// The view is older than the turn of the cache, so a revocation between the two ended no turn. Every
+    /// change of a version moves the revision of its key.
+    fn is_still(&self, Usable { key, .. }: &Usable) -> bool {
+        let now = self.keys.lane.replica().read(|view| view::key(view, &key.namespace, &key.name));
+        now.ok().flatten().is_some_and(|now| now.revision == key.revision)
     }
 
     /// The same bytes under another KEK, if they were re-wrapped since they were read: the KEK of then
     /// may be destroyed already.
     fn rewrapped(&self, usable: &Usable) -> Result<Option<Wrapped>, Error> {
-        let (key, version) = (usable.key.id, usable.version);
-        let held = self.0.lane.replica().read(|view| view::version(view, key, version))?;
-        let wrapped = held.and_then(|held| held.state.wrapped().cloned());
+        let (key, version) = usable.id();
+        let held = self.keys.lane.replica().read(|view| view::version(view, key, version))?;
+        let wrapped = held.and_then(|held| held.wrapped);
         Ok(wrapped.filter(|wrapped| wrapped.epoch != usable.wrapped.epoch))
     }
 }

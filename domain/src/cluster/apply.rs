@@ -4,13 +4,14 @@ use std::collections::BTreeSet;
 
 use terms::{NodeId, Span};
 
-use super::change::{ClusterChange, Initialise};
+use super::change::{ClusterChange, Initialise, PatchAuditSettings};
 use super::settings::{
     KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, SafeguardsPatch, Settings, SettingsPatch,
 };
 use super::state::{Cluster, FORMAT, FORMAT_OLDEST, readable};
 use super::{place as at, view};
 use crate::kek::EpochState;
+use crate::keys::KeySettings;
 use crate::machine::records::read;
 use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop};
 use crate::members::Member;
@@ -19,7 +20,7 @@ impl<R: Records> Applying<'_, R> {
     pub(crate) fn change_cluster(&mut self, change: &ClusterChange) -> Result<Receipt, Stop> {
         match change {
             ClusterChange::Initialise(first) => self.initialise(first),
-            ClusterChange::Tick(_) => self.destroy_due(),
+            ClusterChange::Tick(_) => self.do_what_is_due(),
             ClusterChange::PatchSettings(patch) => self.patch_settings(&patch.0),
             ClusterChange::PatchKekPolicy(it) => self.patch_kek_policy(&it.settings, &it.kek),
             ClusterChange::SwitchFormat(it) => self.switch_format(it.to),
@@ -28,16 +29,27 @@ impl<R: Records> Applying<'_, R> {
                 self.draft.put(at::certificate_names(), names.as_ref().unwrap_or(&first.0));
                 Ok(Receipt::Done)
             }
-            ClusterChange::PatchAuditSettings(it) => {
-                self.patch_audit_settings(&it.audit)?;
-                self.patch_safeguards(&it.others.safeguards)?;
-                self.patch_kek_policy(&it.others.settings, &it.others.kek)
+            ClusterChange::PatchKeySettings(it) => {
+                if let Some(period) = it.keys.min_rotation_period.value() {
+                    let least = KeySettings::ROTATION_PERIOD_LEAST;
+                    bounded("min_rotation_period", period, least, Span::from_hours(24 * 365))?;
+                }
+                let settings = crate::view::key_settings(&self.draft)?.patched(&it.keys);
+                self.draft.put(crate::at::key_settings(), &settings);
+                self.patch_up_to_audit(&it.others)
             }
+            ClusterChange::PatchAuditSettings(it) => self.patch_up_to_audit(it),
             ClusterChange::PatchSafeguards(it) => {
                 self.patch_safeguards(&it.safeguards)?;
                 self.patch_kek_policy(&it.settings, &it.kek)
             }
         }
+    }
+
+    fn patch_up_to_audit(&mut self, it: &PatchAuditSettings) -> Result<Receipt, Stop> {
+        self.patch_audit_settings(&it.audit)?;
+        self.patch_safeguards(&it.others.safeguards)?;
+        self.patch_kek_policy(&it.others.settings, &it.others.kek)
     }
 
     fn patch_safeguards(&mut self, patch: &SafeguardsPatch) -> Result<(), Stop> {

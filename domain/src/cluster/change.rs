@@ -13,7 +13,7 @@ use super::settings::{
 use crate::access::Token;
 use crate::authority::Authority;
 use crate::kek::NewEpoch;
-use crate::keys::CreateKey;
+use crate::keys::{CreateKey, KeySettingsPatch, LIFE_FORMAT};
 use crate::machine::changes;
 use crate::members::Member;
 use crate::trail::{AUDIT_FORMAT, AuditSettingsPatch};
@@ -29,6 +29,7 @@ changes! {
         BeginCertificateNames -> (),
         PatchSafeguards -> (Settings, KekPolicy, Revision),
         PatchAuditSettings -> (Settings, KekPolicy, Revision),
+        PatchKeySettings -> (Settings, KekPolicy, Revision),
     }
 }
 
@@ -43,6 +44,7 @@ impl ClusterChange {
             Self::PatchKekPolicy(_) => 3,
             Self::BeginCertificateNames(_) | Self::PatchSafeguards(_) => SAFEGUARDS_FORMAT,
             Self::PatchAuditSettings(_) => AUDIT_FORMAT,
+            Self::PatchKeySettings(_) => LIFE_FORMAT,
         }
     }
 
@@ -55,7 +57,10 @@ impl ClusterChange {
             | Self::Initialise(_)
             | Self::Tick(_)
             | Self::BeginCertificateNames(_) => true,
-            Self::PatchSafeguards(_) | Self::PatchSettings(_) | Self::PatchKekPolicy(_) => false,
+            Self::PatchKeySettings(_)
+            | Self::PatchSafeguards(_)
+            | Self::PatchSettings(_)
+            | Self::PatchKekPolicy(_) => false,
         }
     }
 
@@ -68,7 +73,9 @@ impl ClusterChange {
             | Self::PatchKekPolicy(_)
             | Self::BeginCertificateNames(_)
             | Self::SwitchFormat(_) => false,
-            Self::PatchSafeguards(_) | Self::PatchAuditSettings(_) => true,
+            Self::PatchSafeguards(_) | Self::PatchAuditSettings(_) | Self::PatchKeySettings(_) => {
+                true
+            }
         }
     }
 }
@@ -87,7 +94,7 @@ pub struct Initialise {
     pub authority_key: CreateKey,
 }
 
-/// Moves the log's time to the median of a majority's clocks, and destroys what is due.
+/// Moves the log's time to the median of a majority's clocks, and does to keys what is due.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Tick {
     pub readings: BTreeMap<NodeId, Time>,
@@ -116,6 +123,13 @@ pub struct PatchSafeguards {
 pub struct PatchAuditSettings {
     pub others: PatchSafeguards,
     pub audit: AuditSettingsPatch,
+}
+
+/// As `PatchAuditSettings`, with the settings for keys besides.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct PatchKeySettings {
+    pub others: PatchAuditSettings,
+    pub keys: KeySettingsPatch,
 }
 
 /// Writes down the first names, unless there are some.

@@ -6,7 +6,7 @@ use super::change::ExposureChange;
 use super::place as at;
 use super::state::Exposure;
 use crate::kek::{self, EpochState, KekEpoch};
-use crate::keys::{NextVersion, Progress};
+use crate::keys::{self, NextVersion, Progress};
 use crate::machine::records::read;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 use crate::members::Standing;
@@ -70,6 +70,13 @@ impl<R: Records> Applying<'_, R> {
             return Err(Reject::WrongState(why).into());
         }
         self.take_next_versions(active, items)?;
+        self.note_left_out(&exposure.rotation, (upto, passed), |applying, key| {
+            let (draft, only) = (&applying.draft, std::slice::from_ref(&exposure));
+            let Some(held) = keys::view::version(draft, key.id, key.primary)? else {
+                return Ok(false);
+            };
+            Ok(super::view::exposed_at(draft, only, key.id, &held)?.is_some())
+        })?;
         exposure.rotation.advance(upto, passed, self.now);
         self.draft.put(record, &exposure);
         Ok(Receipt::Done)

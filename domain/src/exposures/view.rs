@@ -75,7 +75,7 @@ pub fn exposed_at(
     key: KeyId,
     held: &KeyVersion,
 ) -> Result<Option<Time>, Broken> {
-    let Some(wrapped) = held.state.wrapped() else { return Ok(None) };
+    let Some(wrapped) = &held.wrapped else { return Ok(None) };
     let mut since = None;
     for exposure in exposures {
         let exposed = exposure.epochs.contains(&wrapped.epoch)

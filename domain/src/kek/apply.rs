@@ -142,7 +142,7 @@ impl<R: Records> Applying<'_, R> {
             }
             let record = crate::at::version(*key, *version);
             let Some(mut held) = read::<KeyVersion>(&self.draft, &record)? else { continue };
-            let Some(outgoing) = held.state.wrapped_mut() else { continue };
+            let Some(outgoing) = &mut held.wrapped else { continue };
             if outgoing.epoch != from {
                 continue;
             }

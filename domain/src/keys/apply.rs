@@ -1,99 +1,48 @@
 //! The life of keys and their versions.
 
-use terms::{Label, Version};
+use terms::{Operation, Version};
 
-use super::change::{CreateKey, KeyChange, KeyPatch, Target};
-use super::place as at;
-use super::state::{Key, KeyState, Rotation, VersionState, Wrapped};
-use super::write::{destroyed, destruction_scheduled};
+use super::change::{KeyChange, Target};
+use super::life::LifePatch;
+use super::state::Wrapped;
+use super::step::Step;
+use super::write::version_allowed;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 
 impl<R: Records> Applying<'_, R> {
     pub(crate) fn change_keys(&mut self, change: &KeyChange) -> Result<Receipt, Stop> {
+        let unchanged = LifePatch::default();
         match change {
             KeyChange::CreateKey(new) => self.create_key(new),
-            KeyChange::UpdateKey(it) => self.update_key(&it.target, &it.patch),
+            KeyChange::CreateKeyWith(it) => self.create_key_with(&it.key, &it.life),
+            KeyChange::UpdateKey(it) => self.update_key(&it.target, &it.patch, &unchanged),
+            KeyChange::AmendKey(it) => self.update_key(&it.target, &it.patch, &it.life),
             KeyChange::RotateKey(it) => self.rotate_key(&it.target, it.from, &it.wrapped),
-            KeyChange::EnableKey(it) => self.enable_key(&it.target),
-            KeyChange::DisableKey(it) => self.disable_key(&it.target),
+            KeyChange::SetPrimary(it) => self.set_primary(&it.target, it.version),
+            KeyChange::TakeStep(it) => self.step(&it.target, it.version, &it.step),
+            KeyChange::EnableKey(it) => self.step(&it.target, None, &Step::Enable),
+            KeyChange::DisableKey(it) => self.step(&it.target, None, &Step::Disable),
             KeyChange::ScheduleKeyDestruction(it) => {
-                self.schedule_key_destruction(&it.target, it.after)
+                self.schedule_destruction(&it.target, None, it.after)
             }
-            KeyChange::CancelKeyDestruction(it) => self.cancel_key_destruction(&it.target),
-            KeyChange::EnableVersion(it) => self.enable_version(&it.target, it.version),
-            KeyChange::DisableVersion(it) => self.disable_version(&it.target, it.version),
+            KeyChange::CancelKeyDestruction(it) => {
+                self.step(&it.target, None, &Step::CancelDestruction)
+            }
+            KeyChange::EnableVersion(it) => self.step(&it.target, Some(it.version), &Step::Enable),
+            KeyChange::DisableVersion(it) => {
+                self.step(&it.target, Some(it.version), &Step::Disable)
+            }
             KeyChange::ScheduleVersionDestruction(it) => {
-                self.schedule_version_destruction(&it.target, it.version, it.after)
+                self.schedule_destruction(&it.target, Some(it.version), it.after)
             }
             KeyChange::CancelVersionDestruction(it) => {
-                self.cancel_version_destruction(&it.target, it.version)
+                self.step(&it.target, Some(it.version), &Step::CancelDestruction)
             }
+            KeyChange::BeginImport(it) => self.begin_import(it),
+            KeyChange::ImportMaterial(it) => self.import_material(it),
+            KeyChange::RestoreKey(it) => self.restore_key(it),
+            KeyChange::StoreChain(it) => self.store_chain(it),
         }
-    }
-
-    pub(crate) fn create_key(&mut self, new: &CreateKey) -> Result<Receipt, Stop> {
-        self.cluster()?;
-        let record = at::key(&new.namespace, &new.name);
-        if self.draft.get(&record)?.is_some() {
-            return Err(Reject::AlreadyExists(format!("the key {}", new.name)).into());
-        }
-        if self.draft.get(&at::key_name(new.id))?.is_some() {
-            return Err(Reject::AlreadyExists(format!("the key id {}", new.id)).into());
-        }
-        check_labels(new.labels.len())?;
-        let rotation =
-            new.rotation_period.map(|period| Rotation { period, next_at: self.now.plus(period) });
-        let key = Key {
-            id: new.id,
-            namespace: new.namespace.clone(),
-            name: new.name.clone(),
-            algorithm: new.algorithm,
-            purpose: new.purpose,
-            state: KeyState::Enabled,
-            primary: Version::FIRST,
-            created_at: self.now,
-            updated_at: self.now,
-            description: new.description.clone(),
-            labels: new.labels.clone(),
-            rotation,
-            deletion_protection: new.deletion_protection,
-            traits: new.traits,
-            revision: self.revision,
-        };
-        self.add_version(key.id, Version::FIRST, &new.wrapped)?;
-        self.draft.put(at::key_name(key.id), &(&new.namespace, &new.name));
-        self.changed(key)
-    }
-
-    fn update_key(&mut self, target: &Target, patch: &KeyPatch) -> Result<Receipt, Stop> {
-        let mut key = self.target(target)?;
-        if matches!(key.state, KeyState::Destroyed { .. }) {
-            return Err(Reject::WrongKeyState { state: key.state }.into());
-        }
-        if let Some(description) = &patch.description {
-            key.description.clone_from(description);
-        }
-        if patch.clear_labels {
-            key.labels.clear();
-        }
-        for (name, value) in &patch.labels {
-            match value {
-                Some(value) => key.labels.insert(name.clone(), value.clone()),
-                None => key.labels.remove(name),
-            };
-        }
-        check_labels(key.labels.len())?;
-        if let Some(period) = patch.rotation_period {
-            key.rotation = period.map(|period| Rotation { period, next_at: self.now.plus(period) });
-        }
-        if let Some(protection) = patch.deletion_protection {
-            // Protection keeps a destruction from being scheduled; one that is must be cancelled.
-            if protection && matches!(key.state, KeyState::DestructionScheduled { .. }) {
-                return Err(Reject::WrongKeyState { state: key.state }.into());
-            }
-            key.deletion_protection = protection;
-        }
-        self.changed(key)
     }
 
     fn rotate_key(
@@ -102,66 +51,36 @@ impl<R: Records> Applying<'_, R> {
         from: Version,
         wrapped: &Wrapped,
     ) -> Result<Receipt, Stop> {
-        let key = self.target(target)?;
-        if key.state != KeyState::Enabled {
-            return Err(Reject::WrongKeyState { state: key.state }.into());
+        let key = self.target_for(target, Operation::Rotate)?;
+        if key.traits.is_imported() {
+            return Err(Reject::not_rotated().into());
         }
-        if key.primary != from {
-            return Err(Reject::StaleVersion { current: key.primary }.into());
+        if key.latest() != from {
+            return Err(Reject::StaleVersion { current: key.latest() }.into());
         }
         self.take_next_version(key, wrapped)
     }
 
-    fn enable_key(&mut self, target: &Target) -> Result<Receipt, Stop> {
-        let mut key = self.target(target)?;
-        match key.state {
-            KeyState::Enabled => Ok(Receipt::Key(Box::new(key))),
-            KeyState::Disabled => {
-                key.state = KeyState::Enabled;
-                self.changed(key)
-            }
-            KeyState::DestructionScheduled { .. } | KeyState::Destroyed { .. } => {
-                Err(Reject::WrongKeyState { state: key.state }.into())
-            }
+    fn set_primary(&mut self, target: &Target, version: Version) -> Result<Receipt, Stop> {
+        let mut key = self.target_for(target, Operation::Maintain)?;
+        let held = self.version_of(&key, version)?;
+        version_allowed(&held, Operation::Protect)?;
+        if key.primary == version {
+            return Ok(Receipt::Key(Box::new(key)));
         }
-    }
-
-    fn disable_key(&mut self, target: &Target) -> Result<Receipt, Stop> {
-        let mut key = self.target(target)?;
-        match key.state {
-            KeyState::Disabled => Ok(Receipt::Key(Box::new(key))),
-            KeyState::Enabled => {
-                key.state = KeyState::Disabled;
-                self.changed(key)
-            }
-            KeyState::DestructionScheduled { .. } | KeyState::Destroyed { .. } => {
-                Err(Reject::WrongKeyState { state: key.state }.into())
-            }
+        if version < key.protect_from() {
+            let oldest = key.protect_from();
+            let why =
+                format!("version {version} is too old: the oldest that may protect is {oldest}");
+            return Err(Reject::WrongState(why).into());
         }
+        if self.is_worn(&key, version)? {
+            let why = format!("version {version} has encrypted as many messages as is safe");
+            return Err(Reject::WrongState(why).into());
+        }
+        key.life.latest = Some(key.latest());
+        key.life.retirement.not_before = self.now;
+        key.make_primary(version);
+        self.changed(key)
     }
-
-    fn enable_version(&mut self, target: &Target, v: Version) -> Result<Receipt, Stop> {
-        self.alter_version(target, v, |state| match state {
-            VersionState::Enabled(wrapped) | VersionState::Disabled(wrapped) => {
-                Ok(VersionState::Enabled(wrapped))
-            }
-            VersionState::DestructionScheduled { .. } => Err(destruction_scheduled(v)),
-            VersionState::Destroyed { .. } => Err(destroyed(v)),
-        })
-    }
-
-    fn disable_version(&mut self, target: &Target, v: Version) -> Result<Receipt, Stop> {
-        self.alter_version(target, v, |state| match state {
-            VersionState::Enabled(wrapped) | VersionState::Disabled(wrapped) => {
-                Ok(VersionState::Disabled(wrapped))
-            }
-            VersionState::DestructionScheduled { .. } => Err(destruction_scheduled(v)),
-            VersionState::Destroyed { .. } => Err(destroyed(v)),
-        })
-    }
-}
-
-fn check_labels(count: usize) -> Result<(), Reject> {
-    // Two patches that are each within bounds may not be so together.
-    Label::check_count(count).map_err(|error| Reject::Invalid(error.to_string()))
 }

@@ -8,8 +8,11 @@ use terms::{
 };
 
 use super::given;
+use super::life::{Imported, LIFE_FORMAT, LifePatch};
 use super::state::{Key, KeyVersion, Traits, Wrapped};
-use crate::machine::changes;
+use super::step::Step;
+use crate::machine::{Receipt, changes};
+use crate::uses::Usage;
 
 changes! {
     /// What can happen to keys and their versions.
@@ -25,6 +28,14 @@ changes! {
         DisableVersion -> (KeyId, KeyVersion),
         ScheduleVersionDestruction -> (KeyId, KeyVersion),
         CancelVersionDestruction -> (KeyId, KeyVersion),
+        CreateKeyWith -> Key,
+        AmendKey -> Key,
+        TakeStep -> Receipt,
+        SetPrimary -> Key,
+        BeginImport -> Key,
+        ImportMaterial -> Key,
+        RestoreKey -> Key,
+        StoreChain -> (KeyId, KeyVersion),
     }
 }
 
@@ -43,6 +54,14 @@ impl KeyChange {
             | Self::DisableVersion(_)
             | Self::ScheduleVersionDestruction(_)
             | Self::CancelVersionDestruction(_) => 1,
+            Self::CreateKeyWith(_)
+            | Self::AmendKey(_)
+            | Self::TakeStep(_)
+            | Self::SetPrimary(_)
+            | Self::BeginImport(_)
+            | Self::ImportMaterial(_)
+            | Self::RestoreKey(_)
+            | Self::StoreChain(_) => LIFE_FORMAT,
         }
     }
 
@@ -55,7 +74,15 @@ impl KeyChange {
             | Self::DisableVersion(_)
             | Self::ScheduleVersionDestruction(_)
             | Self::CancelVersionDestruction(_) => true,
+            Self::TakeStep(it) => !matches!(it.step, Step::Activate | Step::Enable),
             Self::CreateKey(_)
+            | Self::CreateKeyWith(_)
+            | Self::AmendKey(_)
+            | Self::SetPrimary(_)
+            | Self::BeginImport(_)
+            | Self::ImportMaterial(_)
+            | Self::RestoreKey(_)
+            | Self::StoreChain(_)
             | Self::UpdateKey(_)
             | Self::RotateKey(_)
             | Self::EnableKey(_)
@@ -66,8 +93,18 @@ impl KeyChange {
     /// Whether it brings text of its proposer.
     pub(crate) fn brings_text(&self) -> bool {
         match self {
-            Self::CreateKey(_) | Self::UpdateKey(_) => true,
-            Self::RotateKey(_)
+            Self::CreateKey(_)
+            | Self::CreateKeyWith(_)
+            | Self::UpdateKey(_)
+            | Self::AmendKey(_)
+            | Self::RestoreKey(_) => true,
+            // The reason of a compromise has its room in every key.
+            Self::TakeStep(_)
+            | Self::SetPrimary(_)
+            | Self::BeginImport(_)
+            | Self::ImportMaterial(_)
+            | Self::StoreChain(_)
+            | Self::RotateKey(_)
             | Self::EnableKey(_)
             | Self::DisableKey(_)
             | Self::ScheduleKeyDestruction(_)
@@ -77,6 +114,32 @@ impl KeyChange {
             | Self::ScheduleVersionDestruction(_)
             | Self::CancelVersionDestruction(_) => false,
         }
+    }
+
+    /// The key that it is about, and the version where it is about one.
+    pub(crate) fn about(&self) -> (&Namespace, &KeyName, Option<Version>) {
+        let (target, version) = match self {
+            Self::CreateKey(it) => return (&it.namespace, &it.name, None),
+            Self::CreateKeyWith(it) => return (&it.key.namespace, &it.key.name, None),
+            Self::RestoreKey(it) => return (&it.key.namespace, &it.key.name, None),
+            Self::UpdateKey(it) => (&it.target, None),
+            Self::AmendKey(it) => (&it.target, None),
+            Self::RotateKey(it) => (&it.target, None),
+            Self::EnableKey(it) => (&it.target, None),
+            Self::DisableKey(it) => (&it.target, None),
+            Self::ScheduleKeyDestruction(it) => (&it.target, None),
+            Self::CancelKeyDestruction(it) => (&it.target, None),
+            Self::BeginImport(it) => (&it.target, None),
+            Self::TakeStep(it) => (&it.target, it.version),
+            Self::EnableVersion(it) => (&it.target, Some(it.version)),
+            Self::DisableVersion(it) => (&it.target, Some(it.version)),
+            Self::ScheduleVersionDestruction(it) => (&it.target, Some(it.version)),
+            Self::CancelVersionDestruction(it) => (&it.target, Some(it.version)),
+            Self::SetPrimary(it) => (&it.target, Some(it.version)),
+            Self::ImportMaterial(it) => (&it.target, Some(it.version)),
+            Self::StoreChain(it) => (&it.target, Some(it.version)),
+        };
+        (&target.namespace, &target.name, version)
     }
 }
 
@@ -100,6 +163,7 @@ pub struct CreateKey {
     pub rotation_period: Option<Span>,
     pub traits: Traits,
     pub deletion_protection: bool,
+    /// Of no account for a key whose material is imported.
     pub wrapped: Wrapped,
 }
 
@@ -111,10 +175,11 @@ pub struct UpdateKey {
 
 impl CreateKey {
     fn format(&self) -> u16 {
+        if self.purpose != Purpose::EncryptDecrypt || self.traits.number() > 3 {
+            return LIFE_FORMAT;
+        }
         let of_traits = if self.traits.protection == Protection::Hsm { 3 } else { 1 };
-        // What no keys are made of belongs to no format yet.
-        let of_algorithm = self.algorithm.material().map_or(u16::MAX, |kept| kept.since_format);
-        of_algorithm.max(of_traits).max(self.name.since_format())
+        self.algorithm.material().since_format.max(of_traits).max(self.name.since_format())
     }
 }
 
@@ -184,4 +249,69 @@ pub struct ScheduleVersionDestruction {
 pub struct CancelVersionDestruction {
     pub target: Target,
     pub version: Version,
+}
+
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct CreateKeyWith {
+    pub key: CreateKey,
+    pub life: LifePatch,
+}
+
+/// As `UpdateKey`, with what format 4 adds.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct AmendKey {
+    pub target: Target,
+    pub patch: KeyPatch,
+    pub life: LifePatch,
+}
+
+/// Of the key, or of one version. It is answered the one or the other.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct TakeStep {
+    pub target: Target,
+    pub version: Option<Version>,
+    pub step: Step,
+}
+
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct SetPrimary {
+    pub target: Target,
+    pub version: Version,
+}
+
+/// Makes a key of the cluster to which material for the target is sealed. It is answered that key.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct BeginImport {
+    pub target: Target,
+    pub import_key: CreateKey,
+}
+
+/// Gives material to a version that waits for it or has the same, or to the one after the latest.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct ImportMaterial {
+    pub target: Target,
+    /// It is used up.
+    pub import_key: KeyId,
+    pub version: Version,
+    pub wrapped: Wrapped,
+    pub imported: Imported,
+}
+
+/// A key out of its backup.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct RestoreKey {
+    pub key: Key,
+    pub usage: Usage,
+    /// All of them, in order.
+    pub versions: Vec<(KeyVersion, Usage)>,
+    /// Only the lineage can have made the backup, so it may add versions to a key that exists.
+    pub is_of_lineage: bool,
+}
+
+/// Certificates in DER, one after another.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct StoreChain {
+    pub target: Target,
+    pub version: Version,
+    pub chain: Vec<u8>,
 }

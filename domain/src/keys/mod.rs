@@ -1,19 +1,46 @@
 //! Keys and their versions.
 
+mod amend;
 mod apply;
+mod bring;
+mod chain;
 mod change;
+mod create;
+mod dates;
 mod destroy;
 mod given;
+mod import_key;
+mod life;
 pub(crate) mod place;
+mod progress;
+mod remains;
 mod renewal;
+mod settings;
 mod state;
+mod step;
+mod stored;
+mod take_step;
+mod target;
+mod touched;
 pub(crate) mod view;
+mod wear;
 mod write;
 
 pub use change::{
-    CancelKeyDestruction, CancelVersionDestruction, CreateKey, DisableKey, DisableVersion,
-    EnableKey, EnableVersion, KeyChange, KeyPatch, RotateKey, ScheduleKeyDestruction,
-    ScheduleVersionDestruction, Target, UpdateKey,
+    AmendKey, BeginImport, CancelKeyDestruction, CancelVersionDestruction, CreateKey,
+    CreateKeyWith, DisableKey, DisableVersion, EnableKey, EnableVersion, ImportMaterial, KeyChange,
+    KeyPatch, RestoreKey, RotateKey, ScheduleKeyDestruction, ScheduleVersionDestruction,
+    SetPrimary, StoreChain, TakeStep, Target, UpdateKey,
 };
-pub use renewal::{NextVersion, Progress};
-pub use state::{Key, KeyState, KeyVersion, Rotation, Traits, VersionState, Wrapped};
+#[cfg(test)]
+pub(crate) use life::Sweep;
+pub use life::{
+    Compromise, Edit, Imported, LIFE_FORMAT, Life, LifePatch, Limits, Phase, Retirement, Transition,
+};
+pub use progress::Progress;
+pub use remains::{Deletion, Remains};
+pub use renewal::NextVersion;
+pub use settings::{KeySettings, KeySettingsPatch};
+pub use state::{Key, KeyState, KeyVersion, Rotation, Traits, Wrapped};
+pub use step::Step;
+pub use touched::Touched;

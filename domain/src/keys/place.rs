@@ -29,7 +29,30 @@ pub(crate) fn versions(id: KeyId) -> Vec<u8> {
     key_of(tables::VERSION, &[&id.0])
 }
 
-/// Stands for the key itself in a queue of versions.
+pub(crate) fn transitions(id: KeyId) -> Vec<u8> {
+    key_of(tables::TRANSITIONS, &[&id.0])
+}
+pub(crate) fn published(id: KeyId) -> Vec<u8> {
+    key_of(tables::PUBLISHED, &[&id.0])
+}
+/// The number of a part follows.
+pub(crate) fn chain(id: KeyId, version: Version) -> Vec<u8> {
+    key_of(tables::CHAIN, &[&id.0, &version.0.to_be_bytes()])
+}
+pub(crate) fn key_settings() -> Vec<u8> {
+    vec![tables::KEY_SETTINGS]
+}
+pub(crate) fn sweep() -> Vec<u8> {
+    vec![tables::SWEEP]
+}
+pub(crate) fn left_out(id: KeyId) -> Vec<u8> {
+    key_of(tables::LEFT_OUT, &[&id.0])
+}
+pub(crate) fn deletion() -> Vec<u8> {
+    vec![tables::DELETION]
+}
+
+/// Stands for the key itself among its versions.
 pub(crate) const WHOLE: Version = Version(0);
 
 /// What a due record is about: each has a queue of its own.
@@ -38,6 +61,9 @@ pub(crate) enum Due {
     DestroyKey = 1,
     DestroyVersion = 2,
     Rotate = 3,
+    Date = 4,
+    Retire = 5,
+    Material = 6,
 }
 
 pub(crate) fn due(kind: Due, at: Time, id: KeyId, version: Version) -> Vec<u8> {

@@ -2,39 +2,14 @@
 //! lost.
 
 use serde::{Deserialize, Serialize};
-use terms::{Epoch, KeyId, Time, Version};
+use terms::{Epoch, KeyId, Version};
 
-use super::state::{KeyState, Wrapped};
-use super::view;
-use crate::machine::{Applying, Records, Reject, Stop};
+use super::progress::Progress;
+use super::state::{Key, Wrapped};
+use super::{place as at, view};
+use crate::machine::{Applying, Broken, Records, Reject, Stop};
 
-/// Every primary version made before is rotated, in the order of the keys' ids.
-#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
-pub struct Progress {
-    /// Keys there were.
-    pub keys: u64,
-    /// Of these, how many were looked at.
-    pub passed: u64,
-    /// The last of them.
-    pub upto: Option<KeyId>,
-    pub finished_at: Option<Time>,
-}
-
-impl Progress {
-    /// `None` says that there are no more. What was passed before counts once.
-    pub(crate) fn advance(&mut self, upto: Option<KeyId>, passed: u64, now: Time) {
-        match upto {
-            Some(upto) if self.upto.is_none_or(|before| before < upto) => {
-                self.upto = Some(upto);
-                self.passed = self.passed.saturating_add(passed);
-            }
-            Some(_) => {}
-            None => self.finished_at = Some(now),
-        }
-    }
-}
-
-/// The next version of a key, if `from` is still its primary one.
+/// The next version of a key, if `from` is still its latest one.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct NextVersion {
     pub key: KeyId,
@@ -43,7 +18,7 @@ pub struct NextVersion {
 }
 
 impl<R: Records> Applying<'_, R> {
-    /// Gives keys their next versions, where `from` is still the primary one.
+    /// Gives keys their next versions, where `from` is still the latest one.
     pub(crate) fn take_next_versions(
         &mut self,
         active: Epoch,
@@ -54,9 +29,33 @@ impl<R: Records> Applying<'_, R> {
                 return Err(Reject::StaleEpoch { active }.into());
             }
             let Some(key) = view::key_by_id(&self.draft, *key)? else { continue };
-            let alive = matches!(key.state, KeyState::Enabled | KeyState::Disabled);
-            if alive && key.primary == *from {
+            if key.may_protect_again() && key.latest() == *from {
                 self.take_next_version(key, wrapped)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Writes down which of the `passed` keys after `progress` needed a version that only their owners may give.
+    pub(crate) fn note_left_out(
+        &mut self,
+        progress: &Progress,
+        (upto, passed): (Option<KeyId>, u64),
+        needs_version: impl Fn(&Self, &Key) -> Result<bool, Broken>,
+    ) -> Result<(), Stop> {
+        if !self.knows_life()? {
+            return Ok(());
+        }
+        // Keys that were made since the leader looked can make it more than one page.
+        let (mut after, page) = (progress.upto, usize::try_from(passed).unwrap_or(1).max(1));
+        while after < upto {
+            let keys = view::keys_by_id(&self.draft, after, page)?;
+            after = keys.last().map_or(upto, |key| Some(key.id));
+            for key in keys.iter().filter(|key| Some(key.id) <= upto) {
+                let waits = key.is_rotated_by_its_owner() && key.may_protect_again();
+                if waits && needs_version(self, key)? {
+                    self.draft.put(at::left_out(key.id), &key.latest());
+                }
             }
         }
         Ok(())

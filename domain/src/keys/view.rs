@@ -1,9 +1,13 @@
 //! Questions about keys, asked of one view.
 
-use terms::{KeyId, Namespace, Time, Version};
+use terms::limits::{CHAIN_MAX, CHAIN_PART_BYTES, PUBLISHED_KEYS_MAX};
+use terms::{KeyId, Namespace, Revision, Time, Version};
 
+use super::life::{LIFE_FORMAT, Sweep, Transition};
 use super::place::{self as at, Due};
-use super::state::{Key, KeyVersion};
+use super::remains::Deletion;
+use super::settings::KeySettings;
+use super::state::{Key, KeyState, KeyVersion};
 use crate::machine::records::{parse, read};
 use crate::machine::{Broken, Records, tables};
 
@@ -31,6 +35,17 @@ pub fn keys(
         .iter()
         .map(|(record, bytes)| parse(record, bytes))
         .collect()
+}
+
+/// Keys of all namespaces in the order of their records, from the one after `after`.
+pub fn all_keys(
+    records: &impl Records,
+    after: Option<&Key>,
+    limit: usize,
+) -> Result<Vec<Key>, Broken> {
+    let after = after.map(|key| at::key(&key.namespace, &key.name));
+    let found = records.scan(&at::all_keys(), after.as_deref(), limit)?;
+    found.iter().map(|(record, bytes)| parse(record, bytes)).collect()
 }
 
 /// Keys in the order of their ids, from the one after `after`.
@@ -82,6 +97,79 @@ pub fn versions(
         .collect()
 }
 
+/// The last changes of state, the oldest first. The creation has no record until another follows it.
+pub fn transitions(records: &impl Records, key: &Key) -> Result<Vec<Transition>, Broken> {
+    let created = |by| {
+        let (state, at) = (key.state.word(), key.created_at);
+        Transition { version: None, state, at, by, revision: Revision(0) }
+    };
+    let stored = read(records, &at::transitions(key.id))?;
+    Ok(stored.unwrap_or_else(|| key.life.owner.clone().map(created).into_iter().collect()))
+}
+
+pub fn key_settings(records: &impl Records) -> Result<KeySettings, Broken> {
+    Ok(read(records, &at::key_settings())?.unwrap_or_default())
+}
+
+/// The keys of the JWKS.
+pub fn published(records: &impl Records) -> Result<Vec<Key>, Broken> {
+    let found = records.scan(&[tables::PUBLISHED], None, PUBLISHED_KEYS_MAX)?;
+    let key = |record: &[u8]| key_by_id(records, at::parse_key_name(record)?);
+    found.iter().filter_map(|(record, _)| key(record).transpose()).collect()
+}
+
+/// Keys that a restore or a lost HSM left to their owners to rotate.
+pub fn left_out(records: &impl Records, limit: usize) -> Result<Vec<Key>, Broken> {
+    let found = records.scan(&[tables::LEFT_OUT], None, limit)?;
+    let key = |record: &[u8]| key_by_id(records, at::parse_key_name(record)?);
+    found.iter().filter_map(|(record, _)| key(record).transpose()).collect()
+}
+
+pub fn last_deletion(records: &impl Records) -> Result<Option<Deletion>, Broken> {
+    read(records, &at::deletion())
+}
+
+/// The first version after `after` that has certificates, and those in DER.
+pub fn next_chain(
+    records: &impl Records,
+    id: KeyId,
+    after: Version,
+) -> Result<Option<(Version, Vec<u8>)>, Broken> {
+    let (all, behind) = (tables::key_of(tables::CHAIN, &[&id.0]), at::chain(id, after));
+    let behind = [behind, vec![u8::MAX]].concat();
+    let parts = records.scan(&all, Some(&behind), CHAIN_MAX / CHAIN_PART_BYTES)?;
+    let Some((_, first)) = parts.first().and_then(|(record, _)| record.split_last()) else {
+        return Ok(None);
+    };
+    let mut chain = Vec::new();
+    for (record, part) in parts.iter().filter(|(record, _)| record.starts_with(first)) {
+        chain.extend(parse::<Vec<u8>>(record, part)?);
+    }
+    Ok(Some((tables::version_of(first, 1)?.1, chain)))
+}
+
+/// An import key that is for this target, and neither used nor expired.
+pub fn import_key(
+    records: &impl Records,
+    target: KeyId,
+    id: KeyId,
+    now: Time,
+) -> Result<Option<Key>, Broken> {
+    let found = key(records, &Namespace::system(), &Key::import_key_name(target, id))?;
+    Ok(found.map(|key| key.at(now)).filter(|key| key.state == KeyState::Enabled))
+}
+
+/// Whether a tick at `now` would do something to keys, besides destroying.
+pub fn has_dates_due(records: &impl Records, now: Time) -> Result<bool, Broken> {
+    for kind in [Due::Date, Due::Retire, Due::Material] {
+        if !due(records, kind, now, 1)?.is_empty() {
+            return Ok(true);
+        }
+    }
+    let knows_life = crate::view::cluster(records)?.is_some_and(|it| it.format >= LIFE_FORMAT);
+    Ok(knows_life && read(records, &at::sweep())? != Some(Sweep::Done))
+}
+
 /// Keys whose rotation is due at `now`.
 pub fn rotations_due(
     records: &impl Records,
@@ -103,7 +191,7 @@ pub fn destructions_due(
     Ok(keys.chain(versions).take(limit).collect())
 }
 
-fn due(
+pub(super) fn due(
     records: &impl Records,
     kind: Due,
     now: Time,

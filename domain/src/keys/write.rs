@@ -1,30 +1,57 @@
-//! How keys and versions are written back, with the queues and counts that follow them.
+//! How keys and versions are written back, with the queues, counts and transitions that follow them.
 
-use terms::{KeyId, Time, Version};
+use terms::limits::PUBLISHED_KEYS_MAX;
+use terms::{KeyId, Namespace, Operation, Span, State, Time, Version};
 
-use super::change::Target;
+use super::life::{LIFE_FORMAT, Phase, Transition};
 use super::place::{self as at, Due, WHOLE};
-use super::state::{Key, KeyState, KeyVersion, VersionState, Wrapped};
+use super::remains::Deletion;
+use super::state::{Key, KeyVersion, Wrapped};
+use super::view;
 use crate::kek::{Counting, Wraps};
 use crate::machine::records::read;
-use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop, tables};
+
+const TRANSITIONS_MAX: usize = 16;
 
 impl<R: Records> Applying<'_, R> {
+    pub(super) fn knows_life(&self) -> Result<bool, Stop> {
+        Ok(self.cluster()?.format >= LIFE_FORMAT)
+    }
+
     /// A key's new primary version.
     pub(crate) fn take_next_version(
         &mut self,
-        mut key: Key,
+        key: Key,
         wrapped: &Wrapped,
     ) -> Result<Receipt, Stop> {
-        key.primary = key.primary.next();
-        self.add_version(key.id, key.primary, wrapped)?;
-        if let Some(rotation) = &mut key.rotation {
-            rotation.next_at = self.now.plus(rotation.period);
+        let next = key.latest().next();
+        self.take_version(
+            key,
+            KeyVersion::new(next, Some(wrapped.clone()), self.now, self.revision),
+        )
+    }
+
+    pub(super) fn take_version(&mut self, mut key: Key, next: KeyVersion) -> Result<Receipt, Stop> {
+        if key.primary != key.latest() {
+            key.life.retirement.not_before = self.now;
         }
+        key.life.latest = self.knows_life()?.then_some(next.version);
+        key.make_primary(next.version);
+        self.add_version(key.id, next)?;
+        key.schedule_rotation(self.now);
         self.changed(key)
     }
 
-    pub(super) fn add_version(
+    pub(super) fn add_version(&mut self, id: KeyId, new: KeyVersion) -> Result<(), Stop> {
+        if let Some(wrapped) = &new.wrapped {
+            self.take_material(id, new.version, wrapped)?;
+        }
+        self.put_version(id, None, &KeyVersion { revision: self.revision, ..new });
+        Ok(())
+    }
+
+    pub(super) fn take_material(
         &mut self,
         id: KeyId,
         version: Version,
@@ -35,101 +62,211 @@ impl<R: Records> Applying<'_, R> {
             return Err(Reject::StaleEpoch { active }.into());
         }
         self.count_under(active, id, version, Counting::Comes)?;
-        self.count_wraps(active, Wraps { all: 1, moved: 0 })?;
-        let held = KeyVersion {
-            version,
-            created_at: self.now,
-            state: VersionState::Enabled(wrapped.clone()),
-            revision: self.revision,
-        };
-        self.draft.put(at::version(id, version), &held);
+        self.count_wraps(active, Wraps { all: 1, moved: 0 })
+    }
+
+    pub(super) fn delete_material(&mut self, id: KeyId, held: &mut KeyVersion) -> Result<(), Stop> {
+        if let Some(wrapped) = held.wrapped.take() {
+            self.count_under(wrapped.epoch, id, held.version, Counting::Leaves)?;
+            self.unmark_exposed(id, held.version)?;
+            if self.knows_life()? {
+                self.draft.put(at::deletion(), &Deletion { at: self.now, revision: self.revision });
+            }
+        }
         Ok(())
     }
 
-    pub(super) fn alter_version(
+    /// The key that another record tells of.
+    pub(super) fn key_of(&self, id: KeyId) -> Result<Key, Broken> {
+        view::key_by_id(&self.draft, id)?.ok_or_else(|| Broken(format!("the key {id} is missing")))
+    }
+
+    pub(super) fn version_of(&self, key: &Key, version: Version) -> Result<KeyVersion, Stop> {
+        let missing = || Reject::NotFound(format!("version {version} of the key {}", key.name));
+        Ok(view::version(&self.draft, key.id, version)?.ok_or_else(missing)?)
+    }
+
+    /// Its key has to be written too, so that the revision of that moves.
+    pub(crate) fn version_changed(
         &mut self,
-        target: &Target,
-        version: Version,
-        alter: impl FnOnce(VersionState) -> Result<VersionState, Reject>,
-    ) -> Result<Receipt, Stop> {
-        let mut key = self.living(target)?;
-        let record = at::version(key.id, version);
-        let Some(held) = read::<KeyVersion>(&self.draft, &record)? else {
-            let what = format!("version {version} of the key {}", key.name);
-            return Err(Reject::NotFound(what).into());
-        };
-        let state = alter(held.state.clone())?;
-        let id = key.id;
-        if state == held.state {
-            return Ok(Receipt::Version { key: id, version: Box::new(held.without_bytes()) });
+        key: &Key,
+        held: KeyVersion,
+    ) -> Result<KeyVersion, Stop> {
+        let before = self.version_of(key, held.version)?;
+        let held = KeyVersion { revision: self.revision, ..held };
+        self.put_version(key.id, Some(&before), &held);
+        // With the key all its versions end, which would push out all else.
+        if before.state.word() != held.state.word() && key.state.destroyed_at().is_none() {
+            self.note_transition(key, Some(held.version), held.state.word())?;
         }
-        let held = KeyVersion { state, revision: self.revision, ..held };
-        self.draft.put(record, &held);
-        key.updated_at = self.now;
-        key.revision = self.revision;
-        self.draft.put(at::key(&key.namespace, &key.name), &key);
-        Ok(Receipt::Version { key: id, version: Box::new(held.without_bytes()) })
+        Ok(held)
     }
 
-    /// The same, if it is to stay: its destruction is neither scheduled nor done.
-    pub(super) fn living(&self, target: &Target) -> Result<Key, Stop> {
-        let key = self.target(target)?;
-        match key.state {
-            KeyState::Enabled | KeyState::Disabled => Ok(key),
-            KeyState::DestructionScheduled { .. } | KeyState::Destroyed { .. } => {
-                Err(Reject::WrongKeyState { state: key.state }.into())
+    fn put_version(&mut self, id: KeyId, before: Option<&KeyVersion>, held: &KeyVersion) {
+        let queues: [(Due, When<KeyVersion>); 2] = [
+            (Due::DestroyVersion, |held| held.state.destroy_at()),
+            (Due::Material, KeyVersion::material_expires_at),
+        ];
+        for (kind, when) in queues {
+            self.requeue(kind, (id, held.version), before.and_then(when), when(held));
+        }
+        self.draft.put(at::version(id, held.version), held);
+    }
+
+    pub(crate) fn changed(&mut self, key: Key) -> Result<Receipt, Stop> {
+        Ok(Receipt::Key(Box::new(self.revised(key)?)))
+    }
+
+    pub(super) fn revised(&mut self, mut key: Key) -> Result<Key, Stop> {
+        (key.updated_at, key.revision) = (self.now, self.revision);
+        key.life.retirement.next_at = self.next_retirement(&key)?;
+        self.put_key(&key)?;
+        Ok(key)
+    }
+
+    pub(super) fn next_retirement(&self, key: &Key) -> Result<Option<Time>, Stop> {
+        let retirement = key.life.retirement;
+        let successor = Version(retirement.passed.saturating_add(2));
+        match retirement.after {
+            Some(after)
+                if successor <= key.primary && key.state.word().allows(Operation::Maintain) =>
+            {
+                let replaced_at = self.version_of(key, successor)?.created_at;
+                Ok(Some(replaced_at.max(retirement.not_before).plus(after)))
             }
+            Some(_) | None => Ok(None),
         }
     }
 
-    pub(super) fn target(&self, target: &Target) -> Result<Key, Stop> {
-        let key = read::<Key>(&self.draft, &at::key(&target.namespace, &target.name))?
-            .ok_or_else(|| Reject::NotFound(format!("the key {}", target.name)))?;
-        match target.revision {
-            Some(revision) if revision != key.revision => {
-                Err(Reject::RevisionMismatch { current: key.revision }.into())
-            }
-            Some(_) | None => Ok(key),
-        }
-    }
-
-    pub(crate) fn changed(&mut self, mut key: Key) -> Result<Receipt, Stop> {
-        key.updated_at = self.now;
-        key.revision = self.revision;
+    /// Without a new revision.
+    pub(super) fn put_key(&mut self, key: &Key) -> Result<(), Stop> {
         let record = at::key(&key.namespace, &key.name);
-        let before = read::<Key>(&self.draft, &record)?.and_then(|key| rotates_at(&key));
-        let after = rotates_at(&key);
+        let before = read::<Key>(&self.draft, &record)?;
+        let queues: [(Due, When<Key>); 4] = [
+            (Due::DestroyKey, |key| key.state.destroy_at()),
+            (Due::Rotate, Key::rotates_at),
+            (Due::Date, Key::next_date),
+            (Due::Retire, |key| key.life.retirement.next_at),
+        ];
+        for (kind, when) in queues {
+            self.requeue(kind, (key.id, WHOLE), before.as_ref().and_then(when), when(key));
+        }
+        match (before.as_ref().is_some_and(Key::is_published), key.is_published()) {
+            (false, true) => self.publish(key.id)?,
+            (true, false) => self.draft.remove(at::published(key.id)),
+            (false, false) | (true, true) => {}
+        }
+        if let Some(before) = before.filter(|before| before.state.word() != key.state.word()) {
+            self.note_transition(&before, None, key.state.word())?;
+        }
+        if key.is_rotated_by_its_owner() {
+            self.review_left_out(key)?;
+        }
+        self.draft.put(record, key);
+        Ok(())
+    }
+
+    /// A key leaves that list with a newer primary version, or when it will never protect again.
+    fn review_left_out(&mut self, key: &Key) -> Result<(), Stop> {
+        let record = at::left_out(key.id);
+        let has_ended = key.state.destroyed_at().is_some()
+            || !matches!(key.life.phase, Phase::PreActive | Phase::Active);
+        if read(&self.draft, &record)?.is_some_and(|latest| has_ended || key.primary > latest) {
+            self.draft.remove(record);
+        }
+        Ok(())
+    }
+
+    fn publish(&mut self, id: KeyId) -> Result<(), Stop> {
+        if self.draft.scan(&[tables::PUBLISHED], None, PUBLISHED_KEYS_MAX)?.len()
+            == PUBLISHED_KEYS_MAX
+        {
+            let why = format!("at most {PUBLISHED_KEYS_MAX} keys may have the label jwks=true");
+            return Err(Reject::Invalid(why).into());
+        }
+        self.draft.put(at::published(id), &());
+        Ok(())
+    }
+
+    fn requeue(
+        &mut self,
+        kind: Due,
+        (id, version): (KeyId, Version),
+        before: Option<Time>,
+        after: Option<Time>,
+    ) {
         if before != after {
-            let queued = |next_at| at::due(Due::Rotate, next_at, key.id, WHOLE);
-            if let Some(next_at) = before {
-                self.draft.remove(queued(next_at));
+            if let Some(time) = before {
+                self.draft.remove(at::due(kind, time, id, version));
             }
-            if let Some(next_at) = after {
-                self.draft.put(queued(next_at), &());
+            if let Some(time) = after {
+                self.draft.put(at::due(kind, time, id, version), &());
             }
         }
-        self.draft.put(record, &key);
-        Ok(Receipt::Key(Box::new(key)))
+    }
+
+    /// `key` is as it was before.
+    fn note_transition(
+        &mut self,
+        key: &Key,
+        version: Option<Version>,
+        state: State,
+    ) -> Result<(), Stop> {
+        if key.namespace != Namespace::system() && self.knows_life()? {
+            let mut all = view::transitions(&self.draft, key)?;
+            let (by, revision) = (self.by.clone(), self.revision);
+            all.push(Transition { version, state, at: self.now, by, revision });
+            let kept = &all[all.len().saturating_sub(TRANSITIONS_MAX)..];
+            self.draft.put(at::transitions(key.id), &kept);
+        }
+        Ok(())
     }
 }
 
-/// When a key stands in the queue of rotations. Only an enabled key does: one that can not be
-/// rotated would be found due for ever, ahead of those that can.
-fn rotates_at(key: &Key) -> Option<Time> {
-    match key.state {
-        KeyState::Enabled => key.rotation.map(|rotation| rotation.next_at),
-        KeyState::Disabled | KeyState::DestructionScheduled { .. } | KeyState::Destroyed { .. } => {
-            None
+impl Key {
+    /// Sets the next rotation. Jitter only shortens a period, by a time that follows from the random id.
+    pub(super) fn schedule_rotation(&mut self, since: Time) {
+        let turn = u128::from(self.latest().0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        let drawn = u128::from_be_bytes(self.id.0) ^ turn;
+        let early = self.life.jitter.map_or(0, |jitter| drawn % (u128::from(jitter.0) + 1));
+        let early = u64::try_from(early).expect("it is at most the jitter");
+        if let Some(rotation) = &mut self.rotation {
+            rotation.next_at = since.plus(Span(rotation.period.0.saturating_sub(early)));
         }
+    }
+
+    /// Of a version that has material, and is not worn.
+    pub(super) fn make_primary(&mut self, version: Version) {
+        self.primary = version;
+        (self.life.is_worn, self.life.awaits_import) = (false, false);
+        self.life.retirement.passed = self.life.retirement.passed.min(version.0 - 1);
+        self.standing().settle();
     }
 }
 
-pub(super) fn destruction_scheduled(version: Version) -> Reject {
-    Reject::WrongState(format!(
-        "the destruction of version {version} is scheduled: cancel it first"
-    ))
+/// When something stands in a queue.
+type When<T> = fn(&T) -> Option<Time>;
+
+pub(super) fn allowed(key: &Key, operation: Operation) -> Result<(), Reject> {
+    let state = key.state.word();
+    if state.allows(operation) {
+        return Ok(());
+    }
+    let refusal = Reject::WrongKeyState { state: key.state };
+    Err(nothing_to_cancel("the key", state, operation).unwrap_or(refusal))
 }
 
-pub(super) fn destroyed(version: Version) -> Reject {
-    Reject::WrongState(format!("version {version} is destroyed, which is final"))
+pub(super) fn version_allowed(held: &KeyVersion, operation: Operation) -> Result<(), Reject> {
+    let (state, what) = (held.state.word(), format!("version {}", held.version));
+    if state.allows(operation) {
+        return Ok(());
+    }
+    let refusal = Reject::WrongState(state.refusal(&what));
+    Err(nothing_to_cancel(&what, state, operation).unwrap_or(refusal))
+}
+
+fn nothing_to_cancel(what: &str, state: State, operation: Operation) -> Option<Reject> {
+    (operation == Operation::CancelDestruction && state != State::Destroyed).then(|| {
+        Reject::WrongState(format!("there is no destruction to cancel: {what} is {state}"))
+    })
 }

@@ -49,7 +49,8 @@ pub fn apply(
     let now = read::<Time>(records, &at::clock())?.unwrap_or_default();
     let begin = |now| {
         let (operation, head) = (command.operation, read(records, &at::audit_head())?);
-        Ok(Applying { term, operation, head, ..Applying::new(records, Revision(index), now) })
+        let by = command.by.clone();
+        Ok(Applying { term, operation, by, head, ..Applying::new(records, Revision(index), now) })
     };
     let mut applying = begin(now)?;
     let outcome = match applying.run(command) {

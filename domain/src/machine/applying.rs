@@ -3,6 +3,7 @@
 use terms::{OperationId, Revision, Time};
 
 use super::draft::Draft;
+use super::principal::Principal;
 use super::records::{Broken, Records, read};
 use super::reject::Reject;
 use crate::at;
@@ -36,6 +37,7 @@ pub(crate) struct Applying<'a, R> {
     pub(crate) now: Time,
     pub(crate) term: u64,
     pub(crate) operation: OperationId,
+    pub(crate) by: Principal,
     /// Without it no leaf is written.
     pub(crate) head: Option<AuditHead>,
     pub(crate) leaves: Vec<Vec<u8>>,
@@ -44,7 +46,8 @@ pub(crate) struct Applying<'a, R> {
 impl<'a, R: Records> Applying<'a, R> {
     pub(crate) fn new(records: &'a R, revision: Revision, now: Time) -> Self {
         let (draft, operation) = (Draft::new(records), OperationId([0; 16]));
-        Self { draft, revision, now, term: 0, operation, head: None, leaves: Vec::new() }
+        let by = Principal::Cluster;
+        Self { draft, revision, now, term: 0, operation, by, head: None, leaves: Vec::new() }
     }
 
     pub(crate) fn audit_head(&self) -> Result<&AuditHead, Reject> {

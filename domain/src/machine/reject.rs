@@ -48,11 +48,20 @@ pub enum Reject {
     Revoked,
     #[error("that needs format {needed} of the state, which is at format {current}")]
     NeedsFormat { needed: u16, current: u16 },
+    #[error("the material is not that of the key, or its import key is used up")]
+    OtherMaterial,
+    #[error("{0}")]
+    UnsupportedForKey(String),
 }
 
 impl Reject {
     pub fn no_audit_log() -> Self {
         Self::NotFound("the audit log, which begins with format 4,".into())
+    }
+
+    pub fn not_rotated() -> Self {
+        let why = "the cluster makes no material for an imported key: import with `new_version`";
+        Self::UnsupportedForKey(why.into())
     }
 
     /// The outcome in its leaf. What lost a race is made anew by its proposer.
@@ -86,6 +95,8 @@ impl Reject {
             Self::TooManyIdempotencyKeys => "rate_limited",
             Self::JoinRefused => "forbidden",
             Self::Revoked => "unauthenticated",
+            Self::OtherMaterial => "cryptographic_failure",
+            Self::UnsupportedForKey(_) => "unsupported_for_key",
         }
     }
 }

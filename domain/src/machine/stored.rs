@@ -119,4 +119,13 @@ stored! {
     Sink::SinkChange::MoveSinks,
     Witness::WitnessChange::SetWitnesses,
     Witness::WitnessChange::KeepCosignature,
+    Key::KeyChange::CreateKeyWith,
+    Key::KeyChange::AmendKey,
+    Key::KeyChange::TakeStep,
+    Key::KeyChange::SetPrimary,
+    Key::KeyChange::BeginImport,
+    Key::KeyChange::ImportMaterial,
+    Key::KeyChange::RestoreKey,
+    Key::KeyChange::StoreChain,
+    Cluster::ClusterChange::PatchKeySettings,
 }

@@ -54,6 +54,7 @@ impl Change {
                     Some(format!("{:?}, {:?}", it.settings, it.kek))
                 }
                 ClusterChange::PatchAuditSettings(it) => Some(format!("{it:?}")),
+                ClusterChange::PatchKeySettings(it) => Some(format!("{it:?}")),
                 ClusterChange::SwitchFormat(it) => Some(it.to.to_string()),
                 ClusterChange::Initialise(_) | ClusterChange::Tick(_) => None,
             },
@@ -76,19 +77,9 @@ impl Change {
 }
 
 fn key(change: &KeyChange) -> String {
-    let version = |target: &crate::Target, version| format!("{} v{version}", target.name);
-    match change {
-        KeyChange::CreateKey(it) => it.name.to_string(),
-        KeyChange::UpdateKey(it) => it.target.name.to_string(),
-        KeyChange::RotateKey(it) => it.target.name.to_string(),
-        KeyChange::EnableKey(it) => it.target.name.to_string(),
-        KeyChange::DisableKey(it) => it.target.name.to_string(),
-        KeyChange::ScheduleKeyDestruction(it) => it.target.name.to_string(),
-        KeyChange::CancelKeyDestruction(it) => it.target.name.to_string(),
-        KeyChange::EnableVersion(it) => version(&it.target, it.version),
-        KeyChange::DisableVersion(it) => version(&it.target, it.version),
-        KeyChange::ScheduleVersionDestruction(it) => version(&it.target, it.version),
-        KeyChange::CancelVersionDestruction(it) => version(&it.target, it.version),
+    match change.about() {
+        (_, name, Some(version)) => format!("{name} v{version}"),
+        (_, name, None) => name.to_string(),
     }
 }
 

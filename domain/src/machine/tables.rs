@@ -56,6 +56,13 @@ pub(crate) const USAGE: u8 = 46;
 pub(crate) const SINK: u8 = 47;
 pub(crate) const WITNESS: u8 = 48;
 pub(crate) const WITNESSED: u8 = 49;
+pub(crate) const TRANSITIONS: u8 = 50;
+pub(crate) const PUBLISHED: u8 = 51;
+pub(crate) const CHAIN: u8 = 52;
+pub(crate) const KEY_SETTINGS: u8 = 53;
+pub(crate) const SWEEP: u8 = 54;
+pub(crate) const LEFT_OUT: u8 = 55;
+pub(crate) const DELETION: u8 = 56;
 
 /// The key of a record: its table, then parts of fixed length, or text that ends it.
 pub(crate) fn key_of(table: u8, parts: &[&[u8]]) -> Vec<u8> {

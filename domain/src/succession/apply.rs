@@ -12,7 +12,7 @@ use crate::access::{self, Founding};
 use crate::cluster::{self, Cluster};
 use crate::joins;
 use crate::kek::{self, EpochState};
-use crate::keys::{NextVersion, Progress};
+use crate::keys::{self, NextVersion, Progress};
 use crate::machine::records::read;
 use crate::machine::{Applying, Changes, Receipt, Records, Reject, Stop, tables};
 use crate::members::Member;
@@ -185,6 +185,11 @@ impl<R: Records> Applying<'_, R> {
             return Err(Reject::WrongState(why).into());
         }
         self.take_next_versions(active, items)?;
+        let since = succession.at;
+        self.note_left_out(&succession.rotation, (upto, passed), |applying, key| {
+            let primary = keys::view::version(&applying.draft, key.id, key.primary)?;
+            Ok(primary.is_some_and(|primary| primary.created_at <= since))
+        })?;
         succession.rotation.advance(upto, passed, self.now);
         self.draft.put(record, &succession);
         Ok(Receipt::Done)

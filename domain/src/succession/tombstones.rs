@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use terms::{KeyId, Version};
+use terms::{KeyId, Time, Version};
 
 use super::pages::pages;
 use super::state::{Forbidden, Plan, Tombstone, Tombstones};
 use crate::keys::place::{self as at, Due, WHOLE};
-use crate::keys::{Key, KeyState, KeyVersion, VersionState, view};
+use crate::keys::{Key, KeyState, KeyVersion, view};
 use crate::machine::{Applying, Records, Stop};
 
 impl<R: Records> Applying<'_, R> {
@@ -40,35 +40,11 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn bury_key(&mut self, mut key: Key, as_of: Forbidden, current: bool) -> Result<(), Stop> {
-        let state = match (key.state, as_of) {
-            (KeyState::Destroyed { .. }, _) => return Ok(()),
-            (was, Forbidden::Destroyed) => {
-                self.unqueue(was, key.id);
-                return self.destroy_key(key.id);
-            }
-            (KeyState::DestructionScheduled { .. } | KeyState::Disabled, _) if !current => {
-                return Ok(());
-            }
-            (_, Forbidden::DestructionScheduled { at }) if current => {
-                KeyState::DestructionScheduled { at }
-            }
-            (_, Forbidden::DestructionScheduled { .. } | Forbidden::Disabled) => KeyState::Disabled,
-        };
-        if state == key.state {
-            return Ok(());
-        }
-        self.unqueue(key.state, key.id);
-        if let KeyState::DestructionScheduled { at } = state {
-            self.draft.put(at::due(Due::DestroyKey, at, key.id, WHOLE), &());
-        }
-        key.state = state;
-        self.changed(key).map(drop)
-    }
-
-    fn unqueue(&mut self, state: KeyState, id: KeyId) {
-        if let KeyState::DestructionScheduled { at } = state {
-            self.draft.remove(at::due(Due::DestroyKey, at, id, WHOLE));
+    fn bury_key(&mut self, key: Key, as_of: Forbidden, current: bool) -> Result<(), Stop> {
+        match buried(key.state, as_of, current) {
+            None => Ok(()),
+            Some(_) if as_of == Forbidden::Destroyed => self.destroy_key(key.id),
+            Some(state) => self.changed(Key { state, ..key }).map(drop),
         }
     }
 
@@ -79,39 +55,11 @@ impl<R: Records> Applying<'_, R> {
         as_of: Forbidden,
         current: bool,
     ) -> Result<(), Stop> {
-        let scheduled = match held.state {
-            VersionState::DestructionScheduled { at, .. } => Some(at),
-            VersionState::Enabled(_) | VersionState::Disabled(_) => None,
-            VersionState::Destroyed { .. } => return Ok(()),
-        };
-        if as_of == Forbidden::Destroyed {
-            self.destroy_version(key.id, held.version)?;
-            return self.changed(key).map(drop);
+        match buried(held.state, as_of, current) {
+            None => return Ok(()),
+            Some(_) if as_of == Forbidden::Destroyed => self.destroy_version(&key, held.version)?,
+            Some(state) => drop(self.version_changed(&key, KeyVersion { state, ..held.clone() })?),
         }
-        let enabled = matches!(held.state, VersionState::Enabled(_));
-        if !current && !enabled {
-            return Ok(());
-        }
-        let Some(wrapped) = held.state.wrapped().cloned() else { return Ok(()) };
-        let state = match as_of {
-            Forbidden::DestructionScheduled { at } if current => {
-                VersionState::DestructionScheduled { wrapped, at }
-            }
-            Forbidden::Disabled | Forbidden::DestructionScheduled { .. } | Forbidden::Destroyed => {
-                VersionState::Disabled(wrapped)
-            }
-        };
-        if state == held.state {
-            return Ok(());
-        }
-        if let Some(at) = scheduled {
-            self.draft.remove(at::due(Due::DestroyVersion, at, key.id, held.version));
-        }
-        if let VersionState::DestructionScheduled { at, .. } = state {
-            self.draft.put(at::due(Due::DestroyVersion, at, key.id, held.version), &());
-        }
-        let record = at::version(key.id, held.version);
-        self.draft.put(record, &KeyVersion { state, revision: self.revision, ..held.clone() });
         self.changed(key).map(drop)
     }
 
@@ -140,4 +88,16 @@ impl<R: Records> Applying<'_, R> {
         }
         Ok(())
     }
+}
+
+/// The state that a tombstone makes of this one, if it is another.
+fn buried(state: KeyState, as_of: Forbidden, current: bool) -> Option<KeyState> {
+    let next = match as_of {
+        _ if state.destroyed_at().is_some() => state,
+        Forbidden::Destroyed => KeyState::Destroyed { at: Time::default() },
+        _ if !current && state.destroy_at().is_some() => state,
+        Forbidden::DestructionScheduled { at } if current => KeyState::DestructionScheduled { at },
+        Forbidden::DestructionScheduled { .. } | Forbidden::Disabled => KeyState::Disabled,
+    };
+    (next != state).then_some(next)
 }

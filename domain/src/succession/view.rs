@@ -3,7 +3,7 @@
 use terms::{KeyName, Namespace};
 
 use super::state::{Forbidden, Succession, Tombstone};
-use crate::keys::{self, Key, KeyState, VersionState};
+use crate::keys::{self, Key, KeyState};
 use crate::machine::records::{parse, table};
 use crate::machine::{Broken, Records, tables};
 
@@ -27,25 +27,14 @@ pub fn tombstones(
     let (mut tombstones, mut last) = (Vec::new(), None);
     for (record, bytes) in &found {
         let key: Key = parse(record, bytes)?;
-        let forbidden = match key.state {
-            KeyState::Enabled => None,
-            KeyState::Disabled => Some(Forbidden::Disabled),
-            KeyState::DestructionScheduled { at } => Some(Forbidden::DestructionScheduled { at }),
-            KeyState::Destroyed { .. } => Some(Forbidden::Destroyed),
-        };
+        let forbidden = forbidden_by(key.state);
         let whole = forbidden.map(|forbidden| Tombstone { key: key.id, version: None, forbidden });
         tombstones.extend(whole);
         // With the key everything of it is destroyed.
         if forbidden != Some(Forbidden::Destroyed) {
             for version in keys::view::versions(records, key.id, None, usize::MAX)? {
-                let forbidden = match version.state {
-                    VersionState::Enabled(_) => continue,
-                    VersionState::Disabled(_) => Forbidden::Disabled,
-                    VersionState::DestructionScheduled { at, .. } => {
-                        Forbidden::DestructionScheduled { at }
-                    }
-                    VersionState::Destroyed { .. } => Forbidden::Destroyed,
-                };
+                let too_old = (version.version < key.decrypt_from()).then_some(Forbidden::Disabled);
+                let Some(forbidden) = forbidden_by(version.state).or(too_old) else { continue };
                 let version = Some(version.version);
                 tombstones.push(Tombstone { key: key.id, version, forbidden });
             }
@@ -53,4 +42,17 @@ pub fn tombstones(
         last = Some((key.namespace, key.name));
     }
     Ok((tombstones, last.filter(|_| found.len() == limit)))
+}
+
+/// Released programs read the list too, so a state that they do not know stands as a stricter one.
+fn forbidden_by(state: KeyState) -> Option<Forbidden> {
+    match state {
+        KeyState::Enabled | KeyState::PendingImport | KeyState::PreActive => None,
+        KeyState::Disabled
+        | KeyState::Suspended
+        | KeyState::Deactivated
+        | KeyState::Compromised => Some(Forbidden::Disabled),
+        KeyState::DestructionScheduled { at } => Some(Forbidden::DestructionScheduled { at }),
+        KeyState::Destroyed { .. } => Some(Forbidden::Destroyed),
+    }
 }

@@ -65,7 +65,7 @@ fn a_kek_is_replaced_without_leaving_a_blob_behind() {
     assert_eq!(replica.key("k"), key, "re-wrapping changes no revision and no ETag");
     let rewrapped = replica.version("k", V1);
     assert_eq!(rewrapped.revision, version.revision);
-    assert_eq!(rewrapped.state.wrapped().map(|wrapped| wrapped.epoch), Some(Epoch(2)));
+    assert_eq!(rewrapped.wrapped.as_ref().map(|wrapped| wrapped.epoch), Some(Epoch(2)));
     // The cluster's own key is counted too.
     let authority = RewrappedVersion { key: new_key("ca").id, version: V1, wrapped: wrapped(2) };
     replica.story([

@@ -56,13 +56,13 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 11 => again::<Answered>,
                 12 => again::<Expiring>,
                 13 | 15 | 28 => again::<u64>,
-                14 | 16 | 27 => again::<()>,
+                14 | 16 | 27 | 51 => again::<()>,
                 17 => again::<Cluster>,
                 18 => again::<Settings>,
                 19 | 41 => again::<Time>,
                 20 => again::<Authority>,
                 21 => again::<Kit>,
-                22 => again::<Vec<u8>>,
+                22 | 52 => again::<Vec<u8>>,
                 23 => again::<Succession>,
                 24 => again::<Wraps>,
                 25 => again::<KekPolicy>,
@@ -87,7 +87,11 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 47 => again::<crate::Sink>,
                 48 => again::<crate::Witness>,
                 49 => again::<crate::Witnessed>,
-
+                50 => again::<Vec<crate::Transition>>,
+                53 => again::<crate::KeySettings>,
+                54 => again::<crate::Sweep>,
+                55 => again::<terms::Version>,
+                56 => again::<crate::Deletion>,
                 other => panic!("table {other} is not known here"),
             },
             name: hex::encode(record),
@@ -222,6 +226,13 @@ fn the_audit_log_is_the_golden_one() {
     compare("commands-audit.txt", told.iter().map(command).collect());
     compare("leaves.txt", replica.leaves.iter().map(leaf).collect());
     compare("records-audit.txt", records(replica));
+}
+
+#[test]
+fn the_life_of_keys_is_the_golden_one() {
+    let (replica, told) = super::life::life();
+    compare("commands-life.txt", commands(told));
+    compare("records-life.txt", records(replica));
 }
 
 #[test]

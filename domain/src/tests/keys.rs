@@ -9,7 +9,7 @@ use super::replica::*;
 use crate::{
     CancelVersionDestruction, Change, DisableKey, DisableVersion, EnableKey, EnableVersion,
     KeyPatch, KeyState, Receipt, Reject, RotateKey, Rotation, ScheduleKeyDestruction,
-    ScheduleVersionDestruction, Target, UpdateKey, VersionState, view,
+    ScheduleVersionDestruction, Target, UpdateKey, view,
 };
 
 const NONE: Option<Span> = None;
@@ -69,10 +69,7 @@ fn a_key_lives_and_dies_in_order() {
     replica.pass(Span(1));
     assert_eq!(replica.key("k").state, KeyState::Destroyed { at: replica.now });
     for version in [V1, V2] {
-        assert_eq!(
-            replica.version("k", version).state,
-            VersionState::Destroyed { at: replica.now }
-        );
+        assert_eq!(replica.version("k", version).state, KeyState::Destroyed { at: replica.now });
     }
     let destroyed = Reject::WrongKeyState { state: replica.key("k").state };
     for change in [
@@ -128,8 +125,8 @@ fn a_version_lives_and_dies_alone() {
     ]);
     replica.pass(DAY);
     let key = replica.key("k");
-    assert_eq!(replica.version("k", V1).state, VersionState::Destroyed { at: replica.now });
-    assert!(matches!(replica.version("k", V2).state, VersionState::Enabled(_)));
+    assert_eq!(replica.version("k", V1).state, KeyState::Destroyed { at: replica.now });
+    assert!(matches!(replica.version("k", V2).state, KeyState::Enabled));
     assert_eq!((key.state, key.revision.0), (KeyState::Enabled, replica.index), "its ETag moved");
     replica.story([
         (enable(1), "the state does not allow that: version 1 is destroyed, which is final"),
@@ -157,7 +154,7 @@ fn a_scheduled_version_is_destroyed_with_its_key() {
     replica.pass(HOUR);
     replica.ok(schedule_destruction("k", None));
     replica.pass(DAY);
-    assert_eq!(replica.version("k", V1).state, VersionState::Destroyed { at: replica.now });
+    assert_eq!(replica.version("k", V1).state, KeyState::Destroyed { at: replica.now });
 
     // One that would have outlived its key does not stay in the queue.
     replica.ok(create("j", |_| {}));
@@ -165,7 +162,7 @@ fn a_scheduled_version_is_destroyed_with_its_key() {
     replica.ok(ScheduleVersionDestruction { target: target("j"), version: V1, after });
     replica.ok(schedule_destruction("j", None));
     replica.pass(DAY);
-    assert_eq!(replica.version("j", V1).state, VersionState::Destroyed { at: replica.now });
+    assert_eq!(replica.version("j", V1).state, KeyState::Destroyed { at: replica.now });
 
     // And the other way round: the version goes first.
     replica.ok(create("l", |_| {}));
@@ -300,9 +297,13 @@ fn a_receipt_bears_no_wrapped_bytes() {
     let disable = Change::from(DisableVersion { target: target("k"), version: V1 });
     for _ in 0..2 {
         let Receipt::Version { version, .. } = replica.ok(disable.clone()) else { panic!() };
-        assert_eq!(version.state.wrapped().map(|wrapped| wrapped.blob.len()), Some(0));
+        assert_eq!(version.wrapped.as_ref().map(|wrapped| wrapped.blob.len()), Some(0));
     }
-    assert_eq!(replica.version("k", V1).state.wrapped(), Some(&wrapped(1)), "the state keeps them");
+    assert_eq!(
+        replica.version("k", V1).wrapped.as_ref(),
+        Some(&wrapped(1)),
+        "the state keeps them"
+    );
 }
 
 #[test]

@@ -244,12 +244,23 @@ fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
             | ClusterChange::BeginCertificateNames(_)
             | ClusterChange::PatchSafeguards(_)
             | ClusterChange::PatchAuditSettings(_)
+            | ClusterChange::PatchKeySettings(_)
             | ClusterChange::PatchKekPolicy(_) => Vec::new(),
         },
         Change::Key(change) => match change {
             KeyChange::CreateKey(new) => vec![&mut new.wrapped],
             KeyChange::RotateKey(it) => vec![&mut it.wrapped],
+            KeyChange::CreateKeyWith(it) => vec![&mut it.key.wrapped],
+            KeyChange::BeginImport(it) => vec![&mut it.import_key.wrapped],
+            KeyChange::ImportMaterial(it) => vec![&mut it.wrapped],
+            KeyChange::RestoreKey(it) => {
+                it.versions.iter_mut().flat_map(|(held, _)| &mut held.wrapped).collect()
+            }
             KeyChange::UpdateKey(_)
+            | KeyChange::AmendKey(_)
+            | KeyChange::TakeStep(_)
+            | KeyChange::SetPrimary(_)
+            | KeyChange::StoreChain(_)
             | KeyChange::EnableKey(_)
             | KeyChange::DisableKey(_)
             | KeyChange::ScheduleKeyDestruction(_)

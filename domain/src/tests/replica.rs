@@ -10,8 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::at::{self, Due};
 use crate::{
     Callers, Cause, Change, Command, EpochState, Initialise, Key, KeyState, KeyVersion, Member,
-    NoSuccession, Outcome, Plan, Principal, Receipt, Records, Reject, Tick, VersionState, Wraps,
-    apply, view,
+    NoSuccession, Outcome, Plan, Principal, Receipt, Records, Reject, Tick, Wraps, apply, view,
 };
 
 use super::changes::*;
@@ -180,18 +179,19 @@ pub(super) fn text(outcome: &Result<Receipt, Reject>) -> String {
     let hours = |at: Time| (at.0 - BEGIN.0) / HOUR.0;
     match outcome {
         Ok(Receipt::Key(key)) => match key.state {
-            KeyState::Enabled => format!("enabled, v{}", key.primary),
-            KeyState::Disabled => format!("disabled, v{}", key.primary),
+            KeyState::Enabled
+            | KeyState::Disabled
+            | KeyState::PendingImport
+            | KeyState::PreActive
+            | KeyState::Suspended
+            | KeyState::Deactivated
+            | KeyState::Compromised => format!("{}, v{}", key.state.word(), key.primary),
             KeyState::DestructionScheduled { at } => format!("destroyed in {}h", hours(at)),
             KeyState::Destroyed { .. } => "destroyed".into(),
         },
-        Ok(Receipt::Version { version, .. }) => match &version.state {
-            VersionState::Enabled(_) => format!("v{} enabled", version.version),
-            VersionState::Disabled(_) => format!("v{} disabled", version.version),
-            VersionState::DestructionScheduled { at, .. } => {
-                format!("v{} destroyed in {}h", version.version, hours(*at))
-            }
-            VersionState::Destroyed { .. } => format!("v{} destroyed", version.version),
+        Ok(Receipt::Version { version, .. }) => match version.state.destroy_at() {
+            Some(at) => format!("v{} destroyed in {}h", version.version, hours(at)),
+            None => format!("v{} {}", version.version, version.state.word()),
         },
         Ok(Receipt::Epoch(epoch)) => format!("epoch {} {:?}", epoch.epoch, epoch.state),
         Ok(Receipt::Rewrapped(count)) => format!("rewrapped {count}"),
@@ -230,6 +230,8 @@ pub(super) fn check(records: &Map) {
     );
     assert_eq!(due(Due::DestroyVersion), dying_versions, "versions with one are, and no others");
     assert_eq!(due(Due::Rotate), rotating, "keys that rotate are queued, and no others");
+
+    check_dates(records, due);
 
     let cluster = view::cluster(records).unwrap();
     if cluster.as_ref().is_some_and(|cluster| cluster.format < 2) {
@@ -282,6 +284,21 @@ pub(super) fn check(records: &Map) {
     assert_eq!(counted, live, "live idempotency keys by principal");
 }
 
+/// Whatever has a date is in its queue, and nothing else is.
+fn check_dates(records: &Map, due: impl Fn(Due) -> Queue) {
+    let (mut dates, mut retirements, mut materials): (Queue, Queue, Queue) = Default::default();
+    for key in view::all_keys(records, None, usize::MAX).unwrap() {
+        dates.extend(key.next_date().map(|at| (at, key.id, Version(0))));
+        retirements.extend(key.life.retirement.next_at.map(|at| (at, key.id, Version(0))));
+        for held in view::versions(records, key.id, None, usize::MAX).unwrap() {
+            materials.extend(held.material_expires_at().map(|at| (at, key.id, held.version)));
+            assert!(held.wrapped.is_some() || held.state != KeyState::Enabled, "{held:?}");
+        }
+        assert!(key.protect_from() <= key.primary && key.primary <= key.latest(), "{key:?}");
+    }
+    assert_eq!([Due::Date, Due::Retire, Due::Material].map(due), [dates, retirements, materials]);
+}
+
 /// What is marked is there and under another epoch, counted and listed once.
 fn check_exposures(records: &Map) {
     let exposures = view::exposures(records).unwrap();
@@ -297,7 +314,7 @@ fn check_exposures(records: &Map) {
         assert_eq!(paged, all, "page by page");
         for view::ExposedPlace { under, key, version } in all {
             let held = view::version(records, key, version).unwrap().expect("it is there");
-            let wrapped = held.state.wrapped().expect("it has bytes");
+            let wrapped = held.wrapped.as_ref().expect("it has bytes");
             assert_eq!(under.is_some(), exposure.epochs.contains(&wrapped.epoch));
             let since = view::exposed_at(records, &exposures, key, &held).unwrap();
             assert!(since.is_some_and(|since| since <= exposure.at), "since {since:?}");
@@ -319,28 +336,25 @@ fn check_key(
 ) {
     let versions = view::versions(records, key.id, None, 1_000).unwrap();
     let numbers: Vec<u32> = versions.iter().map(|held| held.version.0).collect();
-    assert_eq!(numbers, (1..=key.primary.0).collect::<Vec<_>>(), "up to the primary, no gap");
+    assert_eq!(numbers, (1..=key.latest().0).collect::<Vec<_>>(), "up to the latest, no gap");
     for held in versions {
         assert!(held.revision <= key.revision, "a version's change changes its key");
-        if let Some(wrapped) = held.state.wrapped() {
+        if let Some(wrapped) = held.wrapped.as_ref() {
             assert!(wrapped.blob.starts_with(MARK), "the bytes are whole");
             assert!(!matches!(key.state, KeyState::Destroyed { .. }), "a destroyed key has bytes");
             under.entry(wrapped.epoch).or_default().insert((key.id, held.version));
         }
-        if let VersionState::DestructionScheduled { at, .. } = held.state {
+        if let KeyState::DestructionScheduled { at, .. } = held.state {
             dying.insert((at, key.id, held.version));
         }
     }
 }
 
 fn queue(dying: &mut Queue, rotating: &mut Queue, key: &Key) {
-    match key.state {
-        KeyState::Enabled => {
-            let next = key.rotation.map(|rotation| (rotation.next_at, key.id, Version(0)));
-            rotating.extend(next);
-        }
-        KeyState::DestructionScheduled { at } => drop(dying.insert((at, key.id, Version(0)))),
-        KeyState::Disabled | KeyState::Destroyed { .. } => {}
+    dying.extend(key.state.destroy_at().map(|at| (at, key.id, Version(0))));
+    if key.state == KeyState::Enabled && !key.traits.is_imported() {
+        let next = key.life.is_worn.then_some(Time(0)).or(key.rotation.map(|it| it.next_at));
+        rotating.extend(next.map(|at| (at, key.id, Version(0))));
     }
 }
 

@@ -13,7 +13,7 @@ use crate::EpochState::{Abandoned, Active, Draining};
 use crate::{
     Callers, Change, ClaimFirstToken, Forbidden, KeyState, KeyVersion, NextVersion, NoSuccession,
     Plan, Principal, RecordFounding, RotateSucceeded, ScheduleVersionDestruction, SwitchFormat,
-    Tick, Token, Tombstone, Tombstones, VersionState, view,
+    Tick, Token, Tombstone, Tombstones, view,
 };
 
 const N4: NodeId = NodeId(4);
@@ -171,6 +171,30 @@ fn every_key_gets_a_version_under_a_kek_that_the_old_slots_never_held() {
 }
 
 #[test]
+fn keys_that_are_left_out_stay_listed_until_their_owners_act() {
+    let mut replica = super::trail::audited();
+    for name in ["a", "b", "c"] {
+        replica.ok(create(name, |key| key.algorithm = terms::Algorithm::Aes256Siv));
+    }
+    replica.succeed(&plan(&replica)).unwrap();
+    replica.ok(propose(2, &[N4]));
+    replica.ok(acknowledge(2, N4));
+    let left_out = |replica: &Replica| {
+        let keys = view::left_out(&replica.records, 9).unwrap();
+        keys.iter().map(|key| key.name.to_string()).collect::<Vec<_>>().join(" ")
+    };
+    for (upto, listed) in [("b", "a b"), ("k", "a b c")] {
+        replica.ok(RotateSucceeded { upto: Some(new_key(upto).id), passed: 1, items: Vec::new() });
+        assert_eq!(left_out(&replica), listed);
+    }
+    replica.ok(crate::RotateKey { target: target("a"), from: V1, wrapped: wrapped(2) });
+    replica.ok(disable("b"));
+    let step = crate::Step::Deactivate;
+    replica.ok(crate::TakeStep { target: target("c"), version: None, step });
+    assert_eq!(left_out(&replica), "b");
+}
+
+#[test]
 fn a_plan_that_does_not_fit_is_refused() {
     type Case = (&'static str, fn(&mut Plan), &'static str);
     let mut replica = Replica::of_three();
@@ -236,12 +260,7 @@ fn what_was_forbidden_later_is_forbidden() {
             let mut plan = newer(&list)(&replica);
             plan.tombstones.as_mut().unwrap().index -= age;
             replica.succeed(&plan).unwrap();
-            let found = match replica.key("k").state {
-                KeyState::Enabled => "enabled",
-                KeyState::Disabled => "disabled",
-                KeyState::DestructionScheduled { .. } => "scheduled",
-                KeyState::Destroyed { .. } => "destroyed",
-            };
+            let found = replica.key("k").state.word().as_str().trim_start_matches("destruction_");
             assert_eq!(found, expected, "case {number}, {age} older");
             assert_eq!(replica.key("other").state, KeyState::Enabled, "case {number}");
         }
@@ -279,7 +298,7 @@ fn a_version_that_was_forbidden_later_is_forbidden() {
         replica.succeed(&newer(&list)(&replica)).unwrap();
         let found = format!("{:?}", replica.version("k", V1).state);
         assert!(found.starts_with(expected), "{forbidden:?}: {found}");
-        assert!(matches!(replica.version("k", V2).state, VersionState::Enabled(_)));
+        assert!(matches!(replica.version("k", V2).state, KeyState::Enabled));
     }
     // Of keys and versions that were made after the backup, there is nothing to forbid.
     let mut replica = Replica::of_three();
@@ -344,11 +363,11 @@ proptest! {
         let survivors = versions(&replica.records);
         for (record, old) in versions(&before.records) {
             let new = &survivors[&record];
-            match old.state.wrapped() {
+            match old.wrapped.as_ref() {
                 None => prop_assert_eq!(new, &old, "destroyed stays destroyed"),
                 Some(bytes) => {
                     let key = terms::KeyId(record[1..17].try_into().unwrap());
-                    if new.state.wrapped() != Some(bytes) {
+                    if new.wrapped.as_ref() != Some(bytes) {
                         prop_assert!(named.contains(&key), "{:?} became {:?}", old, new);
                     }
                 }

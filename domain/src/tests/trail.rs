@@ -28,7 +28,7 @@ pub(super) fn audited() -> Replica {
     replica
 }
 
-fn caller() -> Principal {
+pub(super) fn caller() -> Principal {
     Principal::Token(TokenId(id(TOKEN)))
 }
 
@@ -44,7 +44,7 @@ fn attribution(action: Action) -> Attribution {
 }
 
 /// An encryption of two items with `k` that is decided now, and rests on these records.
-fn decided(replica: &Replica, records: &[Vec<u8>]) -> Uses {
+pub(super) fn decided(replica: &Replica, records: &[Vec<u8>]) -> Uses {
     let anchor = |record: &Vec<u8>| match Anchored::of(
         record,
         replica.records.get(record).map(Vec::as_slice),
@@ -74,7 +74,9 @@ fn decided(replica: &Replica, records: &[Vec<u8>]) -> Uses {
             version: Version::FIRST,
             items: 2,
             failed: 0,
-            messages: 2,
+            protected: 2,
+            bytes: 10,
+            protected_bytes: 10,
         }],
         aad: Some(Tag::Hmac(1, [3; 16])),
         again: None,
@@ -190,15 +192,20 @@ fn time_limits_are_compared_at_the_time_of_the_log() {
 fn a_request_is_counted_whole_or_not_at_all() {
     let mut replica = audited();
     let (key, uses) = (replica.key("k"), Change::from(decided(&replica, &[])));
-    let nearly = Usage { messages: (1 << 32) - 3, last: None };
+    let nearly = Usage { protected: Count { uses: (1 << 32) - 3, bytes: 0 }, ..Usage::default() };
     replica.records.insert(uses::view::place(key.id, Version::FIRST), trust::encode(&nearly));
-    replica.story([(uses.clone(), "[Stands]"), (uses, "[LimitReached]")]);
+    replica.story([(uses.clone(), "[Stands]"), (uses, "[BoundReached]")]);
     assert_eq!(last(&replica), "encrypt failed limit_reached");
     assert_eq!(
-        view::usage(&replica.records, key.id, Version::FIRST).unwrap().messages,
+        view::usage(&replica.records, key.id, Version::FIRST).unwrap().protected.uses,
         (1 << 32) - 1
     );
-    assert_eq!(replica.key("k"), key, "counts move no revision");
+    assert_eq!(replica.key("k").revision, key.revision, "counts move no revision");
+    assert_eq!(
+        view::rotations_due(&replica.records, replica.now, 9).unwrap(),
+        [key.id],
+        "it is worn"
+    );
 }
 
 #[test]

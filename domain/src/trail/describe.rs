@@ -4,13 +4,15 @@
 //! message for people, and a golden file holds the leaves of a whole life.
 
 use audit::{KeyUseOf, Leaf, Outcome, Text};
-use terms::{KeyName, Label, Namespace, Retention, Span, Version};
+use terms::{Label, Namespace, Retention, Span, Version};
 
 use super::change::AuditChange;
 use crate::access::{self, AccessChange};
-use crate::cluster::{ClusterChange, KekPolicyPatch, PatchSafeguards, SettingsPatch};
+use crate::cluster::{
+    ClusterChange, KekPolicyPatch, PatchAuditSettings, PatchSafeguards, SettingsPatch,
+};
 use crate::joins::JoinChange;
-use crate::keys::{self, KeyChange};
+use crate::keys::{self, CreateKey, Edit, KeyChange, KeyPatch, LifePatch, Step};
 use crate::kits::KitChange;
 use crate::machine::{Applying, Broken, Change, Command, Principal, Receipt, Records, role_bits};
 use crate::members::Standing;
@@ -48,7 +50,7 @@ impl<R: Records> Applying<'_, R> {
                 access::view::token(&self.draft, id)?.map_or(0, |token| role_bits(&token.roles));
         }
         if let Change::Key(change) = &command.change {
-            let (namespace, name, version) = target(change);
+            let (namespace, name, version) = change.about();
             leaf.namespace = namespace.to_string();
             leaf.keys.push(self.key_named(namespace, name, version)?);
         }
@@ -80,15 +82,21 @@ impl Change {
     pub fn sensitive(&self) -> Vec<(String, &str)> {
         let label = |name: &Label| format!("label {}", name.as_str());
         let mut texts = Vec::new();
-        if let Self::Key(KeyChange::CreateKey(it)) = self {
+        let (new, patch) =
+            if let Self::Key(change) = self { texts_of(change) } else { (None, None) };
+        if let Some(it) = new {
             texts.push(("description".into(), it.description.as_str()));
             texts.extend(it.labels.iter().map(|(name, value)| (label(name), value.as_str())));
-        } else if let Self::Key(KeyChange::UpdateKey(it)) = self {
-            texts.extend(it.patch.description.as_deref().map(|text| ("description".into(), text)));
-            let set = it.patch.labels.iter();
+        } else if let Some(patch) = patch {
+            texts.extend(patch.description.as_deref().map(|text| ("description".into(), text)));
+            let set = patch.labels.iter();
             texts.extend(
                 set.filter_map(|(name, value)| Some((label(name), value.as_ref()?.as_str()))),
             );
+        } else if let Self::Key(KeyChange::TakeStep(it)) = self
+            && let Step::Compromise { reason, .. } = &it.step
+        {
+            texts.push(("reason".into(), reason));
         } else if let Self::Access(AccessChange::CreateToken(it)) = self {
             texts.push(("name".into(), &it.name));
         }
@@ -97,21 +105,15 @@ impl Change {
     }
 }
 
-fn target(change: &KeyChange) -> (&Namespace, &KeyName, Option<Version>) {
-    let (target, version) = match change {
-        KeyChange::CreateKey(it) => return (&it.namespace, &it.name, None),
-        KeyChange::UpdateKey(it) => (&it.target, None),
-        KeyChange::RotateKey(it) => (&it.target, None),
-        KeyChange::EnableKey(it) => (&it.target, None),
-        KeyChange::DisableKey(it) => (&it.target, None),
-        KeyChange::ScheduleKeyDestruction(it) => (&it.target, None),
-        KeyChange::CancelKeyDestruction(it) => (&it.target, None),
-        KeyChange::EnableVersion(it) => (&it.target, Some(it.version)),
-        KeyChange::DisableVersion(it) => (&it.target, Some(it.version)),
-        KeyChange::ScheduleVersionDestruction(it) => (&it.target, Some(it.version)),
-        KeyChange::CancelVersionDestruction(it) => (&it.target, Some(it.version)),
-    };
-    (&target.namespace, &target.name, version)
+#[expect(clippy::wildcard_enum_match_arm, reason = "the others have no description and no labels")]
+fn texts_of(change: &KeyChange) -> (Option<&CreateKey>, Option<&KeyPatch>) {
+    match change {
+        KeyChange::CreateKey(it) => (Some(it), None),
+        KeyChange::CreateKeyWith(it) => (Some(&it.key), None),
+        KeyChange::UpdateKey(it) => (None, Some(&it.patch)),
+        KeyChange::AmendKey(it) => (None, Some(&it.patch)),
+        _ => (None, None),
+    }
 }
 
 #[expect(
@@ -120,15 +122,18 @@ fn target(change: &KeyChange) -> (&Namespace, &KeyName, Option<Version>) {
 )]
 fn of_change(change: &Change) -> Details {
     match change {
-        Change::Key(KeyChange::CreateKey(it)) => vec![
-            ("algorithm", text(it.algorithm)),
-            ("protection", text(it.traits.protection)),
-            ("exportable", text(it.traits.exportable)),
+        Change::Key(KeyChange::CreateKey(it)) => of_new_key(it),
+        Change::Key(KeyChange::CreateKeyWith(it)) => {
+            [of_new_key(&it.key), of_life(&it.life)].concat()
+        }
+        Change::Key(KeyChange::UpdateKey(it)) => of_patch(&it.patch),
+        Change::Key(KeyChange::AmendKey(it)) => [of_patch(&it.patch), of_life(&it.life)].concat(),
+        Change::Key(KeyChange::BeginImport(it)) => vec![("import_id", text(it.import_key.id))],
+        Change::Key(KeyChange::ImportMaterial(it)) => vec![
+            ("import_id", text(it.import_key)),
+            ("material_expires_at", it.imported.expires_at.and_then(|at| text(at.0))),
         ],
-        Change::Key(KeyChange::UpdateKey(it)) => vec![
-            ("deletion_protection", it.patch.deletion_protection.and_then(text)),
-            ("rotation_period", span(it.patch.rotation_period.map(Option::unwrap_or_default))),
-        ],
+        Change::Key(KeyChange::RestoreKey(it)) => vec![("of_lineage", text(it.is_of_lineage))],
         Change::Key(KeyChange::ScheduleKeyDestruction(it)) => vec![("after", span(it.after))],
         Change::Key(KeyChange::ScheduleVersionDestruction(it)) => vec![("after", span(it.after))],
         Change::Access(AccessChange::RevokeToken(it)) => vec![("token", text(it.id))],
@@ -146,6 +151,49 @@ fn of_change(change: &Change) -> Details {
             vec![("witnesses", list(it.0.iter().map(|it| &it.vkey)))]
         }
         _ => Vec::new(),
+    }
+}
+
+fn of_new_key(new: &CreateKey) -> Details {
+    vec![
+        ("algorithm", text(new.algorithm)),
+        ("purpose", text(new.purpose)),
+        ("protection", text(new.traits.protection)),
+        ("export", text(new.traits.export)),
+        ("origin", text(new.traits.origin)),
+    ]
+}
+
+fn of_patch(patch: &KeyPatch) -> Details {
+    vec![
+        ("deletion_protection", patch.deletion_protection.and_then(text)),
+        ("rotation_period", span(patch.rotation_period.map(Option::unwrap_or_default))),
+    ]
+}
+
+/// Times are milliseconds since 1970.
+fn of_life(life: &LifePatch) -> Details {
+    let (time, length) = (|at: terms::Time| text(at.0), |it| span(Some(it)));
+    vec![
+        ("activate_at", edit(life.activate_at, time)),
+        ("deactivate_at", edit(life.deactivate_at, time)),
+        ("expires_at", edit(life.expires_at, time)),
+        ("material_expires_at", edit(life.material_expires_at, time)),
+        ("decrypt_from", edit(life.decrypt_from, text)),
+        ("protect_from", edit(life.protect_from, text)),
+        ("rotation_jitter", edit(life.jitter, length)),
+        ("retire_after", edit(life.retire_after, length)),
+        ("limits.uses", edit(life.uses_max, text)),
+        ("limits.bytes", edit(life.bytes_max, text)),
+        ("destruction_unused_for", edit(life.destruction_unused_for, length)),
+    ]
+}
+
+fn edit<T>(edit: Edit<T>, write: impl Fn(T) -> Option<String>) -> Option<String> {
+    match edit {
+        Edit::Keep => None,
+        Edit::Clear => text("null"),
+        Edit::Set(value) => write(value),
     }
 }
 
@@ -187,6 +235,17 @@ fn of_cluster(change: &ClusterChange) -> Details {
         Retention::Disk => text("disk"),
         Retention::Forever => text("forever"),
     };
+    let audit = |it: &PatchAuditSettings| {
+        let reads = it.audit.counts_reads.map(|counts| if counts { "counted" } else { "noted" });
+        let audit = vec![
+            ("audit.reads", reads.and_then(text)),
+            ("audit.retention", it.audit.retention.and_then(retention)),
+            ("audit.checkpoint_interval", span(it.audit.checkpoint_interval)),
+            ("audit.cosign_interval", span(it.audit.cosign_interval)),
+            ("audit.witnesses_required", it.audit.witnesses_required.and_then(text)),
+        ];
+        [safeguards(&it.others), audit].concat()
+    };
     match change {
         ClusterChange::Initialise(_) | ClusterChange::Tick(_) => Vec::new(),
         ClusterChange::SwitchFormat(it) => vec![("format", text(it.to))],
@@ -194,17 +253,15 @@ fn of_cluster(change: &ClusterChange) -> Details {
         ClusterChange::PatchSettings(it) => settings(&it.0, &KekPolicyPatch::default()),
         ClusterChange::PatchKekPolicy(it) => settings(&it.settings, &it.kek),
         ClusterChange::PatchSafeguards(it) => safeguards(it),
-        ClusterChange::PatchAuditSettings(it) => {
-            let reads =
-                it.audit.counts_reads.map(|counts| if counts { "counted" } else { "noted" });
-            let audit = vec![
-                ("audit.reads", reads.and_then(text)),
-                ("audit.retention", it.audit.retention.and_then(retention)),
-                ("audit.checkpoint_interval", span(it.audit.checkpoint_interval)),
-                ("audit.cosign_interval", span(it.audit.cosign_interval)),
-                ("audit.witnesses_required", it.audit.witnesses_required.and_then(text)),
+        ClusterChange::PatchAuditSettings(it) => audit(it),
+        ClusterChange::PatchKeySettings(it) => {
+            let length = |it| span(Some(it));
+            let keys = vec![
+                ("min_rotation_period", edit(it.keys.min_rotation_period, length)),
+                ("destruction_unused_for", edit(it.keys.destruction_unused_for, length)),
+                ("draft_algorithms", it.keys.draft_algorithms.and_then(text)),
             ];
-            [safeguards(&it.others), audit].concat()
+            [audit(&it.others), keys].concat()
         }
     }
 }

@@ -1,24 +1,17 @@
 //! A verdict for each basis, then a leaf for each use.
 
-use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use audit::{KeyUseOf, Leaf, LeafOf, Outcome, Stamp};
 use terms::{KeyId, Span, Version};
 
 use super::anchor::Anchor;
-use super::change::{Basis, Intent, Use, UseChange, Uses, Verdict, Verdicts, VersionUse};
-use super::view::{self, Usage};
-use crate::keys;
+use super::change::{Basis, Intent, Use, UseChange, Uses, Verdict, Verdicts};
+use super::count::Counts;
 use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop, role_bits};
 
 /// What depends on the time of a decision is off by this much at most.
 const AGE_MAX: Span = Span(5_000);
-
-/// No algorithm has a lower limit, so below it the key need not be read.
-const MESSAGES_SAFE: u64 = 1 << 32;
-
-type Counts = BTreeMap<(KeyId, Version), Usage>;
 
 /// A basis, compared with the state.
 struct Judged<'a> {
@@ -39,8 +32,8 @@ impl<R: Records> Applying<'_, R> {
         let judged: Vec<_> =
             batch.bases.iter().map(|basis| self.judge(basis)).collect::<Result<_, _>>()?;
         let first = self.audit_head()?.tree.size();
-        let (mut counts, mut each) = (Counts::new(), Vec::with_capacity(batch.uses.len()));
-        for (one, index) in batch.uses.iter().zip(first..) {
+        let (mut counts, mut each) = (Counts::default(), Vec::with_capacity(batch.uses.len()));
+        for one in &batch.uses {
             let judged = judged
                 .get(one.basis)
                 .ok_or_else(|| Reject::Invalid("a use has no basis".into()))?;
@@ -48,11 +41,13 @@ impl<R: Records> Applying<'_, R> {
             let moved = one.decided_at.and_then(|at| judged.moved.or(too_old(at)));
             let (verdict, outcome, reason) = match (moved, &one.intent) {
                 (Some(what), _) => (Verdict::Superseded, Outcome::Superseded, what),
-                (None, Intent::Release) if self.count(&mut counts, one, index)? => {
-                    (Verdict::Stands, Outcome::Released, "")
-                }
                 (None, Intent::Release) => {
-                    (Verdict::LimitReached, Outcome::Failed, "limit_reached")
+                    match counts.count(&self.draft, &one.versions, self.now)? {
+                        Verdict::Stands => (Verdict::Stands, Outcome::Released, ""),
+                        refused @ (Verdict::LimitReached
+                        | Verdict::BoundReached
+                        | Verdict::Superseded) => (refused, Outcome::Failed, "limit_reached"),
+                    }
                 }
                 (None, Intent::Fail(code)) => (Verdict::Stands, Outcome::Failed, code.as_str()),
                 (None, Intent::Deny(code)) => (Verdict::Stands, Outcome::Denied, code.as_str()),
@@ -63,9 +58,7 @@ impl<R: Records> Applying<'_, R> {
             self.append(self.leaf_of(one, judged, outcome, reason)?);
             each.push(verdict);
         }
-        for ((key, version), usage) in counts {
-            self.draft.put(view::place(key, version), &usage);
-        }
+        self.put_counts(counts)?;
         for by in batch.bases.iter().map(|basis| &basis.by).collect::<BTreeSet<_>>() {
             self.note_shown(by)?;
         }
@@ -113,31 +106,6 @@ impl<R: Records> Applying<'_, R> {
             }
         }
         Ok(judged)
-    }
-
-    /// Counts a request whole, or not at all if a version would pass its limit.
-    fn count(&self, counts: &mut Counts, one: &Use, leaf: u64) -> Result<bool, Broken> {
-        for &VersionUse { key, version, messages, .. } in &one.versions {
-            let usage = match counts.entry((key, version)) {
-                Entry::Occupied(known) => *known.get(),
-                Entry::Vacant(place) => *place.insert(view::usage(&self.draft, key, version)?),
-            };
-            let total = usage.messages.saturating_add(messages.into());
-            if total > MESSAGES_SAFE
-                && keys::view::key_by_id(&self.draft, key)?
-                    .is_some_and(|key| total > key.algorithm.messages_max())
-            {
-                return Ok(false);
-            }
-        }
-        for used in &one.versions {
-            let usage = counts.entry((used.key, used.version)).or_default();
-            *usage = Usage {
-                messages: usage.messages.saturating_add(used.messages.into()),
-                last: Some((self.now, leaf)),
-            };
-        }
-        Ok(true)
     }
 
     fn leaf_of<'t>(

@@ -93,8 +93,11 @@ pub struct VersionUse {
     pub version: Version,
     pub items: u16,
     pub failed: u16,
-    /// Of the items, those that were encrypted.
-    pub messages: u16,
+    /// Of the items that did not fail, those that protected something.
+    pub protected: u16,
+    /// Of the items that did not fail, and of those that protected.
+    pub bytes: u32,
+    pub protected_bytes: u32,
 }
 
 /// The uses of a batch have the leaves from `first` on.
@@ -110,6 +113,8 @@ pub enum Verdict {
     Stands,
     /// Its basis moved: decide afresh.
     Superseded,
-    /// A version would have encrypted more messages than its algorithm allows.
+    /// The key would have protected more than its limits allow.
     LimitReached,
+    /// A version would have encrypted more messages than its algorithm allows.
+    BoundReached,
 }

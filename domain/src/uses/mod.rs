@@ -6,8 +6,9 @@
 mod anchor;
 mod apply;
 mod change;
+mod count;
 pub(crate) mod view;
 
 pub use anchor::{Anchor, Anchored};
 pub use change::{Basis, Intent, Use, UseChange, Uses, Verdict, Verdicts, VersionUse};
-pub use view::Usage;
+pub use view::{Count, Usage};

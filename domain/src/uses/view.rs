@@ -1,18 +1,62 @@
-//! What is counted of each version of a key. Counts move no revision.
+//! What is counted of each key and of each version. Counts move no revision.
 
 use serde::{Deserialize, Serialize};
 use terms::{KeyId, Time, Version};
 
-use crate::machine::records::read;
+use crate::keys::Limits;
+use crate::machine::records::{parse, read};
 use crate::machine::tables::{self, key_of};
 use crate::machine::{Broken, Records};
 
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Count {
+    pub uses: u64,
+    pub bytes: u64,
+}
+
+/// Of the items of `released` leaves.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Usage {
-    /// Encrypted since the audit log began.
-    pub messages: u64,
-    /// The time and the index of its last `released` leaf.
-    pub last: Option<(Time, u64)>,
+    pub all: Count,
+    /// What limits count.
+    pub protected: Count,
+    pub last: Option<Time>,
+}
+
+impl Usage {
+    /// How much more may be protected.
+    pub fn left_of(&self, limits: Limits) -> Limits {
+        let left = |limit: Option<u64>, used| limit.map(|limit| limit.saturating_sub(used));
+        Limits {
+            uses: left(limits.uses, self.protected.uses),
+            bytes: left(limits.bytes, self.protected.bytes),
+        }
+    }
+}
+
+/// Of all its versions together.
+pub fn key_usage(records: &impl Records, key: KeyId) -> Result<Usage, Broken> {
+    usage(records, key, crate::at::WHOLE)
+}
+
+/// Where a walk over the counts goes on.
+type Counted = Option<(KeyId, Version)>;
+
+/// When keys were last used, among the next `limit` counts of keys and versions.
+pub fn last_uses(
+    records: &impl Records,
+    after: Counted,
+    limit: usize,
+) -> Result<(Vec<(KeyId, Time)>, Counted), Broken> {
+    let after = after.map(|(key, version)| place(key, version));
+    let (mut used, mut last) = (Vec::new(), None);
+    for (record, bytes) in records.scan(&[tables::USAGE], after.as_deref(), limit)? {
+        let (key, version) = *last.insert(tables::version_of(&record, 1)?);
+        if version == crate::at::WHOLE {
+            used.extend(parse::<Usage>(&record, &bytes)?.last.map(|at| (key, at)));
+        }
+    }
+    Ok((used, last))
 }
 
 pub fn usage(records: &impl Records, key: KeyId, version: Version) -> Result<Usage, Broken> {

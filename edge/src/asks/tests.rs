@@ -3,7 +3,7 @@ use std::fmt::Debug;
 use domain::{KekPolicyPatch, SettingsPatch, Traits};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use terms::{Algorithm, Label, MemberRole, Purpose};
+use terms::{Label, MemberRole, Purpose};
 
 use super::*;
 
@@ -49,17 +49,22 @@ fn a_field_of_a_later_release_is_refused_wherever_it_is() {
             rotation_period: None,
             traits: Traits::default(),
             deletion_protection: false,
+            life: LifePatch { uses_max: domain::Edit::Clear, ..LifePatch::default() },
         },
     });
-    refuses_what_it_does_not_know(&UpdateKey { name: name(), patch: KeyPatch::default() });
+    refuses_what_it_does_not_know(&UpdateKey {
+        name: name(),
+        patch: KeyPatch::default(),
+        life: LifePatch::default(),
+    });
     refuses_what_it_does_not_know(&ListKeys { filter: KeyFilter::default(), page: page() });
     refuses_what_it_does_not_know(&DecryptAny {
-        items: vec![DecryptItem { ciphertext: vec![1], aad: vec![2] }],
-        recipients: vec![Some(Recipient::new([1; 32], b""))],
+        items: vec![DecryptItem { ciphertext: vec![1], aad: vec![2], ..DecryptItem::default() }],
+        recipients: vec![Some(Recipient::new(vec![1; 32], b""))],
     });
     refuses_what_it_does_not_know(&Reencrypt {
         name: name(),
-        items: vec![ReencryptItem { ciphertext: vec![1], aad: vec![], to_key: None, to_aad: None }],
+        items: vec![ReencryptItem { from: DecryptItem::default(), to_key: None, to_aad: None }],
     });
     refuses_what_it_does_not_know(&CreateJoinToken {
         new: NewJoinToken {
@@ -74,6 +79,7 @@ fn a_field_of_a_later_release_is_refused_wherever_it_is() {
     refuses_what_it_does_not_know(&UpdateSettings {
         patch: ClusterSettingsPatch {
             audit: None,
+            keys: Some(domain::KeySettingsPatch::default()),
             settings: SettingsPatch::default(),
             kek: KekPolicyPatch::default(),
             safeguards: domain::SafeguardsPatch::default(),
@@ -86,7 +92,11 @@ fn a_field_of_a_later_release_is_refused_wherever_it_is() {
 fn the_end_of_a_rotation_reaches_the_leader() {
     for rotation_period in [None, Some(None), Some(Some(Span::from_hours(24)))] {
         let patch = KeyPatch { rotation_period, ..KeyPatch::default() };
-        let ask = UpdateKey { name: KeyName::new("k").unwrap(), patch: patch.clone() };
+        let ask = UpdateKey {
+            name: KeyName::new("k").unwrap(),
+            patch: patch.clone(),
+            life: LifePatch::default(),
+        };
         let read: UpdateKey = crate::encoding::decode(&crate::encoding::encode(&ask)).unwrap();
         assert_eq!(read.patch, patch);
     }

@@ -11,12 +11,15 @@ pub mod host;
 mod ids;
 mod key;
 mod label;
+mod lifecycle;
 pub mod limits;
 mod names;
 mod retention;
 mod roles;
 mod scheme;
 mod sealing;
+#[cfg(test)]
+mod tables;
 pub mod text;
 mod time;
 mod words;
@@ -28,6 +31,7 @@ pub use ids::{
 };
 pub use key::{Export, KeyOrder, Origin};
 pub use label::{Label, LabelError};
+pub use lifecycle::{KeyUse, Operation, Rule, State};
 pub use names::{KeyName, KeyNameError, Namespace, NodeName, NodeNameError};
 pub use retention::Retention;
 pub use roles::{MemberRole, TokenRole};

@@ -30,6 +30,8 @@ pub const REASON_MAX: usize = 256;
 pub const CHAIN_PART_BYTES: usize = 3_500;
 /// Bytes of a stored chain of certificates, in DER.
 pub const CHAIN_MAX: usize = 8 * CHAIN_PART_BYTES;
+/// Bytes of the subject of a certificate, as text.
+pub const SUBJECT_MAX: usize = 1_024;
 /// Keys that are published as a JWKS, and the newest versions of each that are.
 pub const PUBLISHED_KEYS_MAX: usize = 100;
 pub const PUBLISHED_VERSIONS_MAX: u32 = 16;

@@ -79,7 +79,12 @@ impl StateMachine {
         if let Some((head, leaves)) = &decided.leaves {
             self.subscribers.appended(self.store.append(head, leaves), leaves);
         }
+        let written = decided.changes.iter();
+        let touched: Vec<_> = written
+            .filter_map(|(record, value)| domain::Touched::of(record, value.as_ref()?))
+            .collect();
         self.store.commit(decided.changes, decided.note).map_err(io::Error::other)?;
+        self.subscribers.touched(&touched);
         self.weight.add(decided.bytes);
         for (change, reply) in decided.applied.iter().zip(&decided.replies) {
             if let (Some(change), Reply(Some(Ok(answer)), _)) = (change, reply) {

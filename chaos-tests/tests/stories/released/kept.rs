@@ -157,8 +157,11 @@ pub(super) async fn open_all(clients: &[Client], kept: &Kept, values: &[[String;
             let mut good = 0;
             while let Some(value) = values.get(next.fetch_add(1, Ordering::Relaxed)) {
                 let (key, ciphertext, aad, expected) = value;
-                let item =
-                    Decrypt { ciphertext: ciphertext.clone().into(), aad: aad.clone().into() };
+                let item = Decrypt {
+                    ciphertext: ciphertext.clone().into(),
+                    aad: aad.clone().into(),
+                    ..Decrypt::default()
+                };
                 let found = match client.decrypt(key, &item).await {
                     Ok(found) => Some(found.plaintext.expose(told)),
                     Err(Error::Problem(problem)) if problem.code == Code::WrongState => None,

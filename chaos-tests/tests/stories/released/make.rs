@@ -122,7 +122,11 @@ async fn make(client: &Client, name: &str, number: usize) {
 
 async fn value(client: &Client, key: &str, plaintext: &[u8]) -> [String; 4] {
     let aad = key.as_bytes().to_vec();
-    let item = Encrypt { plaintext: plaintext.to_vec().into(), aad: aad.clone().into() };
+    let item = Encrypt {
+        plaintext: plaintext.to_vec().into(),
+        aad: aad.clone().into(),
+        ..Encrypt::default()
+    };
     let made = client.encrypt(key, &item).await.expect("encrypted").ciphertext.0;
     let [plaintext, _] = told(plaintext);
     [key.to_owned(), told(&made)[0].clone(), told(&aad)[0].clone(), plaintext]
@@ -158,7 +162,7 @@ async fn fill(cluster: &DevCluster, program: &Path) -> Value {
             values.push(value(&client, &name, b"").await);
         }
     }
-    let after = |span| ScheduleDestruction { after: Some(span) };
+    let after = |span| ScheduleDestruction { after: Some(span), ..ScheduleDestruction::default() };
     client.disable_key("key-1").await.expect("disabled");
     client.schedule_destruction("key-2", &after(Span::from_millis(0))).await.expect("scheduled");
     client

@@ -5,7 +5,7 @@ use terms::{Algorithm, Encoding, Family, KeyFormat, Scheme};
 
 use super::{Damage, bytes, key, keys, plain};
 use crate::der::{self, OCTET_STRING, element, sequence};
-use crate::key::material::pkcs8;
+use crate::key::pkcs8::pkcs8;
 use crate::key::{Key, PublicKey, Signed, ecdsa, identifier, mldsa, mlkem, spki_of_pem};
 
 fn import(algorithm: Algorithm, material: &[u8]) -> Option<Vec<u8>> {

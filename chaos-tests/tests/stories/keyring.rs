@@ -1,0 +1,144 @@
+//! What the stories of keys share: calls in JSON, as a program without our client makes them.
+
+use client::{Client, Request};
+use http::Method;
+use serde_json::{Value, json};
+use wire::{Algorithm, Bytes64, Code, Purpose};
+
+pub(crate) type Told = Result<Value, Code>;
+
+pub(crate) const HELLO: &str = "aGVsbG8gd29ybGQsIGFnYWlu";
+
+async fn send(client: &Client, request: Request) -> Told {
+    let answered = client.call::<Value>(request).await;
+    answered.map(|it| it.value).map_err(|error| error.code().unwrap_or_else(|| panic!("{error}")))
+}
+
+/// A path is below `/v1/keys`, unless it begins with `/v1`.
+fn below(path: &str) -> String {
+    if path.starts_with("/v1") { path.into() } else { format!("/v1/keys/{path}") }
+}
+
+pub(crate) async fn get(client: &Client, path: &str) -> Told {
+    send(client, Request::get(below(path))).await
+}
+
+pub(crate) async fn post(client: &Client, path: &str, body: Value) -> Told {
+    send(client, Request::change(Method::POST, below(path)).unwrap().json(&body).unwrap()).await
+}
+
+pub(crate) async fn patch(client: &Client, name: &str, body: Value) -> Told {
+    send(client, Request::change(Method::PATCH, below(name)).unwrap().json(&body).unwrap()).await
+}
+
+pub(crate) async fn create(client: &Client, body: Value) -> Value {
+    post(client, "/v1/keys", body.clone()).await.unwrap_or_else(|code| panic!("{code:?}: {body}"))
+}
+
+pub(crate) fn bytes(value: &Value) -> Vec<u8> {
+    Bytes64::parse(value.as_str().expect("a text")).expect("base64").0
+}
+
+/// Every algorithm with every purpose that it may have; of the slow ones to make, only their default.
+pub(crate) fn kinds() -> Vec<(Algorithm, Purpose)> {
+    let is_slow = |algorithm| matches!(algorithm, Algorithm::Rsa3072 | Algorithm::Rsa4096);
+    let of = |algorithm: &Algorithm| {
+        let purposes = algorithm.purposes().iter().take(if is_slow(*algorithm) { 1 } else { 9 });
+        purposes.map(|purpose| (*algorithm, *purpose)).collect::<Vec<_>>()
+    };
+    Algorithm::ALL.iter().flat_map(of).collect()
+}
+
+/// Something that a key has protected: the call that takes it back, and a field of the answer to expect.
+#[derive(Debug)]
+pub(crate) struct Protected {
+    call: &'static str,
+    body: Value,
+    expected: (&'static str, Value),
+}
+
+/// Uses the primary version for its purpose.
+pub(crate) async fn protect(client: &Client, key: &Value) -> Result<Protected, Code> {
+    let name = key["name"].as_str().expect("a name");
+    let ask = async |call: &str, body: &Value| {
+        post(client, &format!("{name}/{call}"), body.clone()).await
+    };
+    let message = json!({"message": HELLO});
+    let (call, body, expected) = match key["purpose"].as_str().expect("a purpose").parse().unwrap()
+    {
+        Purpose::EncryptDecrypt | Purpose::SignAndEncrypt => {
+            let made = ask("encrypt", &json!({"plaintext": HELLO})).await?;
+            ("decrypt", json!({"ciphertext": made["ciphertext"]}), ("plaintext", json!(HELLO)))
+        }
+        Purpose::SignVerify => {
+            let made = ask("sign", &message).await?;
+            (
+                "verify",
+                json!({"message": HELLO, "signature": made["signature"]}),
+                ("valid", json!(true)),
+            )
+        }
+        Purpose::Mac => {
+            let made = ask("mac", &message).await?;
+            ("verify-mac", json!({"message": HELLO, "mac": made["mac"]}), ("valid", json!(true)))
+        }
+        Purpose::Wrap => {
+            let made = ask("wrap", &json!({"key_material": HELLO})).await?;
+            ("unwrap", json!({"wrapped": made["wrapped"]}), ("key_material", json!(HELLO)))
+        }
+        Purpose::Encapsulate => {
+            let made = ask("encapsulate", &json!({})).await?;
+            let body = json!({"ciphertext": made["ciphertext"], "version": made["version"]});
+            ("decapsulate", body, ("shared_secret", made["shared_secret"].clone()))
+        }
+        Purpose::KeyAgreement => {
+            let peer =
+                crypto::key::Key::generate(key["algorithm"].as_str().unwrap().parse().unwrap());
+            let public_key = peer.unwrap().public().unwrap().pem();
+            let made = ask("agree", &json!({"public_key": public_key})).await?;
+            let body = json!({"public_key": public_key, "version": made["version"]});
+            ("agree", body, ("shared_secret", made["shared_secret"].clone()))
+        }
+        Purpose::Derive => {
+            let made = ask("derive", &json!({"context": HELLO, "bits": 256})).await?;
+            let body = json!({"context": HELLO, "bits": 256, "version": made["version"]});
+            ("derive", body, ("derived", made["derived"].clone()))
+        }
+    };
+    assert!(!expected.1.is_null(), "{name} answered nothing");
+    Ok(Protected { call, body, expected })
+}
+
+impl Protected {
+    /// Else it is done again, which protects.
+    pub(crate) fn is_processed(&self) -> bool {
+        !matches!(self.call, "agree" | "derive")
+    }
+
+    pub(crate) async fn open(&self, client: &Client, name: &str, accepts: bool) -> Told {
+        let mut body = self.body.clone();
+        if accepts {
+            body["accept_compromised"] = json!(true);
+        }
+        let answer = post(client, &format!("{name}/{}", self.call), body).await?;
+        assert_eq!(answer[self.expected.0], self.expected.1, "{name}/{}", self.call);
+        Ok(answer)
+    }
+}
+
+/// The whole ceremony, with HPKE.
+pub(crate) async fn import(client: &Client, name: &str, material: &[u8], mut body: Value) -> Told {
+    let parameters = post(client, &format!("{name}/import-parameters"), json!({})).await?;
+    let sealed = crypto::seal::seal(
+        &bytes(&parameters["public_key"]),
+        &bytes(&parameters["info"]),
+        material,
+    );
+    (body["import_id"], body["sealed"]) =
+        (parameters["import_id"].clone(), json!(Bytes64(sealed.unwrap())));
+    post(client, &format!("{name}/import"), body).await
+}
+
+pub(crate) fn now_ms() -> u64 {
+    u64::try_from(std::time::UNIX_EPOCH.elapsed().unwrap().as_millis()).unwrap()
+}

@@ -1,0 +1,16 @@
+//! Shows how far a large transfer is.
+
+use indicatif::{ProgressBar, ProgressStyle};
+
+/// Smaller files need no progress bar.
+const LARGE: u64 = 16 * 1024 * 1024;
+
+/// A progress bar for a large transfer. It draws on stderr, and only on a terminal.
+pub fn progress(length: u64) -> ProgressBar {
+    if length < LARGE {
+        return ProgressBar::hidden();
+    }
+    let style = "{bar:32} {bytes}/{total_bytes} {binary_bytes_per_sec} {eta}";
+    let style = ProgressStyle::with_template(style).expect("the template is well-formed");
+    ProgressBar::new(length).with_style(style)
+}

@@ -1,0 +1,43 @@
+//! Where destroyed material still is, as text.
+
+use wire::{NodeId, Remains};
+
+pub(crate) fn describe(Remains { kept_by, unknown, in_backup }: &Remains) -> String {
+    let nodes = |nodes: &[NodeId]| {
+        let ids: Vec<_> = nodes.iter().map(ToString::to_string).collect();
+        format!("{} {}", if ids.len() == 1 { "node" } else { "nodes" }, ids.join(", "))
+    };
+    let mut places = Vec::new();
+    if !kept_by.is_empty() {
+        places.push(format!("still in the log and snapshots of {}", nodes(kept_by)));
+    }
+    if !unknown.is_empty() {
+        places.push(format!("no answer from {}", nodes(unknown)));
+    }
+    if places.is_empty() {
+        places.push("gone from all logs and snapshots".to_owned());
+    }
+    places.push(if *in_backup { "in the last backup" } else { "in any older backup" }.to_owned());
+    places.join("; ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn it_is_gone_only_when_every_node_says_so() {
+        for (kept_by, unknown, in_backup, said) in [
+            (
+                vec![1, 2],
+                vec![],
+                true,
+                "still in the log and snapshots of nodes 1, 2; in the last backup",
+            ),
+            (vec![], vec![3], false, "no answer from node 3; in any older backup"),
+            (vec![], vec![], false, "gone from all logs and snapshots; in any older backup"),
+        ] {
+            assert_eq!(describe(&Remains { kept_by, unknown, in_backup }), said);
+        }
+    }
+}

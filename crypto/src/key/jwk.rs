@@ -1,0 +1,36 @@
+//! A public key as a JSON Web Key.
+
+use std::collections::BTreeMap;
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use terms::{Algorithm, Family};
+
+use super::identifier::names;
+use super::{PublicKey, rsa};
+
+impl PublicKey {
+    /// The members of its JWK (RFC 7517, RFC 8037, and the key type AKP), without `kid` and `use`.
+    pub fn jwk(&self) -> BTreeMap<String, String> {
+        let name = names(self.algorithm).map(|names| names.jose.to_owned()).unwrap_or_default();
+        let text = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
+        let (kty, members) = match self.algorithm.family() {
+            Family::Aead | Family::KeyWrap | Family::Hmac => return BTreeMap::new(),
+            Family::Rsa => {
+                let (n, e) = rsa::components(self.raw()).unwrap_or_default();
+                ("RSA", vec![("n", text(n)), ("e", text(e))])
+            }
+            Family::Ecdsa | Family::Ecdh if self.algorithm != Algorithm::X25519 => {
+                let point = self.raw().get(1..).unwrap_or_default();
+                let (x, y) = point.split_at(point.len() / 2);
+                ("EC", vec![("crv", name), ("x", text(x)), ("y", text(y))])
+            }
+            Family::Ecdsa | Family::Ecdh | Family::EdDsa => {
+                ("OKP", vec![("crv", name), ("x", text(self.raw()))])
+            }
+            Family::MlDsa | Family::Kem => ("AKP", vec![("alg", name), ("pub", text(self.raw()))]),
+        };
+        let members = members.into_iter().chain([("kty", kty.to_owned())]);
+        members.map(|(name, value)| (name.to_owned(), value)).collect()
+    }
+}

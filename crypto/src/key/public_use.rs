@@ -1,0 +1,48 @@
+//! What a public key can do alone.
+
+use terms::{Algorithm, Encoding, Family, Scheme};
+
+use super::{PublicKey, Signed, ecdsa, ed25519, mldsa, mlkem, rsa, xwing};
+use crate::{CryptoError, SecretBytes};
+
+impl PublicKey {
+    /// Only ECDSA looks at the encoding. `Jws` takes the same bytes as `Raw`.
+    #[must_use]
+    pub fn verify(
+        &self,
+        scheme: Scheme,
+        signed: Signed<'_>,
+        context: &[u8],
+        encoding: Encoding,
+        signature: &[u8],
+    ) -> bool {
+        if !signed.fits(self.algorithm, scheme, context) {
+            return false;
+        }
+        let verified = match self.algorithm.family() {
+            Family::Rsa => rsa::verify(self.raw(), scheme, signed, signature),
+            Family::Ecdsa => ecdsa::verify(self, scheme, signed, encoding, signature),
+            Family::EdDsa => ed25519::verify(self.raw(), scheme, signed, context, signature),
+            Family::MlDsa => mldsa::verify(self, signed, context, signature),
+            Family::Aead | Family::KeyWrap | Family::Hmac | Family::Ecdh | Family::Kem => None,
+        };
+        verified.is_some()
+    }
+
+    pub fn encrypt_oaep(&self, scheme: Scheme, plaintext: &[u8]) -> Result<Vec<u8>, CryptoError> {
+        rsa::encrypt(self, scheme, "the plaintext", plaintext)
+    }
+
+    /// A fresh shared secret, and the ciphertext from which the private key gets it.
+    pub fn encapsulate(&self) -> Result<(SecretBytes, Vec<u8>), CryptoError> {
+        if self.algorithm.family() != Family::Kem {
+            return Err(self.unsupported("encapsulate"));
+        }
+        let encapsulated = if self.algorithm == Algorithm::XWing {
+            xwing::encapsulate(self.raw())
+        } else {
+            mlkem::encapsulate(self.algorithm, self.raw())
+        };
+        encapsulated.ok_or(CryptoError::Malformed("the public key"))
+    }
+}

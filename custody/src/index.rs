@@ -1,0 +1,262 @@
+//! What lists filter and order by, for every key, in memory.
+//!
+//! It is derived from the state and no part of it. A node builds it when a list first needs it, and gives it up
+//! after an hour without one. A question is one pass over compact rows: that is quick enough for a million keys,
+//! and a use then costs no reordering.
+
+use std::collections::{BinaryHeap, HashMap};
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use decision::{Error, Lane, Subscriber};
+use domain::{Key, Touched, view};
+use serde::{Deserialize, Serialize};
+use terms::{Algorithm, KeyId, KeyOrder, Namespace, State, Time};
+
+const UNUSED: Duration = Duration::from_hours(1);
+const CATCH_UP: Duration = Duration::from_secs(1);
+/// Keys that are read under one lock of the state.
+const READ_AT_ONCE: usize = 1_000;
+
+/// Which keys to list, and in which order; `None` is any.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct KeyFilter {
+    pub state: Option<State>,
+    pub algorithm: Option<Algorithm>,
+    pub label: Option<(String, String)>,
+    pub owner: Option<String>,
+    pub order: KeyOrder,
+}
+
+impl KeyFilter {
+    pub(crate) fn fits(&self, key: &Key) -> bool {
+        self.state.is_none_or(|state| state == key.state.word())
+            && self.algorithm.is_none_or(|algorithm| algorithm == key.algorithm)
+            && self.label.as_ref().is_none_or(|(name, value)| key.has_label(name, value))
+            && self.owner.as_ref().is_none_or(|owner| Some(owner) == owner_of(key).as_ref())
+    }
+}
+
+/// Where a key stands in an order: its rank, then its name.
+pub(crate) type Place = (u64, String);
+
+#[derive(Debug, Default)]
+pub(crate) struct Index {
+    rows: Mutex<Option<Rows>>,
+    /// What was applied and is not in the rows yet, so that applying never waits for a list. `None` while there
+    /// are no rows to keep.
+    pending: Mutex<Option<Vec<Update>>>,
+}
+
+#[derive(Debug)]
+enum Update {
+    Key(KeyId, Row),
+    Used(KeyId, Time),
+}
+
+#[derive(Debug)]
+struct Rows {
+    all: Vec<Row>,
+    places: HashMap<KeyId, usize>,
+    asked_at: Instant,
+}
+
+/// Texts are hashes: what a collision lets through is dropped when the key itself is read.
+#[derive(Debug)]
+struct Row {
+    name: Box<str>,
+    labels: Box<[u32]>,
+    namespace: u32,
+    owner: u32,
+    created: Time,
+    next_rotation: Time,
+    last_used: Time,
+    state: State,
+    algorithm: Algorithm,
+}
+
+impl Index {
+    /// The first places after `after`. It blocks, and the first time it reads every key.
+    pub(crate) fn find(
+        &self,
+        lane: &Lane,
+        namespace: &Namespace,
+        filter: &KeyFilter,
+        after: Option<&Place>,
+        limit: usize,
+    ) -> Result<Vec<Place>, Error> {
+        let mut rows = lock(&self.rows);
+        self.catch_up(&mut rows);
+        if rows.is_none() {
+            *lock(&self.pending) = Some(Vec::new());
+            *rows = Some(Rows::read(lane)?);
+        }
+        let rows = rows.as_mut().expect("they were just read");
+        rows.asked_at = Instant::now();
+        Ok(rows.find(namespace, filter, after, limit))
+    }
+
+    fn catch_up(&self, rows: &mut Option<Rows>) {
+        let updates = lock(&self.pending).as_mut().map(std::mem::take);
+        match (rows.as_mut(), updates) {
+            (Some(kept), Some(updates)) if kept.asked_at.elapsed() < UNUSED => {
+                for update in updates {
+                    kept.take(update);
+                }
+            }
+            _ => (*rows, *lock(&self.pending)) = (None, None),
+        }
+    }
+
+    pub(crate) async fn keep(&self) {
+        loop {
+            tokio::time::sleep(CATCH_UP).await;
+            if let Ok(mut rows) = self.rows.try_lock() {
+                self.catch_up(&mut rows);
+            }
+        }
+    }
+}
+
+impl Subscriber for Index {
+    fn touched(&self, keys: &[Touched]) {
+        if let Some(pending) = &mut *lock(&self.pending) {
+            pending.extend(keys.iter().filter_map(|touched| match touched {
+                Touched::Key(key) => Update::of(key),
+                Touched::Used(id, at) => Some(Update::Used(*id, *at)),
+                Touched::Version(_) => None,
+            }));
+        }
+    }
+
+    fn replaced(&self) {
+        *lock(&self.pending) = None;
+    }
+}
+
+impl Update {
+    /// Keys of the cluster itself are in no list.
+    fn of(key: &Key) -> Option<Self> {
+        let row = Row {
+            name: key.name.as_str().into(),
+            labels: key
+                .labels
+                .iter()
+                .map(|(name, value)| hash((name.as_str(), value.as_str())))
+                .collect(),
+            namespace: hash(key.namespace.as_str()),
+            owner: hash(owner_of(key)),
+            created: key.created_at,
+            next_rotation: key.rotation.map_or(Time(u64::MAX), |rotation| rotation.next_at),
+            last_used: Time(0),
+            state: key.state.word(),
+            algorithm: key.algorithm,
+        };
+        (key.namespace != Namespace::system()).then_some(Self::Key(key.id, row))
+    }
+}
+
+impl Rows {
+    fn new() -> Self {
+        Self { all: Vec::new(), places: HashMap::new(), asked_at: Instant::now() }
+    }
+
+    fn read(lane: &Lane) -> Result<Self, Error> {
+        let (mut rows, mut last) = (Self::new(), None);
+        loop {
+            let keys =
+                lane.replica().read(|view| view::all_keys(view, last.as_ref(), READ_AT_ONCE))?;
+            for update in keys.iter().filter_map(Update::of) {
+                rows.take(update);
+            }
+            last = keys.into_iter().last();
+            if last.is_none() {
+                break;
+            }
+        }
+        let mut after = None;
+        loop {
+            let (used, last) =
+                lane.replica().read(|view| view::last_uses(view, after, READ_AT_ONCE))?;
+            for (id, at) in used {
+                rows.take(Update::Used(id, at));
+            }
+            after = last;
+            if after.is_none() {
+                return Ok(rows);
+            }
+        }
+    }
+
+    fn take(&mut self, update: Update) {
+        match update {
+            Update::Key(id, row) => match self.places.get(&id) {
+                Some(&at) => self.all[at] = Row { last_used: self.all[at].last_used, ..row },
+                None => {
+                    self.places.insert(id, self.all.len());
+                    self.all.push(row);
+                }
+            },
+            Update::Used(id, time) => {
+                if let Some(&at) = self.places.get(&id) {
+                    self.all[at].last_used = self.all[at].last_used.max(time);
+                }
+            }
+        }
+    }
+
+    fn find(
+        &self,
+        namespace: &Namespace,
+        filter: &KeyFilter,
+        after: Option<&Place>,
+        limit: usize,
+    ) -> Vec<Place> {
+        let namespace = hash(namespace.as_str());
+        let owner = filter.owner.as_ref().map(|owner| hash(Some(owner)));
+        let label =
+            filter.label.as_ref().map(|(name, value)| hash((name.as_str(), value.as_str())));
+        let fits = |row: &&Row| {
+            row.namespace == namespace
+                && filter.state.is_none_or(|state| state == row.state)
+                && filter.algorithm.is_none_or(|algorithm| algorithm == row.algorithm)
+                && owner.is_none_or(|owner| owner == row.owner)
+                && label.is_none_or(|label| row.labels.contains(&label))
+        };
+        let after = after.map(|(rank, name)| (*rank, name.as_str()));
+        let mut first = BinaryHeap::with_capacity(limit + 1);
+        for row in self.all.iter().filter(fits) {
+            let rank = match filter.order {
+                KeyOrder::Name => 0,
+                KeyOrder::Created => row.created.0,
+                KeyOrder::LastUsed => u64::MAX - row.last_used.0,
+                KeyOrder::NextRotation => row.next_rotation.0,
+            };
+            let place = (rank, &*row.name);
+            if (first.len() < limit || Some(&place) < first.peek()) && Some(place) > after {
+                first.push(place);
+                if first.len() > limit {
+                    first.pop();
+                }
+            }
+        }
+        first.into_sorted_vec().into_iter().map(|(rank, name)| (rank, name.into())).collect()
+    }
+}
+
+fn owner_of(key: &Key) -> Option<String> {
+    key.life.owner.as_ref().map(ToString::to_string)
+}
+
+#[expect(clippy::cast_possible_truncation, reason = "any bits of a hash will do")]
+fn hash(text: impl Hash) -> u32 {
+    let mut hasher = DefaultHasher::new();
+    text.hash(&mut hasher);
+    hasher.finish() as u32
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,176 @@
+//! X.509: requests and certificates that a key signs, and chains that are stored with its versions.
+
+use crypto::key::Key;
+use crypto::x509::{self, Chain, Subject, X509Error};
+use decision::{ChangeKeys, Changed, Error, Invocation, Page, ReadKeys, Seen, Sight};
+use domain::{StoreChain, view};
+use serde::{Deserialize, Serialize};
+use terms::limits::TRIED_VERSIONS_MAX;
+use terms::{KeyName, KeyUse, Span, Time, Version};
+
+use super::find::{Choice, Usable, version_of};
+use super::perform::{Job, Output, Performed};
+use super::read::version_after;
+use super::{Keys, check, named};
+
+const TTL_MAX: Span = Span::from_hours(24 * 365 * 100);
+/// A certificate is valid from so long before it is made, for clocks that are behind.
+const BACKDATED_SECONDS: u64 = 60;
+const CHAINS_A_PAGE: usize = 100;
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct CsrItem {
+    pub subject: String,
+    pub san: Vec<String>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct CertificateItem {
+    pub names: CsrItem,
+    pub ttl: Span,
+    pub is_ca: bool,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub struct StoredChain {
+    pub version: Version,
+    pub pem: String,
+    pub subject: String,
+    pub not_after: Time,
+}
+
+impl StoredChain {
+    pub fn of(version: Version, chain: &Chain) -> Self {
+        let not_after = Time(chain.not_after.saturating_mul(1_000));
+        Self { version, pem: chain.pem(), subject: chain.subject.clone(), not_after }
+    }
+}
+
+impl CsrItem {
+    fn subject(&self) -> Result<Subject, Error> {
+        Subject::parse(&self.subject, &self.san).map_err(invalid)
+    }
+}
+
+impl Job for CsrItem {
+    fn what(&self) -> KeyUse {
+        KeyUse::Sign
+    }
+
+    fn choice(&self) -> Choice {
+        Choice::default()
+    }
+
+    fn bytes(&self) -> usize {
+        self.subject.len()
+    }
+
+    fn check(&self, _: &domain::Key) -> Result<(), Error> {
+        self.subject().map(drop)
+    }
+
+    fn run(&self, _: &Usable, key: &Key) -> Result<Output, Error> {
+        Ok(Output::public(x509::csr(key, &self.subject()?).map_err(check::failed)?.into_bytes()))
+    }
+}
+
+struct SelfSigned<'a>(&'a CertificateItem, Time);
+
+impl Job for SelfSigned<'_> {
+    fn what(&self) -> KeyUse {
+        KeyUse::Sign
+    }
+
+    fn choice(&self) -> Choice {
+        Choice::default()
+    }
+
+    fn bytes(&self) -> usize {
+        self.0.names.bytes()
+    }
+
+    fn check(&self, key: &domain::Key) -> Result<(), Error> {
+        if !(Span(1_000)..=TTL_MAX).contains(&self.0.ttl) {
+            return Err(Error::Invalid("`ttl` is from 1s to 100 years".into()));
+        }
+        self.0.names.check(key)
+    }
+
+    fn run(&self, _: &Usable, key: &Key) -> Result<Output, Error> {
+        let Self(item, now) = self;
+        let valid = (now.0 / 1_000).saturating_sub(BACKDATED_SECONDS)..now.plus(item.ttl).0 / 1_000;
+        let pem = x509::self_signed(key, &item.names.subject()?, valid, item.is_ca);
+        Ok(Output::public(pem.map_err(check::failed)?.into_bytes()))
+    }
+}
+
+impl Keys {
+    /// The output is PEM.
+    pub async fn sign_certificate(
+        &self,
+        invocation: &Invocation,
+        name: &KeyName,
+        item: &CertificateItem,
+    ) -> Result<Performed, Error> {
+        self.perform(invocation, name, &[&SelfSigned(item, self.lane.now())]).await?.remove(0)
+    }
+
+    pub async fn store_chain(
+        &self,
+        invocation: &Invocation,
+        name: &KeyName,
+        pem: &str,
+    ) -> Result<Changed<StoredChain>, Error> {
+        let look = |sight: &Sight<'_>| {
+            let chain = Chain::parse_pem(pem).map_err(invalid)?;
+            Ok((certified(sight, &named(sight, invocation, name)?, &chain)?, chain))
+        };
+        let (version, chain) = self.lane.facts::<ChangeKeys, _>(invocation, look).await?.1.value;
+        let change = |target| StoreChain { target, version, chain: chain.der.clone() }.into();
+        Ok(self
+            .change(invocation, name, &|_| Ok(()), &change)
+            .await?
+            .map(|_| StoredChain::of(version, &chain)))
+    }
+
+    pub async fn chains(
+        &self,
+        invocation: &Invocation,
+        name: &KeyName,
+        page: &Page,
+    ) -> Result<Seen<(Vec<StoredChain>, Option<String>)>, Error> {
+        let look = |sight: &Sight<'_>| {
+            let (key, mut found) = (named(sight, invocation, name)?, Vec::new());
+            let mut after = version_after(page)?.unwrap_or(Version(0));
+            while let Some((version, der)) = view::next_chain(sight, key.id, after)? {
+                if found.len() == page.size.min(CHAINS_A_PAGE) {
+                    return Ok((found, Some(after.to_string())));
+                }
+                found.push(StoredChain::of(version, &Chain::parse_der(&der).map_err(invalid)?));
+                after = version;
+            }
+            Ok((found, None))
+        };
+        self.lane.look::<ReadKeys, _>(invocation, look).await
+    }
+}
+
+/// The version whose public key the first certificate has.
+fn certified(sight: &Sight<'_>, key: &domain::Key, chain: &Chain) -> Result<Version, Error> {
+    super::public::check_public(key)?;
+    for version in (1..=key.latest().0).rev().take(TRIED_VERSIONS_MAX as usize).map(Version) {
+        if let Some(wrapped) = version_of(sight, key, version)?.wrapped
+            && wrapping::public_key(key.algorithm, &wrapped)?.spki() == chain.leaf_spki
+        {
+            return Ok(version);
+        }
+    }
+    Err(Error::Invalid("`pem`: the first certificate is for no version of this key".into()))
+}
+
+#[expect(clippy::needless_pass_by_value, reason = "it is what `map_err` gives")]
+fn invalid(error: X509Error) -> Error {
+    Error::Invalid(error.to_string())
+}

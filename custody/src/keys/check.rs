@@ -1,0 +1,113 @@
+//! What is refused before anything is done.
+
+use crypto::CryptoError;
+use decision::Error;
+use domain::{Key, LifePatch, Records, view};
+use terms::limits::{BATCH_MAX, DESCRIPTION_MAX};
+use terms::text::is_plain;
+use terms::{Algorithm, Label, Purpose, Scheme, Span};
+
+pub(super) fn description(description: &str) -> Result<(), Error> {
+    length("description", description.len(), DESCRIPTION_MAX)?;
+    if !is_plain(description) {
+        let why =
+            "`description` has a control or invisible character: allowed are line feeds and tabs";
+        return Err(Error::Invalid(why.into()));
+    }
+    Ok(())
+}
+
+pub(super) fn labels(count: usize) -> Result<(), Error> {
+    Label::check_count(count).map_err(|error| Error::Invalid(error.to_string()))
+}
+
+pub(super) fn purpose(algorithm: Algorithm, purpose: Purpose) -> Result<(), Error> {
+    if algorithm.purposes().contains(&purpose) {
+        return Ok(());
+    }
+    let all: Vec<_> = algorithm.purposes().iter().map(|it| it.as_str()).collect();
+    let all = all.join(" or ");
+    Err(Error::Invalid(format!("`purpose`: a key of {algorithm} is for {all}, not {purpose}")))
+}
+
+pub(super) fn rotation(
+    records: &impl Records,
+    period: Option<Span>,
+    life: &LifePatch,
+) -> Result<(), Error> {
+    if life.retire_after.value() == Some(Span(0)) {
+        return Err(Error::Invalid("`rotation.retire_after` must be more than 0s".into()));
+    }
+    let Some(period) = period else { return Ok(()) };
+    let least = view::key_settings(records)?.min_rotation_period(view::is_development(records)?);
+    if period < least {
+        let least = match least.0 / 1_000 {
+            seconds if seconds % 3_600 == 0 => format!("{}h", seconds / 3_600),
+            seconds => format!("{seconds}s"),
+        };
+        return Err(Error::Invalid(format!("`rotation.period` must be at least {least}")));
+    }
+    Ok(())
+}
+
+pub(super) fn draft(records: &impl Records, algorithm: Algorithm) -> Result<(), Error> {
+    if algorithm.is_draft() && !view::key_settings(records)?.draft_algorithms {
+        let why = "follows a draft, and is off until the setting `draft_algorithms` allows it";
+        return Err(Error::Invalid(format!("{algorithm} {why}")));
+    }
+    Ok(())
+}
+
+pub(super) fn batch(items: usize) -> Result<(), Error> {
+    if (1..=BATCH_MAX).contains(&items) {
+        return Ok(());
+    }
+    Err(Error::Invalid(format!("`batch` has {items} items, from 1 to {BATCH_MAX} are allowed")))
+}
+
+pub(super) fn length(what: &str, got: usize, most: usize) -> Result<(), Error> {
+    if got <= most {
+        return Ok(());
+    }
+    Err(Error::Invalid(format!("`{what}` has {got} bytes, at most {most} are allowed")))
+}
+
+/// The one that was asked for, or the default, among those that a key has.
+pub(super) fn one_of<T: Copy + PartialEq + std::fmt::Display>(
+    field: &str,
+    key: &Key,
+    has: &[T],
+    asked: Option<T>,
+) -> Result<T, Error> {
+    let found = has.iter().copied().find(|it| asked.is_none_or(|asked| asked == *it));
+    found.ok_or_else(|| {
+        let all: Vec<_> = has.iter().map(T::to_string).collect();
+        let all = if all.is_empty() { "none".into() } else { all.join(", ") };
+        Error::UnsupportedForKey(format!("`{field}`: for this, {} takes {all}", key.algorithm))
+    })
+}
+
+/// `None` for a symmetric key.
+pub(super) fn encryption_scheme(
+    key: &Key,
+    asked: Option<Scheme>,
+    aad: &[u8],
+) -> Result<Option<Scheme>, Error> {
+    let has = key.algorithm.encryption_schemes();
+    if has.is_empty() && asked.is_none() {
+        return Ok(None);
+    }
+    if !has.is_empty() && !aad.is_empty() {
+        return Err(Error::UnsupportedForKey("`aad`: RSA takes none".into()));
+    }
+    one_of("scheme", key, has, asked).map(Some)
+}
+
+/// What does not fit into a key is the caller's fault; all else is ours.
+pub(super) fn failed(error: CryptoError) -> Error {
+    if matches!(error, CryptoError::TooLong { .. }) {
+        Error::Invalid(error.to_string())
+    } else {
+        wrapping::internal(error)
+    }
+}

@@ -1,0 +1,76 @@
+//! Public keys. They stand in the state in the clear, so no slot is asked.
+
+use decision::{Error, Invocation, ReadKeys, Seen, Sight};
+use domain::{Key, KeyVersion, view};
+use serde::{Deserialize, Serialize};
+use terms::limits::PUBLISHED_VERSIONS_MAX;
+use terms::{Algorithm, KeyName, Operation, Purpose, State, Time, Version};
+
+use super::find::{state_at, version_of};
+use super::{Keys, named};
+
+#[derive(Debug, Deserialize, Serialize)]
+pub struct PublicVersion {
+    pub key: KeyName,
+    pub version: Version,
+    pub algorithm: Algorithm,
+    pub purpose: Purpose,
+    pub raw: Vec<u8>,
+}
+
+impl Keys {
+    /// Of the primary version where none is given.
+    pub async fn public_key(
+        &self,
+        invocation: &Invocation,
+        name: &KeyName,
+        version: Option<Version>,
+    ) -> Result<Seen<PublicVersion>, Error> {
+        let look = |sight: &Sight<'_>| {
+            let key = named(sight, invocation, name)?;
+            check_public(&key)?;
+            if !key.state.word().allows(Operation::ShowPublicKey) {
+                return Err(Error::of_key_state(key.state));
+            }
+            public(&key, &version_of(sight, &key, version.unwrap_or(key.primary))?, sight.now())
+        };
+        self.lane.look::<ReadKeys, _>(invocation, look).await
+    }
+
+    /// What anybody may rely on, by this node's own state: nothing that is compromised or too old.
+    pub fn published(&self) -> Result<Vec<PublicVersion>, Error> {
+        let is_trusted =
+            |state: State| state.allows(Operation::ShowPublicKey) && state != State::Compromised;
+        let (now, mut found) = (self.lane.now(), Vec::new());
+        self.lane.replica().read(|view| {
+            let keys = view::published(view)?.into_iter().map(|key| key.at(now));
+            for key in keys.filter(|key| is_trusted(key.state.word())) {
+                let newest = (key.decrypt_from().0..=key.latest().0).rev();
+                let newest = newest.take(PUBLISHED_VERSIONS_MAX as usize).map(Version);
+                let others = newest.filter(|version| *version != key.primary);
+                for version in [key.primary].into_iter().chain(others) {
+                    let held = view::version(view, key.id, version)?;
+                    let held = held.filter(|held| is_trusted(held.state.word()));
+                    found.extend(held.and_then(|held| public(&key, &held, now).ok()));
+                }
+            }
+            Ok(found)
+        })
+    }
+}
+
+pub(super) fn check_public(key: &Key) -> Result<(), Error> {
+    if key.algorithm.has_public_key() {
+        return Ok(());
+    }
+    Err(Error::UnsupportedForKey(format!("a key of {} has no public key", key.algorithm)))
+}
+
+fn public(key: &Key, held: &KeyVersion, now: Time) -> Result<PublicVersion, Error> {
+    let (state, version) = (state_at(held, now), held.version);
+    let wrapped = held.wrapped.as_ref().filter(|_| state.allows(Operation::ShowPublicKey));
+    let refusal = || Error::WrongState(state.refusal(&format!("version {version}")));
+    let raw = wrapping::public_key(key.algorithm, wrapped.ok_or_else(refusal)?)?.raw().to_vec();
+    let Key { algorithm, purpose, .. } = *key;
+    Ok(PublicVersion { key: key.name.clone(), version, algorithm, purpose, raw })
+}

@@ -1,0 +1,88 @@
+//! Wraps and unwraps key material of callers, in forms that other products read.
+
+use crypto::SecretBytes;
+use crypto::key::Key;
+use decision::Error;
+use serde::{Deserialize, Serialize};
+use terms::limits::KEY_MATERIAL_MAX;
+use terms::{Family, KeyUse, Scheme, Version};
+
+use super::check;
+use super::find::{Choice, Usable};
+use super::perform::{Job, Output};
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct WrapItem {
+    #[serde(with = "crypto::between_members")]
+    pub material: SecretBytes,
+    pub scheme: Option<Scheme>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct UnwrapItem {
+    pub wrapped: Vec<u8>,
+    pub scheme: Option<Scheme>,
+    pub version: Option<Version>,
+    pub accept_compromised: bool,
+}
+
+pub(super) fn scheme_of(key: &domain::Key, asked: Option<Scheme>) -> Result<Scheme, Error> {
+    check::one_of("scheme", key, key.algorithm.wrapping_schemes(), asked)
+}
+
+impl Job for WrapItem {
+    fn what(&self) -> KeyUse {
+        KeyUse::Wrap
+    }
+
+    fn choice(&self) -> Choice {
+        Choice::default()
+    }
+
+    fn bytes(&self) -> usize {
+        self.material.len()
+    }
+
+    fn check(&self, key: &domain::Key) -> Result<(), Error> {
+        if self.material.is_empty() {
+            return Err(Error::Invalid("`key_material` is empty".into()));
+        }
+        check::length("key_material", self.material.len(), KEY_MATERIAL_MAX)?;
+        scheme_of(key, self.scheme).map(drop)
+    }
+
+    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+        let wrapped = key.wrap(scheme_of(&usable.key, self.scheme)?, &[], &self.material);
+        wrapped.map(Output::public).map_err(check::failed)
+    }
+}
+
+impl Job for UnwrapItem {
+    fn what(&self) -> KeyUse {
+        KeyUse::Unwrap
+    }
+
+    fn choice(&self) -> Choice {
+        Choice::any(self.version, self.accept_compromised)
+    }
+
+    fn bytes(&self) -> usize {
+        self.wrapped.len()
+    }
+
+    fn check(&self, key: &domain::Key) -> Result<(), Error> {
+        check::length("wrapped", self.wrapped.len(), 2 * KEY_MATERIAL_MAX)?;
+        scheme_of(key, self.scheme).map(drop)
+    }
+
+    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+        let material = key.algorithm().material();
+        let is_hybrid =
+            material.family == Family::Rsa && self.wrapped.len() > material.bytes.into();
+        let scheme =
+            scheme_of(&usable.key, self.scheme.or(is_hybrid.then_some(Scheme::RsaAesKwp)))?;
+        key.unwrap(scheme, &[], &self.wrapped).map(Output::secret).map_err(|_| Error::Cryptographic)
+    }
+}

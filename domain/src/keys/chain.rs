@@ -1,0 +1,37 @@
+//! The certificates that are stored with a version, in parts that fit into records.
+
+use terms::limits::{CHAIN_MAX, CHAIN_PART_BYTES};
+use terms::{KeyId, Operation, Version};
+
+use super::change::StoreChain;
+use super::place as at;
+use super::write::version_allowed;
+use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+
+impl<R: Records> Applying<'_, R> {
+    pub(super) fn store_chain(&mut self, it: &StoreChain) -> Result<Receipt, Stop> {
+        let key = self.target_for(&it.target, Operation::Maintain)?;
+        let held = self.version_of(&key, it.version)?;
+        version_allowed(&held, Operation::Maintain)?;
+        if it.chain.len() > CHAIN_MAX {
+            let got = it.chain.len();
+            let why =
+                format!("the certificates have {got} bytes in DER, at most {CHAIN_MAX} are kept");
+            return Err(Reject::Invalid(why).into());
+        }
+        self.remove_chain(key.id, it.version)?;
+        for (part, number) in it.chain.chunks(CHAIN_PART_BYTES).zip(0..) {
+            self.draft.put([at::chain(key.id, it.version), vec![number]].concat(), &part);
+        }
+        let id = self.revised(key)?.id;
+        Ok(Receipt::Version { key: id, version: Box::new(held.without_bytes()) })
+    }
+
+    pub(super) fn remove_chain(&mut self, id: KeyId, version: Version) -> Result<(), Stop> {
+        let parts = CHAIN_MAX / CHAIN_PART_BYTES;
+        for (record, _) in self.draft.scan(&at::chain(id, version), None, parts)? {
+            self.draft.remove(record);
+        }
+        Ok(())
+    }
+}

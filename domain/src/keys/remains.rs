@@ -1,0 +1,58 @@
+//! Destroyed material outside the state.
+
+use serde::{Deserialize, Serialize};
+use terms::{NodeId, Revision, Time};
+
+/// When wrapped material last left the state.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Deletion {
+    pub at: Time,
+    pub revision: Revision,
+}
+
+/// Where wrapped material that left the state still is.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Remains {
+    /// Members whose Raft log and snapshots have it.
+    pub kept_by: Vec<NodeId>,
+    /// Members that did not say.
+    pub unknown: Vec<NodeId>,
+    /// The last scheduled backup has it.
+    pub in_backup: bool,
+}
+
+impl Remains {
+    /// Of what left at this revision. `keeps` says from which index on each member has its log.
+    pub fn of(
+        Revision(left): Revision,
+        keeps: impl IntoIterator<Item = (NodeId, Option<u64>)>,
+        last_backup: Option<u64>,
+    ) -> Self {
+        let in_backup = last_backup.is_some_and(|index| index < left);
+        let mut remains = Self { in_backup, ..Self::default() };
+        for (node, from) in keeps {
+            match from {
+                Some(from) if from < left => remains.kept_by.push(node),
+                Some(_) => {}
+                None => remains.unknown.push(node),
+            }
+        }
+        remains
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_that_begins_at_the_deletion_has_nothing() {
+        let keeps = [(NodeId(1), Some(6)), (NodeId(2), Some(7)), (NodeId(3), None)];
+        let (kept_by, unknown) = (vec![NodeId(1)], vec![NodeId(3)]);
+        assert_eq!(
+            Remains::of(Revision(7), keeps, Some(6)),
+            Remains { kept_by, unknown, in_backup: true }
+        );
+        assert_eq!(Remains::of(Revision(7), [], Some(7)), Remains::default());
+    }
+}

@@ -1,0 +1,42 @@
+//! What the cluster sets for all keys.
+
+use serde::{Deserialize, Serialize};
+use terms::Span;
+
+use super::life::Edit;
+
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+pub struct KeySettings {
+    /// `None` for the default.
+    pub min_rotation_period: Option<Span>,
+    /// What was used within this time is destroyed only by force.
+    pub destruction_unused_for: Option<Span>,
+    pub draft_algorithms: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct KeySettingsPatch {
+    pub min_rotation_period: Edit<Span>,
+    pub destruction_unused_for: Edit<Span>,
+    pub draft_algorithms: Option<bool>,
+}
+
+impl KeySettings {
+    /// Due rotations are looked for once a second.
+    pub const ROTATION_PERIOD_LEAST: Span = Span(1_000);
+
+    pub fn min_rotation_period(&self, is_development: bool) -> Span {
+        let default =
+            if is_development { Self::ROTATION_PERIOD_LEAST } else { Span::from_hours(1) };
+        self.min_rotation_period.unwrap_or(default)
+    }
+
+    #[must_use]
+    pub fn patched(mut self, patch: &KeySettingsPatch) -> Self {
+        patch.min_rotation_period.apply_to(&mut self.min_rotation_period);
+        patch.destruction_unused_for.apply_to(&mut self.destruction_unused_for);
+        self.draft_algorithms = patch.draft_algorithms.unwrap_or(self.draft_algorithms);
+        self
+    }
+}

@@ -1,0 +1,166 @@
+//! Keys and versions as they are stored.
+//!
+//! Whatever formats 1 to 3 could say has their bytes. What is newer hides in a further variant of a field that
+//! they had, so a record can also stand in the middle of another one, as it does in a remembered receipt.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use terms::{Algorithm, KeyId, KeyName, Label, Namespace, Purpose, Revision, Time, Version};
+
+use super::life::{Imported, Life, Phase};
+use super::state::{Key, KeyState, KeyVersion, Rotation, Traits, Wrapped};
+
+#[derive(Deserialize, Serialize)]
+struct StoredKey<'a> {
+    id: KeyId,
+    namespace: Cow<'a, Namespace>,
+    name: Cow<'a, KeyName>,
+    algorithm: Algorithm,
+    purpose: Purpose,
+    state: KeyState,
+    primary: Version,
+    created_at: Time,
+    updated_at: Time,
+    description: Cow<'a, str>,
+    labels: Cow<'a, BTreeMap<Label, Label>>,
+    rotation: Option<Rotation>,
+    deletion_protection: bool,
+    traits: StoredTraits<'a>,
+    revision: Revision,
+}
+
+/// The places of the first four are the numbers of those traits.
+#[derive(Deserialize, Serialize)]
+#[expect(clippy::large_enum_variant, reason = "one lives on the stack while a key is read")]
+enum StoredTraits<'a> {
+    Plain,
+    Exportable,
+    Hsm,
+    ExportableHsm,
+    WithLife(Traits, Cow<'a, Life>),
+}
+
+impl Serialize for Key {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let traits = match (self.life == Life::default()).then(|| self.traits.number()) {
+            Some(0) => StoredTraits::Plain,
+            Some(1) => StoredTraits::Exportable,
+            Some(2) => StoredTraits::Hsm,
+            Some(3) => StoredTraits::ExportableHsm,
+            Some(_) | None => StoredTraits::WithLife(self.traits, Cow::Borrowed(&self.life)),
+        };
+        let stored = StoredKey {
+            id: self.id,
+            namespace: Cow::Borrowed(&self.namespace),
+            name: Cow::Borrowed(&self.name),
+            algorithm: self.algorithm,
+            purpose: self.purpose,
+            state: self.state,
+            primary: self.primary,
+            created_at: self.created_at,
+            updated_at: self.updated_at,
+            description: Cow::Borrowed(&self.description),
+            labels: Cow::Borrowed(&self.labels),
+            rotation: self.rotation,
+            deletion_protection: self.deletion_protection,
+            traits,
+            revision: self.revision,
+        };
+        stored.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Key {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let stored = StoredKey::deserialize(deserializer)?;
+        let older = |number| (Traits::from_number(number).unwrap_or_default(), Life::default());
+        let (traits, life) = match stored.traits {
+            StoredTraits::Plain => older(0),
+            StoredTraits::Exportable => older(1),
+            StoredTraits::Hsm => older(2),
+            StoredTraits::ExportableHsm => older(3),
+            StoredTraits::WithLife(traits, life) => (traits, life.into_owned()),
+        };
+        Ok(Self {
+            id: stored.id,
+            namespace: stored.namespace.into_owned(),
+            name: stored.name.into_owned(),
+            algorithm: stored.algorithm,
+            purpose: stored.purpose,
+            state: stored.state,
+            primary: stored.primary,
+            created_at: stored.created_at,
+            updated_at: stored.updated_at,
+            description: stored.description.into_owned(),
+            labels: stored.labels.into_owned(),
+            rotation: stored.rotation,
+            deletion_protection: stored.deletion_protection,
+            traits,
+            revision: stored.revision,
+            life,
+        })
+    }
+}
+
+#[derive(Deserialize, Serialize)]
+struct StoredVersion {
+    version: Version,
+    created_at: Time,
+    state: StoredState,
+    revision: Revision,
+}
+
+#[derive(Deserialize, Serialize)]
+enum StoredState {
+    Enabled(Wrapped),
+    Disabled(Wrapped),
+    DestructionScheduled { wrapped: Wrapped, at: Time },
+    Destroyed { at: Time },
+    WithLife(KeyState, Option<Wrapped>, Phase, Option<Imported>),
+}
+
+impl Serialize for KeyVersion {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let Self { version, created_at, state, wrapped, revision, phase, imported } = self.clone();
+        let state = match (state, wrapped, phase, imported) {
+            (KeyState::Enabled, Some(wrapped), Phase::Active, None) => {
+                StoredState::Enabled(wrapped)
+            }
+            (KeyState::Disabled, Some(wrapped), Phase::Active, None) => {
+                StoredState::Disabled(wrapped)
+            }
+            (KeyState::DestructionScheduled { at }, Some(wrapped), Phase::Active, None) => {
+                StoredState::DestructionScheduled { wrapped, at }
+            }
+            (KeyState::Destroyed { at }, None, Phase::Active, None) => {
+                StoredState::Destroyed { at }
+            }
+            (state, wrapped, phase, imported) => {
+                StoredState::WithLife(state, wrapped, phase, imported)
+            }
+        };
+        StoredVersion { version, created_at, state, revision }.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for KeyVersion {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let StoredVersion { version, created_at, state, revision } =
+            StoredVersion::deserialize(deserializer)?;
+        let older = |state, wrapped| (state, wrapped, Phase::Active, None);
+        let (state, wrapped, phase, imported) = match state {
+            StoredState::Enabled(wrapped) => older(KeyState::Enabled, Some(wrapped)),
+            StoredState::Disabled(wrapped) => older(KeyState::Disabled, Some(wrapped)),
+            StoredState::DestructionScheduled { wrapped, at } => {
+                older(KeyState::DestructionScheduled { at }, Some(wrapped))
+            }
+            StoredState::Destroyed { at } => older(KeyState::Destroyed { at }, None),
+            StoredState::WithLife(state, wrapped, phase, imported) => {
+                (state, wrapped, phase, imported)
+            }
+        };
+        Ok(Self { version, created_at, state, wrapped, revision, phase, imported })
+    }
+}

@@ -1,0 +1,66 @@
+//! The key that a change is about, after its dates have had their say.
+
+use terms::{Operation, Version};
+
+use super::change::Target;
+use super::life::Phase;
+use super::place::WHOLE;
+use super::state::Key;
+use super::view;
+use super::write::allowed;
+use crate::machine::{Applying, Principal, Records, Reject, Stop};
+
+impl<R: Records> Applying<'_, R> {
+    /// The key of a change, as its dates have made it.
+    pub(super) fn target(&mut self, target: &Target) -> Result<Key, Stop> {
+        let key = view::key(&self.draft, &target.namespace, &target.name)?
+            .ok_or_else(|| Reject::NotFound(format!("the key {}", target.name)))?;
+        if target.revision.is_some_and(|revision| revision != key.revision) {
+            return Err(Reject::RevisionMismatch { current: key.revision }.into());
+        }
+        self.take_dates(key)
+    }
+
+    pub(super) fn target_for(
+        &mut self,
+        target: &Target,
+        operation: Operation,
+    ) -> Result<Key, Stop> {
+        let key = self.target(target)?;
+        allowed(&key, operation)?;
+        Ok(key)
+    }
+
+    /// Writes down what the dates of a key have done, as the cluster's doing whoever comes by.
+    pub(super) fn take_dates(&mut self, before: Key) -> Result<Key, Stop> {
+        if before.next_date().is_none_or(|next| next > self.now) {
+            return Ok(before);
+        }
+        let key = before.clone().at(self.now);
+        let action = if key.life.expires_at != before.life.expires_at {
+            "expire_key"
+        } else if key.life.phase == Phase::Active {
+            "activate_key"
+        } else {
+            "deactivate_key"
+        };
+        self.append_about(&key, WHOLE, action)?;
+        let by = std::mem::replace(&mut self.by, Principal::Cluster);
+        let revised = self.revised(key);
+        self.by = by;
+        revised
+    }
+
+    /// A leaf for what the cluster did to a key by itself.
+    pub(super) fn append_about(
+        &mut self,
+        key: &Key,
+        version: Version,
+        action: &str,
+    ) -> Result<(), Stop> {
+        let keys = vec![self.key_named(&key.namespace, &key.name, Some(version))?];
+        let namespace = key.namespace.to_string();
+        self.append(audit::Leaf { namespace, keys, ..self.event(action, []) });
+        Ok(())
+    }
+}

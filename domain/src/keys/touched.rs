@@ -1,0 +1,34 @@
+//! Keys as the records tell of them that a command has written.
+
+use terms::{KeyId, Time};
+
+use super::place::WHOLE;
+use super::state::{Key, KeyState, KeyVersion};
+use crate::machine::tables::{self, version_of};
+
+/// What a record that was just written says to whoever derives something from keys.
+#[derive(Debug)]
+pub enum Touched {
+    Key(Box<Key>),
+    /// A version has lost its material, or may not be used as before.
+    Version(KeyId),
+    Used(KeyId, Time),
+}
+
+impl Touched {
+    pub fn of(record: &[u8], value: &[u8]) -> Option<Self> {
+        let version = || version_of(record, 1).ok();
+        match *record.first()? {
+            tables::KEY => trust::decode(value).ok().map(Self::Key),
+            tables::VERSION => {
+                let held: KeyVersion = trust::decode(value).ok()?;
+                version().filter(|_| held.state != KeyState::Enabled).map(|it| Self::Version(it.0))
+            }
+            tables::USAGE => {
+                let (id, _) = version().filter(|(_, version)| *version == WHOLE)?;
+                Some(Self::Used(id, trust::decode::<crate::Usage>(value).ok()?.last?))
+            }
+            _ => None,
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! A version with short random nonces is replaced when it has encrypted half of the messages that are safe.
+//! The other half is the time that the cluster has for it.
+
+use terms::Version;
+
+use super::life::Sweep;
+use super::place as at;
+use super::state::Key;
+use super::view;
+use crate::machine::records::read;
+use crate::machine::{Applying, Broken, Records, Stop};
+use crate::uses;
+
+/// Keys that one tick looks at.
+const SWEPT_AT_ONCE: usize = 1_000;
+
+fn worn_at(key: &Key) -> Option<u64> {
+    key.algorithm.messages_max().map(|most| most / 2)
+}
+
+impl<R: Records> Applying<'_, R> {
+    pub(super) fn is_worn(&self, key: &Key, version: Version) -> Result<bool, Broken> {
+        let Some(worn) = worn_at(key) else { return Ok(false) };
+        Ok(uses::view::usage(&self.draft, key.id, version)?.protected.uses >= worn)
+    }
+
+    /// After counts were written. It moves no revision.
+    pub(crate) fn notice_wear(&mut self, mut key: Key) -> Result<(), Stop> {
+        if !key.life.is_worn && self.is_worn(&key, key.primary)? {
+            key.life.is_worn = true;
+            self.put_key(&key)?;
+        }
+        Ok(())
+    }
+
+    /// Nobody knows what a version from before format 4 has encrypted, so it counts as worn.
+    pub(super) fn sweep_uncounted(&mut self) -> Result<(), Stop> {
+        let after = match read(&self.draft, &at::sweep())? {
+            Some(Sweep::After(id)) => Some(id),
+            None if self.knows_life()? => None,
+            Some(Sweep::Done) | None => return Ok(()),
+        };
+        let keys = view::keys_by_id(&self.draft, after, SWEPT_AT_ONCE)?;
+        let last = keys.last().filter(|_| keys.len() == SWEPT_AT_ONCE);
+        self.draft.put(at::sweep(), &last.map_or(Sweep::Done, |key| Sweep::After(key.id)));
+        for key in keys.into_iter().filter(|key| key.life.latest.is_none()) {
+            let Some(worn) = worn_at(&key) else { continue };
+            for version in (1..=key.primary.0).map(Version) {
+                let mut usage = uses::view::usage(&self.draft, key.id, version)?;
+                usage.protected.uses = usage.protected.uses.max(worn);
+                self.draft.put(uses::view::place(key.id, version), &usage);
+            }
+            self.notice_wear(key)?;
+        }
+        Ok(())
+    }
+}

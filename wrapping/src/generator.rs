@@ -1,0 +1,76 @@
+//! Makes keys in memory. RSA takes up to seconds, so it gets threads of its own, and leaves half of the
+//! processors to all else.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use crypto::key::Key;
+use decision::Error;
+use terms::{Algorithm, Family};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::timeout;
+
+use crate::internal;
+
+/// Half of the time of a request.
+const TURN_WAIT: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub(crate) struct Generator {
+    turns: Arc<Semaphore>,
+    /// Finished after their callers gave up. Without them, a key that takes longer than a caller waits would
+    /// never be made, however often it is asked for.
+    spares: Mutex<BTreeMap<Algorithm, Key>>,
+}
+
+impl Generator {
+    pub(crate) fn new(processors: usize) -> Arc<Self> {
+        let turns = Arc::new(Semaphore::new(processors.div_ceil(2)));
+        Arc::new(Self { turns, spares: Mutex::default() })
+    }
+
+    pub(crate) async fn generate(self: &Arc<Self>, algorithm: Algorithm) -> Result<Key, Error> {
+        if algorithm.family() != Family::Rsa {
+            return Key::generate(algorithm).map_err(internal);
+        }
+        let busy = || Error::RateLimited("too many RSA keys are being made: try again".into());
+        let turn = timeout(TURN_WAIT, Arc::clone(&self.turns).acquire_owned()).await;
+        let turn = turn.map_err(|_| busy())?;
+        if let Some(spare) = self.spares().remove(&algorithm) {
+            return Ok(spare);
+        }
+        let (generator, (give, made)) = (Arc::clone(self), oneshot::channel());
+        tokio::task::spawn_blocking(move || {
+            if let Err(Ok(spare)) = give.send(Key::generate(algorithm)) {
+                generator.spares().insert(algorithm, spare);
+            }
+            drop(turn);
+        });
+        made.await.map_err(|error| Error::Internal(error.to_string()))?.map_err(internal)
+    }
+
+    fn spares(&self) -> MutexGuard<'_, BTreeMap<Algorithm, Key>> {
+        self.spares.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::task::{Context, Waker};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn the_key_of_a_caller_who_gave_up_goes_to_the_next_one_alone() {
+        let (generator, rsa) = (Generator::new(1), Algorithm::Rsa2048);
+        let public = |key: &Key| key.public().unwrap().raw().to_vec();
+        let mut first = Box::pin(generator.generate(rsa));
+        assert!(first.as_mut().poll(&mut Context::from_waker(Waker::noop())).is_pending());
+        drop(first);
+        drop(generator.turns.acquire().await);
+        let spare = public(&generator.spares()[&rsa]);
+        assert_eq!(public(&generator.generate(rsa).await.unwrap()), spare);
+        assert_ne!(public(&generator.generate(rsa).await.unwrap()), spare);
+    }
+}
