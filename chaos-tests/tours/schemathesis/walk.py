@@ -5,14 +5,18 @@ needs the signatures of operators is done by the command line before.
 """
 
 import base64
+import functools
 import os
 import pathlib
 import sys
 import time
+from collections.abc import Callable
 from typing import Any
 
 import requests
 import schemathesis
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PublicKey
+from cryptography.hazmat.primitives.hpke import AEAD, KDF, KEM, Suite
 from schemathesis.core.result import Ok
 
 DOCUMENT = os.environ["TOUR_DOCUMENT"]
@@ -23,6 +27,8 @@ SPARE = int(os.environ["TOUR_SPARE_NODE"])
 SIGNED = {"approve_join", "grant_joins", "pin_recovery_kit", "rotate_operators"}
 HELLO = base64.b64encode(b"hello").decode()
 ROTATION_MAX_S = 60
+
+Ask = Callable[..., Any]
 
 
 class Walk:
@@ -82,6 +88,71 @@ def keys(walk: Walk, name: str, suffix: str, **place: str) -> None:
         ask(change, name=name, version=1)
     for change in ["disable_key", "enable_key", "schedule_key_destruction", "cancel_key_destruction"]:
         ask(change, name=name)
+
+    def new(kind: str, **fields: Any) -> Ask:
+        ask("create_key", {"name": f"{name}-{kind}", **fields})
+        return functools.partial(ask, name=f"{name}-{kind}")
+
+    states(new)
+    signatures(new)
+    secrets(new)
+    ask("restore_key", transfers(new))
+
+
+def states(new: Callable[..., Ask]) -> None:
+    """The life of a key, and of a version."""
+    key = new("life", activate_at="2100-01-01T00:00:00Z", limits={"uses": 100})
+    key("activate_key")
+    key("activate_version", version=1)
+    key("rotate_key")
+    key("set_primary", {"version": 1})
+    key("suspend_version", version=2)
+    key("deactivate_version", version=2)
+    key("compromise_version", {"reason": "tour"}, version=2)
+    key("suspend_key")
+    key("deactivate_key")
+    key("compromise_key", {"reason": "tour", "occurred_at": "2020-01-01T00:00:00Z"})
+
+
+def signatures(new: Callable[..., Ask]) -> None:
+    """With MACs and certificates."""
+    key, item = new("sign", algorithm="ecdsa-p256", labels={"jwks": "true"}), {"message": HELLO}
+    signed = {**item, "signature": key("sign", item)["signature"]}
+    key("sign", {"batch": [item, {"digest": HELLO}]})
+    key("verify", signed)
+    key("verify", {"batch": [signed, {**item, "signature": HELLO}]})
+    key("show_public_key", query={"version": 1})
+    names = {"subject": "CN=tour", "san": ["dns:tour.example"]}
+    key("make_csr", names)
+    certificate = key("store_certificate", {"self_signed": {**names, "ttl": "1h"}})["certificate"]
+    key("store_certificate", {"pem": certificate})
+    key("list_certificates")
+    key = new("mac", algorithm="hmac-sha256")
+    key("verify_mac", {**item, "mac": key("mac", item)["mac"]})
+
+
+def secrets(new: Callable[..., Ask]) -> None:
+    """Agreed on, encapsulated and derived, and a key pair."""
+    key = new("agree", algorithm="x25519")
+    public = key("show_public_key")
+    key("agree", {"public_key": public["pem"]})
+    key = new("kem", algorithm="ml-kem-768")
+    key("decapsulate", {"ciphertext": key("encapsulate")["ciphertext"], "recipient": public["raw"]})
+    new("derive", purpose="derive")("derive", {"context": HELLO, "bits": 256})
+    new("pair")("make_data_key_pair", {"algorithm": "ed25519"})
+
+
+def transfers(new: Callable[..., Ask]) -> Any:
+    """Material on its way in and out; gives the backup of a key."""
+    key = new("wrap", algorithm="aes-256-kwp", origin="external", export="plaintext")
+    parameters = key("make_import_parameters", {"scheme": "hpke-x25519"})
+    public = X25519PublicKey.from_public_bytes(base64.b64decode(parameters["public_key"]))
+    suite = Suite(KEM.X25519, KDF.HKDF_SHA256, AEAD.AES_256_GCM)
+    sealed = suite.encrypt(os.urandom(32), public, base64.b64decode(parameters["info"]))
+    key("import_key", {"import_id": parameters["import_id"], "sealed": base64.b64encode(sealed).decode()})
+    key("unwrap", {"wrapped": key("wrap", {"key_material": HELLO})["wrapped"]})
+    key("export_key")
+    return key("back_up_key")
 
 
 def cluster(walk: Walk) -> None:
@@ -149,6 +220,9 @@ def main() -> None:
     keys(walk, "tour-walk", "")
     keys(walk, "tour-namespace", "_in_namespace", ns="default")
     walk.ask("draw_random", {"bytes": 32})
+    walk.ask("hash", {"message": HELLO, "algorithm": "sha3-256"})
+    walk.ask("show_jwks")
+    walk.ask("show_backup_recipient")
     audit(walk)
     cluster(walk)
     authority(walk)

@@ -11,9 +11,10 @@ from strongroom._encoding import _hints, decode
 
 ROOT = Path(__file__).parents[3]
 RENAMED = {"Cluster": "ClusterStatus", "Node": "NodeStatus", "HsmSlot": "NodeHsm"}
-NOT_HERE = {"recipient"}
+NOT_HERE = {"recipient", "sealed"}
 """In a class of its own."""
-IN_HEADERS = {"receipt"}
+ADDED = {"receipt", "problem"}
+"""From a header, and from the place of an item in its batch."""
 
 
 def test_every_problem_code_has_its_exception() -> None:
@@ -51,17 +52,33 @@ def test_answers_have_the_documented_fields(cluster: Any) -> None:
         documented = json.dumps([schema, schemas.get("PlaintextOrSealed")])
         required = {name for part in [schema, *schema.get("allOf", [])] for name in part.get("required", [])}
         # With a `recipient` it is `sealed`, which has a class of its own.
-        required.add("plaintext")
+        required |= {"plaintext", "shared_secret", "derived", "key_material"}
         hints = {name.removesuffix("_"): hint for name, hint in _hints(model).items()}
         known = hints.keys() | NOT_HERE
         assert schema.get("properties", {}).keys() <= known, (
             f"{model.__name__} lacks {schema['properties'].keys() - known}"
         )
         for field, (_, is_required) in hints.items():
-            assert f'"{field}"' in documented or field in IN_HEADERS, f"{model.__name__}.{field}"
+            assert f'"{field}"' in documented or field in ADDED, f"{model.__name__}.{field}"
             assert field in required or not is_required, f"{model.__name__}.{field} may be missing"
             compared += 1
     assert compared >= 90
+
+
+def test_the_types_have_the_documented_words(cluster: Any) -> None:
+    schemas = cluster.call("GET", "/v1/openapi.json")["components"]["schemas"]
+    for name in [
+        "Algorithm",
+        "Purpose",
+        "KeyState",
+        "Export",
+        "Origin",
+        "Scheme",
+        "Encoding",
+        "HashAlgorithm",
+        "KeyFormat",
+    ]:
+        assert set(get_args(getattr(models, name))) == set(schemas[name]["enum"]), name
 
 
 def test_a_keyword_is_a_field_with_an_underscore() -> None:

@@ -13,7 +13,7 @@
 from . import models, problems
 from ._async.client import AsyncClient
 from ._sync.client import Client
-from .models import Decrypt, Encrypt, Reencrypt
+from .models import Decrypt, Encrypt, MakeMac, Reencrypt, Sign, Verify, VerifyMac
 from .problems import Problem, StrongroomError
 from .sealing import Sealed
 
@@ -22,10 +22,14 @@ __all__ = [
     "Client",
     "Decrypt",
     "Encrypt",
+    "MakeMac",
     "Problem",
     "Reencrypt",
     "Sealed",
+    "Sign",
     "StrongroomError",
+    "Verify",
+    "VerifyMac",
     "models",
     "problems",
 ]

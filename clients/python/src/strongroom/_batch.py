@@ -5,21 +5,24 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, TypeVar
 
 from ._encoding import decode, encode
-from .models import Decrypt, Encrypt, Reencrypt
+from .models import Decrypt, Encrypt, MakeMac, Reencrypt, Sign
 from .problems import Problem, TooLarge, UnexpectedAnswer
 
 T = TypeVar("T")
-Item = TypeVar("Item", Encrypt, Decrypt, Reencrypt)
+Item = TypeVar("Item", Encrypt, Decrypt, Reencrypt, Sign, MakeMac)
 
 ITEMS_MAX = 1000
-BODY_MAX = {"/encrypt": 1024 * 1024, "/decrypt": 2 * 1024 * 1024, "/reencrypt": 2 * 1024 * 1024}
+MIB = 1024 * 1024
+BODY_MAX = {"/decrypt": 2 * MIB, "/reencrypt": 2 * MIB} | dict.fromkeys(
+    ["/encrypt", "/sign", "/verify", "/mac", "/verify-mac"], MIB
+)
 FRAME = len('{"batch":[]}')
 PLACE = re.compile(r"`batch\[([0-9]+)\]")
 """How the detail of a problem names an item, counted from the start of its request."""
 
 
 def items_of(kind: type[Item], given: Iterable[Item | bytes]) -> list[Item]:
-    """The items of a batch, where bytes stand for an item without `aad`."""
+    """The items of a batch, where bytes stand for an item without options."""
     items = []
     for at, item in enumerate(given):
         if isinstance(item, bytes | bytearray | memoryview):

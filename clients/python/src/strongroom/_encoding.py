@@ -8,7 +8,7 @@ import re
 import types
 from collections.abc import Mapping
 from dataclasses import MISSING, fields, is_dataclass
-from datetime import datetime, timedelta
+from datetime import UTC, datetime, timedelta
 from typing import Any, Literal, TypeVar, Union, get_args, get_origin, get_type_hints
 
 from .problems import UnexpectedAnswer
@@ -49,7 +49,7 @@ def only_bytes(**values: object) -> dict[str, object]:
 
 
 def encode(body: object) -> bytes:
-    """A request body. Fields of a dataclass that are `None` are left out."""
+    """A request body. Fields of a dataclass that are `None` or `False` are left out: older nodes know fewer."""
     return json.dumps(_plain(body), separators=(",", ":"), allow_nan=False).encode()
 
 
@@ -58,19 +58,38 @@ def without_none(values: Mapping[str, T | None]) -> dict[str, T]:
     return {name: value for name, value in values.items() if value is not None}
 
 
+def given_fields(item: object) -> dict[str, object]:
+    """The fields of a dataclass that `encode` sends."""
+    kind: type = type(item)
+    return given(**{name: getattr(item, name) for name in _hints(kind)})
+
+
+def given(**values: object) -> dict[str, object]:
+    """The fields of a use without those that are `None` or `False`, as the cluster takes absent ones."""
+    return {name: value for name, value in values.items() if value is not None and value is not False}
+
+
 def _plain(value: object) -> Any:
     match value:
         case bytes() | bytearray() | memoryview():
             return base64.b64encode(value).decode()
-        case timedelta():
-            return f"{value // MILLISECOND}ms"
+        case timedelta() | datetime():
+            return _time(value)
         case Mapping():
             return {name: _plain(item) for name, item in value.items()}
         case list() | tuple():
             return [_plain(item) for item in value]
     if is_dataclass(value) and not isinstance(value, type):
-        return _plain(without_none({name: getattr(value, name) for name in _hints(type(value))}))
+        return _plain(given_fields(value))
     return value
+
+
+def _time(value: timedelta | datetime) -> str:
+    if isinstance(value, timedelta):
+        return f"{value // MILLISECOND}ms"
+    if value.utcoffset() is None:
+        raise ValueError("a time needs a time zone, as datetime.now(UTC) has")
+    return value.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 def decode(kind: type[T], document: object) -> T:

@@ -98,6 +98,34 @@ class DataKeyRequest(TakesBytes):
 
 
 @dataclass(frozen=True, slots=True)
+class Digest:
+    """The answer to hash."""
+
+    digest: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class Jwks:
+    """The published keys."""
+
+    keys: list[dict[str, str]]
+
+
+@dataclass(frozen=True, slots=True)
+class KeyBackup:
+    """The answer to the backup of a key."""
+
+    backup: bytes = field(repr=False)
+
+
+@dataclass(frozen=True, slots=True)
+class BackupRecipient:
+    """The public key for backups from other lineages."""
+
+    recipient: bytes
+
+
+@dataclass(frozen=True, slots=True)
 class Random:
     """The answer to random."""
 

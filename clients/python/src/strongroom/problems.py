@@ -5,6 +5,7 @@ stable. docs/problems.md in the repository says what each one means and what to 
 """
 
 from collections.abc import Mapping
+from datetime import datetime
 from typing import Any, ClassVar
 
 __all__ = [
@@ -155,9 +156,15 @@ class AlreadyExists(Problem):
 
 
 class WrongState(Problem):
-    """409: the key or version is disabled, scheduled for destruction, destroyed or protected."""
+    """409: the state of the key or of the version does not allow this, or the key is protected."""
 
     code = "wrong_state"
+
+    @property
+    def last_used_at(self) -> datetime | None:
+        """Of a destruction that needs `force`: when the key or the version was last used."""
+        text = self.args[0].get("last_used_at")
+        return datetime.fromisoformat(text) if isinstance(text, str) else None
 
 
 class AlreadyDone(Problem):

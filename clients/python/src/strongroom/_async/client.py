@@ -1,31 +1,34 @@
-"""The client: uses of keys, and the way to everything else."""
+"""The client: encryption, and the way to everything else."""
 
-from collections.abc import Iterable, Mapping, Sequence
-from typing import Any, TypeVar
+from collections.abc import Iterable, Mapping
+from typing import Any
 
-from .._batch import BODY_MAX, is_of_items, items_of, problem_of, results_of, split
-from .._encoding import decode, only_bytes
-from .._request import DataKeyRequest, Random, Request, consistency, key_path, with_query, with_receipt
+from .._batch import items_of
+from .._encoding import decode, given, given_fields, only_bytes
+from .._request import DataKeyRequest, Random, Request, consistency, key_path, with_query
 from ..models import (
+    Algorithm,
     Ciphertext,
     Cluster,
     DataKey,
+    DataKeyPair,
     Decrypt,
     Encrypt,
     Health,
     Plaintext,
     Reencrypt,
+    Scheme,
 )
 from ..problems import Problem
-from ..sealing import Sealed, SealedAnswer
-from .caller import AsyncCaller
+from ..sealing import Sealed
+from .agreement import AsyncAgreement
 from .keys import AsyncKeys
+from .signing import AsyncSigning
 from .tokens import AsyncTokens
+from .wrapping import AsyncWrapping
 
-T = TypeVar("T")
 
-
-class AsyncClient(AsyncCaller):
+class AsyncClient(AsyncSigning, AsyncAgreement, AsyncWrapping):
     """A client of one cluster, for `async` programs.
 
     It stays with the node that answered last, tries the next one when that node fails, and repeats what may be
@@ -42,17 +45,33 @@ class AsyncClient(AsyncCaller):
         """Create, list and revoke tokens."""
         return AsyncTokens(self)
 
-    async def encrypt(self, key: str, plaintext: bytes, *, aad: bytes = b"") -> Ciphertext:
-        """Encrypt up to 64 KiB. `aad` is not secret: only who gives the same `aad` can decrypt."""
-        return await self._use(key, "/encrypt", Encrypt(plaintext, aad), Ciphertext)
+    async def encrypt(
+        self, key: str, plaintext: bytes, *, aad: bytes = b"", scheme: Scheme | None = None, version: int | None = None
+    ) -> Ciphertext:
+        """Encrypt up to 64 KiB. `aad` is not secret: only who gives the same `aad` can decrypt.
 
-    async def decrypt(self, key: str, ciphertext: bytes, *, aad: bytes = b"") -> Plaintext:
-        """Decrypt with any version of this key."""
-        return await self._use(key, "/decrypt", Decrypt(ciphertext, aad), Plaintext)
+        RSA takes a `scheme` and no `aad`. `aes-256-siv` takes a `version`, to look up what that one encrypted.
+        """
+        return await self._use(key, "/encrypt", Encrypt(plaintext, aad, scheme, version), Ciphertext)
 
-    async def decrypt_any(self, ciphertext: bytes, *, aad: bytes = b"") -> Plaintext:
+    async def decrypt(
+        self,
+        key: str,
+        ciphertext: bytes,
+        *,
+        aad: bytes = b"",
+        scheme: Scheme | None = None,
+        version: int | None = None,
+        accept_compromised: bool = False,
+    ) -> Plaintext:
+        """Decrypt with any version of this key. `scheme` and `version` are for RSA."""
+        item = Decrypt(ciphertext, aad, scheme, version, accept_compromised)
+        return await self._use(key, "/decrypt", item, Plaintext)
+
+    async def decrypt_any(self, ciphertext: bytes, *, aad: bytes = b"", accept_compromised: bool = False) -> Plaintext:
         """Decrypt with the key that the ciphertext names."""
-        return await self._ask(Request.use("/v1/decrypt", Decrypt(ciphertext, aad)), Plaintext)
+        item = Decrypt(ciphertext, aad, accept_compromised=accept_compromised)
+        return await self._ask(Request.use("/v1/decrypt", item), Plaintext)
 
     async def reencrypt(
         self,
@@ -62,12 +81,13 @@ class AsyncClient(AsyncCaller):
         aad: bytes = b"",
         to_key: str | None = None,
         to_aad: bytes | None = None,
+        accept_compromised: bool = False,
     ) -> Ciphertext:
         """Encrypt the same plaintext again: under the newest version, another key or another `aad`.
 
         The plaintext does not leave the cluster.
         """
-        item = Reencrypt(ciphertext, aad, to_key, to_aad)
+        item = Reencrypt(ciphertext, aad, to_key, to_aad, accept_compromised)
         return await self._use(key, "/reencrypt", item, Ciphertext)
 
     async def encrypt_batch(self, key: str, items: Iterable[Encrypt | bytes]) -> list[Ciphertext | Problem]:
@@ -90,22 +110,47 @@ class AsyncClient(AsyncCaller):
         """Make a key for data that you encrypt yourself, with 128, 192, 256 or 512 bits."""
         return await self._use(key, "/data-key", DataKeyRequest(bits, aad, wrapped_only), DataKey)
 
+    async def data_key_pair(
+        self, key: str, algorithm: Algorithm, *, aad: bytes = b"", wrapped_only: bool = False
+    ) -> DataKeyPair:
+        """Make a key pair that you use yourself. Its private key comes encrypted under `key` too."""
+        body = given(algorithm=algorithm, wrapped_only=wrapped_only, **only_bytes(aad=aad))
+        return await self._use(key, "/data-key-pair", body, DataKeyPair)
+
     async def random(self, count: int) -> bytes:
         """Get 1 to 65,536 random bytes."""
         return (await self._ask(Request.use("/v1/random", {"bytes": count}), Random)).random
 
-    async def decrypt_sealed(self, key: str, ciphertext: bytes, *, recipient: bytes, aad: bytes = b"") -> Sealed:
-        """Decrypt for the owner of this raw X25519 public key: nobody on the way can read the plaintext."""
-        body = only_bytes(ciphertext=ciphertext, aad=aad, recipient=recipient)
+    async def decrypt_sealed(
+        self,
+        key: str,
+        ciphertext: bytes,
+        *,
+        recipient: bytes,
+        aad: bytes = b"",
+        scheme: Scheme | None = None,
+        version: int | None = None,
+        accept_compromised: bool = False,
+    ) -> Sealed:
+        """Decrypt for the owner of this raw public key (X25519, ML-KEM or X-Wing): nobody else can read the answer."""
+        item = Decrypt(ciphertext, aad, scheme, version, accept_compromised)
+        body = given_fields(item) | only_bytes(recipient=recipient)
         return await self._sealed(key_path(key, "/decrypt"), body, aad)
 
     async def data_key_sealed(self, key: str, *, recipient: bytes, bits: int = 256, aad: bytes = b"") -> Sealed:
         """Make a data key that only the recipient can read. Its `ciphertext` is as that of `data_key`."""
         return await self._sealed(key_path(key, "/data-key"), DataKeyRequest(bits, aad, recipient=recipient), aad)
 
+    async def data_key_pair_sealed(
+        self, key: str, algorithm: Algorithm, *, recipient: bytes, aad: bytes = b""
+    ) -> Sealed:
+        """Make a key pair whose private key only the recipient can read. `decrypt` opens its `ciphertext`."""
+        body = given(algorithm=algorithm, **only_bytes(aad=aad, recipient=recipient))
+        return await self._sealed(key_path(key, "/data-key-pair"), body)
+
     async def random_sealed(self, count: int, *, recipient: bytes) -> Sealed:
         """Get random bytes that only the recipient can read."""
-        return await self._sealed("/v1/random", {"bytes": count, **only_bytes(recipient=recipient)}, b"")
+        return await self._sealed("/v1/random", {"bytes": count, **only_bytes(recipient=recipient)})
 
     async def cluster(self, *, stale: bool = False) -> Cluster:
         """The status of the cluster, as its leader sees it; with `stale`, as the asked node does, also without one."""
@@ -133,37 +178,3 @@ class AsyncClient(AsyncCaller):
             return await self._ask(Request.read(path, query), object)
         path = with_query(path, query)
         return await self._ask(Request.change(method, path, body, idempotency_key=idempotency_key), object)
-
-    async def _use(self, key: str, verb: str, item: object, kind: type[T]) -> T:
-        return await self._ask(Request.use(key_path(key, verb), item), kind)
-
-    async def _batch(self, kind: type[T], key: str, verb: str, items: Sequence[object]) -> list[T | Problem]:
-        results: list[T | Problem] = []
-        for part in split(items, BODY_MAX[verb]):
-            results += await self._part(kind, key_path(key, verb), part, len(results))
-        return results
-
-    async def _part(self, kind: type[T], path: str, part: list[bytes], first: int) -> list[T | Problem]:
-        request = Request.batch(path, part)
-        try:
-            with request.named_in_errors():
-                answer = await self._send(request)
-                found = results_of(kind, answer.document(), len(part), first)
-                return [with_receipt(result, answer.receipt) for result in found]
-        except Problem as problem:
-            if not is_of_items(problem, len(part)):
-                raise
-            if len(part) == 1:
-                return [with_receipt(problem_of(problem.args[0], first), problem.receipt)]
-        # The cluster named the problem of the first item only.
-        results: list[T | Problem] = []
-        for item in part:
-            results += await self._part(kind, path, [item], first + len(results))
-        return results
-
-    async def _sealed(self, path: str, body: object, aad: bytes) -> Sealed:
-        request = Request.use(path, body)
-        with request.named_in_errors():
-            answer = await self._send(request)
-            sealed = Sealed.of(decode(SealedAnswer, answer.document()), answer.request_id, aad)
-            return with_receipt(sealed, answer.receipt)

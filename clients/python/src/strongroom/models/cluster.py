@@ -1,158 +1,21 @@
-"""What the cluster answers, and the items of batches.
-
-A newer cluster may answer words that the types here do not name yet, and fields that are not here: they are left out.
-No `repr` shows a plaintext, a key or a token.
-"""
+"""Tokens, and the status of the cluster and its nodes."""
 
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Literal
 
-from ._encoding import TakesBytes
-
-Algorithm = Literal[
-    "aes-256-gcm",
-    "aes-128-gcm",
-    "chacha20-poly1305",
-    "hmac-sha256",
-    "hmac-sha384",
-    "hmac-sha512",
-    "rsa-2048",
-    "rsa-3072",
-    "rsa-4096",
-    "ecdsa-p256",
-    "ecdsa-p384",
-    "ecdsa-p521",
-    "ecdsa-secp256k1",
-    "ed25519",
-    "x25519",
-    "ml-dsa-44",
-    "ml-dsa-65",
-    "ml-dsa-87",
-    "ml-kem-512",
-    "ml-kem-768",
-    "ml-kem-1024",
-]
-Purpose = Literal["encrypt_decrypt", "sign_verify", "mac", "key_agreement", "encapsulate"]
-KeyState = Literal["enabled", "disabled", "destruction_scheduled", "destroyed"]
-Protection = Literal["software", "hsm"]
-TokenRole = Literal["officer", "user", "auditor", "operator"]
-Role = Literal["leader", "caretaker", "follower", "learner"]
-Phase = Literal["uninitialised", "joining", "awaiting_approval", "recovering", "serving", "draining"]
-HsmKind = Literal["embedded", "pkcs11"]
-HsmState = Literal["healthy", "unhealthy"]
-KekState = Literal["distributing", "active", "draining", "retired", "abandoned"]
-StorageState = Literal["ok", "low", "full"]
-RecoveryPath = Literal["created", "whole", "from_snapshot", "from_log", "from_peer"]
-SuccessionCause = Literal["restored", "recovered"]
-FormatWaitReason = Literal["no_answer", "reads_older"]
-
-
-@dataclass(frozen=True, slots=True)
-class Rotation:
-    """The automatic rotation of a key."""
-
-    period: timedelta
-    next_at: datetime
-
-
-@dataclass(frozen=True, slots=True)
-class Key:
-    """A key. Its bytes never leave the cluster."""
-
-    name: str
-    id: str
-    algorithm: Algorithm
-    purpose: Purpose
-    state: KeyState
-    primary_version: int
-    """The version that encrypts."""
-    created_at: datetime
-    updated_at: datetime
-    description: str
-    labels: dict[str, str]
-    deletion_protection: bool
-    exportable: bool
-    revision: int
-    """Increases with every change. `update` takes it, to change only what you have read."""
-    rotation: Rotation | None = None
-    destroy_at: datetime | None = None
-    """When the scheduled destruction is due."""
-    protection: Protection = "software"
-
-
-@dataclass(frozen=True, slots=True)
-class Version:
-    """One version of a key."""
-
-    version: int
-    state: KeyState
-    created_at: datetime
-    destroy_at: datetime | None = None
-    destroyed_at: datetime | None = None
-    exposed_at: datetime | None = None
-    """Since when a lost HSM, together with a copy of the log, can open this version. In lists only."""
-
-
-@dataclass(frozen=True, slots=True)
-class Encrypt(TakesBytes):
-    """An item of `encrypt_batch`. `aad` is not secret; only who gives the same `aad` can decrypt."""
-
-    plaintext: bytes = field(repr=False)
-    aad: bytes = b""
-
-
-@dataclass(frozen=True, slots=True)
-class Decrypt(TakesBytes):
-    """An item of `decrypt_batch`."""
-
-    ciphertext: bytes
-    aad: bytes = b""
-
-
-@dataclass(frozen=True, slots=True)
-class Reencrypt(TakesBytes):
-    """An item of `reencrypt_batch`. Without `to_key` and `to_aad`, key and `aad` stay as they are."""
-
-    ciphertext: bytes
-    aad: bytes = b""
-    to_key: str | None = None
-    to_aad: bytes | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class Ciphertext:
-    """The answer to encrypt and reencrypt. The ciphertext names its key and version itself."""
-
-    ciphertext: bytes
-    key: str
-    version: int
-    receipt: int | None = field(default=None, compare=False)
-    """The leaf of the audit log that records this use."""
-
-
-@dataclass(frozen=True, slots=True)
-class Plaintext:
-    """The answer to decrypt."""
-
-    plaintext: bytes = field(repr=False)
-    key: str
-    version: int
-    receipt: int | None = field(default=None, compare=False)
-    """The leaf of the audit log that records this use."""
-
-
-@dataclass(frozen=True, slots=True)
-class DataKey:
-    """A new key for data that you encrypt yourself. Keep the ciphertext beside the data; `decrypt` opens it."""
-
-    ciphertext: bytes
-    key: str
-    version: int
-    plaintext: bytes | None = field(default=None, repr=False)
-    """`None` after `wrapped_only`."""
-    receipt: int | None = field(default=None, compare=False)
-    """The leaf of the audit log that records this use."""
+from .keys import Remains
+from .words import (
+    FormatWaitReason,
+    HsmKind,
+    HsmState,
+    KekState,
+    Phase,
+    RecoveryPath,
+    Role,
+    StorageState,
+    SuccessionCause,
+    TokenRole,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -418,6 +281,22 @@ class Installation:
 
 
 @dataclass(frozen=True, slots=True)
+class KeyToRotate:
+    """An imported or deterministic key that needs a new version."""
+
+    namespace: str
+    name: str
+
+
+@dataclass(frozen=True, slots=True)
+class LastDestruction:
+    """When material was last destroyed. Once that is gone, all earlier material is."""
+
+    at: datetime
+    remains: Remains
+
+
+@dataclass(frozen=True, slots=True)
 class Cluster:
     """The status of the cluster."""
 
@@ -441,6 +320,9 @@ class Cluster:
     """Of a stale read: how long ago the node last heard from a leader."""
     audit_copies: int | None = None
     """The number of nodes that have the whole audit log."""
+    keys_to_rotate: list[KeyToRotate] = field(default_factory=list)
+    """Up to 100 keys that the rotation after a restore or a lost HSM left to their owners."""
+    last_destruction: LastDestruction | None = None
 
 
 @dataclass(frozen=True, slots=True)

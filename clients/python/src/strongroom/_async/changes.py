@@ -1,0 +1,21 @@
+"""How changes of keys are sent."""
+
+from typing import TypeVar
+
+from .._options import Conditions
+from .._request import Request
+from .uses import AsyncUses
+
+T = TypeVar("T")
+
+
+class AsyncChanges:
+    """What all parts of `client.keys` share."""
+
+    def __init__(self, caller: AsyncUses) -> None:
+        self._caller = caller
+
+    async def _post(
+        self, path: str, kind: type[T], dry_run: bool, conditions: Conditions, body: object = None
+    ) -> T | None:
+        return await self._caller._change(Request.change("POST", path, body, dry_run=dry_run, **conditions), kind)

@@ -1,0 +1,267 @@
+"""From one state of a key or a version to another. docs/lifecycle.md says what each state allows."""
+
+from datetime import datetime, timedelta
+from typing import Unpack, overload
+
+from .._encoding import given
+from .._options import Conditions
+from .._request import key_path, version_path
+from ..models import Key, Version
+from .changes import AsyncChanges
+
+
+class AsyncLifecycle(AsyncChanges):
+    """The part of `client.keys` that changes states."""
+
+    @overload
+    async def activate(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
+    @overload
+    async def activate(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...
+    async def activate(self, name: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]) -> Key | None:
+        """Enable a key that is `pre_active`, before its date."""
+        return await self._post(key_path(name, "/activate"), Key, dry_run, conditions)
+
+    @overload
+    async def suspend(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
+    @overload
+    async def suspend(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...
+    async def suspend(self, name: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]) -> Key | None:
+        """Protect nothing new until it is enabled; what exists is still processed."""
+        return await self._post(key_path(name, "/suspend"), Key, dry_run, conditions)
+
+    @overload
+    async def disable(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
+    @overload
+    async def disable(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...
+    async def disable(self, name: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]) -> Key | None:
+        """Refuse all uses of the key, on every node, as soon as this returns."""
+        return await self._post(key_path(name, "/disable"), Key, dry_run, conditions)
+
+    @overload
+    async def enable(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
+    @overload
+    async def enable(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...
+    async def enable(self, name: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]) -> Key | None:
+        """Allow its uses again."""
+        return await self._post(key_path(name, "/enable"), Key, dry_run, conditions)
+
+    @overload
+    async def deactivate(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
+    @overload
+    async def deactivate(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...
+    async def deactivate(self, name: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]) -> Key | None:
+        """Protect nothing new, for good; what exists is still processed."""
+        return await self._post(key_path(name, "/deactivate"), Key, dry_run, conditions)
+
+    @overload
+    async def compromise(
+        self, name: str, reason: str, *, occurred_at: datetime | None = None, **conditions: Unpack[Conditions]
+    ) -> Key: ...
+    @overload
+    async def compromise(
+        self,
+        name: str,
+        reason: str,
+        *,
+        occurred_at: datetime | None = None,
+        dry_run: bool,
+        **conditions: Unpack[Conditions],
+    ) -> Key | None: ...
+    async def compromise(
+        self,
+        name: str,
+        reason: str,
+        *,
+        occurred_at: datetime | None = None,
+        dry_run: bool = False,
+        **conditions: Unpack[Conditions],
+    ) -> Key | None:
+        """Somebody may know the key. For good: it only processes, and only with `accept_compromised`."""
+        body = given(reason=reason, occurred_at=occurred_at)
+        return await self._post(key_path(name, "/compromise"), Key, dry_run, conditions, body)
+
+    @overload
+    async def schedule_destruction(
+        self, name: str, *, after: timedelta | None = None, force: bool = False, **conditions: Unpack[Conditions]
+    ) -> Key: ...
+    @overload
+    async def schedule_destruction(
+        self,
+        name: str,
+        *,
+        after: timedelta | None = None,
+        force: bool = False,
+        dry_run: bool,
+        **conditions: Unpack[Conditions],
+    ) -> Key | None: ...
+    async def schedule_destruction(
+        self,
+        name: str,
+        *,
+        after: timedelta | None = None,
+        force: bool = False,
+        dry_run: bool = False,
+        **conditions: Unpack[Conditions],
+    ) -> Key | None:
+        """Disable the key and destroy it later, after at least the cluster's minimum: what it encrypted is lost.
+
+        What was used within `destruction_unused_for` needs `force`.
+        """
+        body = given(after=after, force=force)
+        return await self._post(key_path(name, "/schedule-destruction"), Key, dry_run, conditions, body)
+
+    @overload
+    async def cancel_destruction(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
+    @overload
+    async def cancel_destruction(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...
+    async def cancel_destruction(
+        self, name: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]
+    ) -> Key | None:
+        """Keep the key. It stays disabled until you enable it."""
+        return await self._post(key_path(name, "/cancel-destruction"), Key, dry_run, conditions)
+
+    @overload
+    async def activate_version(self, name: str, version: int, **conditions: Unpack[Conditions]) -> Version: ...
+    @overload
+    async def activate_version(
+        self, name: str, version: int, *, dry_run: bool, **conditions: Unpack[Conditions]
+    ) -> Version | None: ...
+    async def activate_version(
+        self, name: str, version: int, *, dry_run: bool = False, **conditions: Unpack[Conditions]
+    ) -> Version | None:
+        """Enable a version that is `pre_active`."""
+        return await self._post(version_path(name, version, "/activate"), Version, dry_run, conditions)
+
+    @overload
+    async def suspend_version(self, name: str, version: int, **conditions: Unpack[Conditions]) -> Version: ...
+    @overload
+    async def suspend_version(
+        self, name: str, version: int, *, dry_run: bool, **conditions: Unpack[Conditions]
+    ) -> Version | None: ...
+    async def suspend_version(
+        self, name: str, version: int, *, dry_run: bool = False, **conditions: Unpack[Conditions]
+    ) -> Version | None:
+        """Protect nothing new with one version until it is enabled. No other takes the place of the primary one."""
+        return await self._post(version_path(name, version, "/suspend"), Version, dry_run, conditions)
+
+    @overload
+    async def disable_version(self, name: str, version: int, **conditions: Unpack[Conditions]) -> Version: ...
+    @overload
+    async def disable_version(
+        self, name: str, version: int, *, dry_run: bool, **conditions: Unpack[Conditions]
+    ) -> Version | None: ...
+    async def disable_version(
+        self, name: str, version: int, *, dry_run: bool = False, **conditions: Unpack[Conditions]
+    ) -> Version | None:
+        """Refuse all uses of one version."""
+        return await self._post(version_path(name, version, "/disable"), Version, dry_run, conditions)
+
+    @overload
+    async def enable_version(self, name: str, version: int, **conditions: Unpack[Conditions]) -> Version: ...
+    @overload
+    async def enable_version(
+        self, name: str, version: int, *, dry_run: bool, **conditions: Unpack[Conditions]
+    ) -> Version | None: ...
+    async def enable_version(
+        self, name: str, version: int, *, dry_run: bool = False, **conditions: Unpack[Conditions]
+    ) -> Version | None:
+        """Allow its uses again."""
+        return await self._post(version_path(name, version, "/enable"), Version, dry_run, conditions)
+
+    @overload
+    async def deactivate_version(self, name: str, version: int, **conditions: Unpack[Conditions]) -> Version: ...
+    @overload
+    async def deactivate_version(
+        self, name: str, version: int, *, dry_run: bool, **conditions: Unpack[Conditions]
+    ) -> Version | None: ...
+    async def deactivate_version(
+        self, name: str, version: int, *, dry_run: bool = False, **conditions: Unpack[Conditions]
+    ) -> Version | None:
+        """Protect nothing new with one version, for good."""
+        return await self._post(version_path(name, version, "/deactivate"), Version, dry_run, conditions)
+
+    @overload
+    async def compromise_version(
+        self,
+        name: str,
+        version: int,
+        reason: str,
+        *,
+        occurred_at: datetime | None = None,
+        **conditions: Unpack[Conditions],
+    ) -> Version: ...
+    @overload
+    async def compromise_version(
+        self,
+        name: str,
+        version: int,
+        reason: str,
+        *,
+        occurred_at: datetime | None = None,
+        dry_run: bool,
+        **conditions: Unpack[Conditions],
+    ) -> Version | None: ...
+    async def compromise_version(
+        self,
+        name: str,
+        version: int,
+        reason: str,
+        *,
+        occurred_at: datetime | None = None,
+        dry_run: bool = False,
+        **conditions: Unpack[Conditions],
+    ) -> Version | None:
+        """Somebody may know one version. For good: it only processes, and only with `accept_compromised`."""
+        body = given(reason=reason, occurred_at=occurred_at)
+        return await self._post(version_path(name, version, "/compromise"), Version, dry_run, conditions, body)
+
+    @overload
+    async def schedule_version_destruction(
+        self,
+        name: str,
+        version: int,
+        *,
+        after: timedelta | None = None,
+        force: bool = False,
+        **conditions: Unpack[Conditions],
+    ) -> Version: ...
+    @overload
+    async def schedule_version_destruction(
+        self,
+        name: str,
+        version: int,
+        *,
+        after: timedelta | None = None,
+        force: bool = False,
+        dry_run: bool,
+        **conditions: Unpack[Conditions],
+    ) -> Version | None: ...
+    async def schedule_version_destruction(
+        self,
+        name: str,
+        version: int,
+        *,
+        after: timedelta | None = None,
+        force: bool = False,
+        dry_run: bool = False,
+        **conditions: Unpack[Conditions],
+    ) -> Version | None:
+        """Disable one version and destroy it later."""
+        body = given(after=after, force=force)
+        return await self._post(
+            version_path(name, version, "/schedule-destruction"), Version, dry_run, conditions, body
+        )
+
+    @overload
+    async def cancel_version_destruction(
+        self, name: str, version: int, **conditions: Unpack[Conditions]
+    ) -> Version: ...
+    @overload
+    async def cancel_version_destruction(
+        self, name: str, version: int, *, dry_run: bool, **conditions: Unpack[Conditions]
+    ) -> Version | None: ...
+    async def cancel_version_destruction(
+        self, name: str, version: int, *, dry_run: bool = False, **conditions: Unpack[Conditions]
+    ) -> Version | None:
+        """Keep the version. It stays disabled until you enable it."""
+        return await self._post(version_path(name, version, "/cancel-destruction"), Version, dry_run, conditions)

@@ -1,0 +1,51 @@
+"""How uses of keys are sent: one item, a batch, or for a recipient."""
+
+from collections.abc import Sequence
+from typing import TypeVar
+
+from .._batch import BODY_MAX, is_of_items, problem_of, results_of, split
+from .._encoding import decode
+from .._request import Request, key_path, with_receipt
+from ..problems import Problem
+from ..sealing import Sealed, SealedAnswer
+from .caller import AsyncCaller
+
+T = TypeVar("T")
+
+
+class AsyncUses(AsyncCaller):
+    """What all kinds of uses share."""
+
+    async def _use(self, key: str, verb: str, item: object, kind: type[T]) -> T:
+        return await self._ask(Request.use(key_path(key, verb), item), kind)
+
+    async def _batch(self, kind: type[T], key: str, verb: str, items: Sequence[object]) -> list[T | Problem]:
+        results: list[T | Problem] = []
+        for part in split(items, BODY_MAX[verb]):
+            results += await self._part(kind, key_path(key, verb), part, len(results))
+        return results
+
+    async def _part(self, kind: type[T], path: str, part: list[bytes], first: int) -> list[T | Problem]:
+        request = Request.batch(path, part)
+        try:
+            with request.named_in_errors():
+                answer = await self._send(request)
+                found = results_of(kind, answer.document(), len(part), first)
+                return [with_receipt(result, answer.receipt) for result in found]
+        except Problem as problem:
+            if not is_of_items(problem, len(part)):
+                raise
+            if len(part) == 1:
+                return [with_receipt(problem_of(problem.args[0], first), problem.receipt)]
+        # The cluster named the problem of the first item only.
+        results: list[T | Problem] = []
+        for item in part:
+            results += await self._part(kind, path, [item], first + len(results))
+        return results
+
+    async def _sealed(self, path: str, body: object, aad: bytes = b"") -> Sealed:
+        request = Request.use(path, body)
+        with request.named_in_errors():
+            answer = await self._send(request)
+            sealed = Sealed.of(decode(SealedAnswer, answer.document()), answer.request_id, aad)
+            return with_receipt(sealed, answer.receipt)

@@ -1,0 +1,130 @@
+# Written by generate.py from _async/transfer.py: change that file.
+"""Key material on its way in and out: import, export, and the backup of one key."""
+
+from datetime import datetime
+from typing import Unpack, overload
+
+from .._encoding import given, only_bytes
+from .._options import Conditions
+from .._request import BackupRecipient, KeyBackup, Request, key_path
+from ..models import ImportParameters, Key, KeyFormat, KeyMaterial, Scheme
+from ..sealing import Sealed, seal
+from .changes import Changes
+
+
+class Transfer(Changes):
+    """The part of `client.keys` that moves material. To take it out needs the roles `officer` and `user` at once."""
+
+    def import_material(
+        self, name: str, material: bytes, *, material_expires_at: datetime | None = None, new_version: bool = False
+    ) -> Key:
+        """Bring raw bytes, a seed or PKCS#8 DER into a key whose `origin` is `external`. Needs `strongroom[sealed]`.
+
+        This is `import_parameters`, `sealing.seal` and `import_sealed`. After an indefinite error, read the key.
+        """
+        only_bytes(material=material)
+        parameters = self.import_parameters(name)
+        sealed = seal(parameters, material)
+        return self.import_sealed(
+            name, parameters.import_id, sealed, material_expires_at=material_expires_at, new_version=new_version
+        )
+
+    @overload
+    def import_parameters(
+        self, name: str, *, scheme: Scheme | None = None, **conditions: Unpack[Conditions]
+    ) -> ImportParameters: ...
+    @overload
+    def import_parameters(
+        self, name: str, *, scheme: Scheme | None = None, dry_run: bool, **conditions: Unpack[Conditions]
+    ) -> ImportParameters | None: ...
+    def import_parameters(
+        self, name: str, *, scheme: Scheme | None = None, dry_run: bool = False, **conditions: Unpack[Conditions]
+    ) -> ImportParameters | None:
+        """Get a public key for one import, by `hpke-x25519` (the default), `rsa-oaep-sha256` or `rsa-aes-kwp`."""
+        path = key_path(name, "/import-parameters")
+        return self._post(path, ImportParameters, dry_run, conditions, given(scheme=scheme))
+
+    @overload
+    def import_sealed(
+        self,
+        name: str,
+        import_id: str,
+        sealed: bytes,
+        *,
+        material_expires_at: datetime | None = None,
+        new_version: bool = False,
+        **conditions: Unpack[Conditions],
+    ) -> Key: ...
+    @overload
+    def import_sealed(
+        self,
+        name: str,
+        import_id: str,
+        sealed: bytes,
+        *,
+        material_expires_at: datetime | None = None,
+        new_version: bool = False,
+        dry_run: bool,
+        **conditions: Unpack[Conditions],
+    ) -> Key | None: ...
+    def import_sealed(
+        self,
+        name: str,
+        import_id: str,
+        sealed: bytes,
+        *,
+        material_expires_at: datetime | None = None,
+        new_version: bool = False,
+        dry_run: bool = False,
+        **conditions: Unpack[Conditions],
+    ) -> Key | None:
+        """Import material that is sealed as its parameters say. Other bytes than before need `new_version`."""
+        body = given(import_id=import_id, material_expires_at=material_expires_at, new_version=new_version)
+        return self._post(key_path(name, "/import"), Key, dry_run, conditions, body | only_bytes(sealed=sealed))
+
+    def export(
+        self, name: str, *, version: int | None = None, form: KeyFormat | None = None, accept_compromised: bool = False
+    ) -> KeyMaterial:
+        """The material of a key whose `export` is `plaintext`: PKCS#8 DER of a private key, else raw bytes."""
+        body = given(version=version, format=form, accept_compromised=accept_compromised)
+        return self._caller._use(name, "/export", body, KeyMaterial)
+
+    def export_sealed(
+        self,
+        name: str,
+        *,
+        recipient: bytes,
+        version: int | None = None,
+        form: KeyFormat | None = None,
+        accept_compromised: bool = False,
+    ) -> Sealed:
+        """The material of a key whose `export` is not `none`, for the recipient only."""
+        body = given(version=version, format=form, accept_compromised=accept_compromised)
+        return self._caller._sealed(key_path(name, "/export"), body | only_bytes(recipient=recipient))
+
+    def backup(self, name: str, *, recipient: bytes | None = None) -> bytes:
+        """The key with all its versions, encrypted for this lineage, or for the `backup_recipient` of another one."""
+        body = {} if recipient is None else only_bytes(recipient=recipient)
+        return (self._caller._use(name, "/backup", body, KeyBackup)).backup
+
+    def backup_recipient(self) -> bytes:
+        """The public key with which clusters of other lineages make backups of keys for this one."""
+        return (self._caller._ask(Request.read("/v1/backup-recipient"), BackupRecipient)).recipient
+
+    @overload
+    def restore(self, backup: bytes, *, name: str | None = None, idempotency_key: str | None = None) -> Key: ...
+    @overload
+    def restore(
+        self, backup: bytes, *, name: str | None = None, dry_run: bool, idempotency_key: str | None = None
+    ) -> Key | None: ...
+    def restore(
+        self, backup: bytes, *, name: str | None = None, dry_run: bool = False, idempotency_key: str | None = None
+    ) -> Key | None:
+        """Add the key of a backup, or the versions that it lacks here. What the cluster has stays as it is."""
+        return self._post(
+            "/v1/keys/restore",
+            Key,
+            dry_run,
+            {"idempotency_key": idempotency_key},
+            given(name=name, **only_bytes(backup=backup)),
+        )
