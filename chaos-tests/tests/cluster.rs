@@ -19,6 +19,7 @@ mod stories {
     mod campaign;
     mod command_line;
     mod containers;
+    mod crosscheck;
     mod deploy;
     mod dev;
     mod enrolment;

@@ -37,6 +37,9 @@ const CHECKS: [Step; 8] = [
             &["generate.py", "--check"],
         ] {
             run(program(&python, arguments).current_dir(root().join("clients/python")))?;
+            if arguments[0] == "-m" {
+                run(program(&python, arguments).current_dir(root().join("chaos-tests/crosscheck")))?;
+            }
         }
         Ok(())
     }),

@@ -16,7 +16,8 @@ const LIBCLANG: &str = "libclang==18.1.1";
 
 /// What the tests need of the system, each package with a program of it: the software HSM that the PKCS#11
 /// tests run against, and another reader of the format of backups.
-const PACKAGES: [(&str, &str); 2] = [("softhsm2", "softhsm2-util"), ("age", "age")];
+const PACKAGES: [(&str, &str); 3] =
+    [("softhsm2", "softhsm2-util"), ("age", "age"), ("openssl", "openssl")];
 
 /// `$XDG_CACHE_HOME/strongroom`, or `~/.cache/strongroom`.
 pub(crate) fn cache() -> Outcome<PathBuf> {
@@ -103,9 +104,12 @@ pub(crate) fn audit_readers() -> Outcome<[(&'static str, PathBuf); 2]> {
     ])
 }
 
-/// The Python for the client's own checks and tests.
+/// The Python for the client's own checks and tests, and for the cross-check, which uses the client.
 pub(crate) fn client_python() -> Outcome<PathBuf> {
-    venv_of("venv-client", &["clients/python/requirements.txt"])
+    venv_of(
+        "venv-client",
+        &["clients/python/requirements.txt", "chaos-tests/crosscheck/requirements.txt"],
+    )
 }
 
 /// The Python of a virtual environment in the cache that holds exactly what these files name.

@@ -1,0 +1,31 @@
+//! Other implementations agree with a cluster on every algorithm and scheme: `crosscheck/`.
+
+use std::path::Path;
+use std::time::Duration;
+
+use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::newcomer::{run_within, said};
+use chaos_tests::tours::{address, tool};
+use tokio::process::Command;
+
+use super::support::{figure, half_turn};
+
+const CROSSCHECK_MAX: Duration = Duration::from_mins(10);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn other_implementations_agree_both_ways() {
+    let Some(python) = tool("STRONGROOM_CLIENT_PYTHON") else { return };
+    let _turn = half_turn().await;
+    let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut check = Command::new(python);
+    check.arg("-B").arg(here.join("crosscheck/crosscheck.py"));
+    check.env("PYTHONPATH", here.join("../clients/python/src"));
+    check.env("STRONGROOM_ADDR", address(&cluster)).env("STRONGROOM_CACERT", &cluster.ca);
+    let output = run_within(CROSSCHECK_MAX, check.env("STRONGROOM_TOKEN", &cluster.token)).await;
+    let said = said(&output);
+    assert!(output.status.success(), "{said}");
+    let count = said.lines().find_map(|line| line.strip_prefix("comparisons = "));
+    let count: u64 = count.expect("it counts them").parse().expect("a number");
+    figure("comparisons with other implementations", count);
+}
