@@ -106,7 +106,7 @@ async fn a_limit_ends_at_exactly_its_number() {
         "whole or not at all"
     );
     assert_eq!(post(&client, "k/encrypt?dry_run=true", batch(3)).await, Err(Code::LimitReached));
-    let nobody = json!({"recipient": wire::Bytes64(vec![0; 32])});
+    let nobody = json!({"bits": 256, "recipient": wire::Bytes64(vec![0; 32])});
     assert_eq!(post(&client, "k/data-key", nobody).await, Err(Code::InvalidArgument));
     let chosen = json!({"plaintext": HELLO, "version": 1});
     assert_eq!(post(&client, "k/encrypt", chosen).await, Err(Code::UnsupportedForKey));
