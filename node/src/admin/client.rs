@@ -18,8 +18,8 @@ use tokio::time::{Instant, sleep};
 use super::{Claim, Claimed, Found, Founding, Join, Leave, NodeView, Unsigned, socket};
 use crate::logging::say;
 
-/// For a server to open its socket.
-const START: Duration = Duration::from_secs(5);
+/// For a server to open its socket. At its first start it makes RSA keys, which takes seconds on a busy machine.
+const START: Duration = Duration::from_secs(15);
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
 /// Why a server did not do what it was asked.
