@@ -46,13 +46,15 @@ pub fn search(process_id: u32, wanted: &[Vec<u8>]) -> io::Result<Vec<Hit>> {
     let memory = File::open(format!("/proc/{process_id}/mem"))?;
     let mut hits = Vec::new();
     let mut window = vec![0; WINDOW + longest];
+    // Most of what the allocator has reserved was never written.
+    let untouched = window.clone();
     for mapping in mappings(process_id)?.iter().filter(|mapping| mapping.readable) {
         let mut start = mapping.start;
         while start < mapping.end {
             let rest = usize::try_from(mapping.end - start).unwrap_or(usize::MAX);
             let window = &mut window[..rest.min(WINDOW + longest)];
             // What was unmapped meanwhile, or belongs to a device, has nothing to tell.
-            if memory.read_exact_at(window, start).is_ok() {
+            if memory.read_exact_at(window, start).is_ok() && !untouched.starts_with(window) {
                 // What begins beyond the window is the next one's to find.
                 for (place, two) in window.windows(2).enumerate().take(WINDOW) {
                     let numbers = beginning[pair(two)].iter();
