@@ -102,6 +102,18 @@ def test_what_changes_nothing_leaves_no_doubt(authority: trustme.CA, ca: str, co
             assert raised.value.is_definite
 
 
+def test_a_handshake_that_is_given_up_leaves_no_connection(ca: str, connect: Connect) -> None:
+    with socket.create_server(("127.0.0.1", 0)) as mute:
+        client = connect(f"127.0.0.1:{mute.getsockname()[1]}", cacert=ca, deadline=0.3, attempt_timeout=0.3)
+        with pytest.raises(problems.Unreachable):
+            client.random(1)
+        connection, _ = mute.accept()
+        with connection:
+            connection.settimeout(5)
+            while connection.recv(4096):
+                pass
+
+
 @pytest.mark.parametrize("does", [SLOW_HEAD, SLOW_BODY])
 def test_a_slow_answer_does_not_stretch_the_limits(authority: trustme.CA, ca: str, connect: Connect, does: str) -> None:
     """Each byte comes in time, the whole does not."""

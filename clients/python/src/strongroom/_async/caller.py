@@ -139,9 +139,16 @@ class AsyncCaller:
         if self._http.is_closed:
             return Failure(Happened.HOPELESS, "the client is closed")
 
-        async def note(event: str, _: Mapping[str, Any]) -> None:
+        connected: list[Any] = []
+
+        async def note(event: str, about: Mapping[str, Any]) -> None:
             nonlocal is_sent
             is_sent = is_sent or event.endswith("send_request_headers.started")
+            if event.endswith("connect_tcp.complete"):
+                connected.append(about["return_value"])
+            elif event.endswith("start_tls.failed"):
+                # httpcore leaves the socket open when a handshake is cancelled.
+                await connected.pop().aclose()
 
         try:
             # The timeouts of httpx are for single steps.
