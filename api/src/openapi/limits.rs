@@ -63,7 +63,8 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         ("Wrap", "key_material") => bytes(KEY_MATERIAL_MAX),
         ("CompromiseRequest", "reason") => line(1, REASON_MAX),
         ("Import", "import_id") => json!({"pattern": ID}),
-        (_, "version" | "decrypt_from" | "protect_from") => {
+        // That of an `AuditKey` may be 0.
+        (_, "version" | "decrypt_from" | "protect_from") if schema != "AuditKey" => {
             json!({"minimum": 1, "maximum": u32::MAX})
         }
         (_, "statement" | "signature" | "signatures") => json!({"minLength": 4}),
