@@ -21,6 +21,9 @@ REASONS = [
     ("invalid_argument", "invisible character"),
     ("invalid_argument", r"`certificate_names\[|bytes, at most \d+ are kept"),
     ("invalid_argument", r"`(options\.|filter\.|witnesses\[|audit\.\w+_interval|position`|before`|from`)|at most \d+ sinks"),
+    # Texts with a grammar of their own.
+    ("malformed", "`public_key`"),
+    ("invalid_argument", "PEM|the subject|alternative name"),
     ("cryptographic_failure", ""),
     ("idempotency_key_reused", ""),
     ("revision_mismatch", ""),
