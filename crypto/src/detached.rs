@@ -1,4 +1,4 @@
-//! Any AEAD of RustCrypto, with its tag apart.
+//! Any cipher with the traits of the crate `aead`, with its tag apart.
 
 use aes_gcm::aead::{AeadCore, AeadInOut, KeyInit, Nonce, Tag};
 
