@@ -166,7 +166,6 @@ async fn judge(client: &Client, vector: &Vector) -> bool {
 async fn imported_keys_give_the_answers_of_wycheproof() {
     let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
-    let client = cluster.client();
     let families = [
         ("HMAC", macs as fn(&mut Vec<Vector>)),
         ("AES-KWP", wrapped_keys),
@@ -175,6 +174,11 @@ async fn imported_keys_give_the_answers_of_wycheproof() {
         ("ML-KEM", encapsulations),
     ];
     for (family, load) in families {
+        // The cluster remembers only so many answers for one caller.
+        let new = json!({"name": family, "roles": ["officer", "user"]});
+        let token = post(&cluster.client(), "/v1/tokens", new).await.unwrap();
+        let bearer = format!("Bearer {}", token["token"].as_str().unwrap());
+        let client = cluster.client().with_header("authorization", &bearer).unwrap();
         let mut all = Vec::new();
         load(&mut all);
         all.retain(|vector| vector.result != TestResult::Acceptable);
