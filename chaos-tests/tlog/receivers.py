@@ -32,6 +32,8 @@ SECRET = Path("secret").read_text("utf-8-sig").strip()
 DOWN = Path("down")
 BODY_MAX = 100_000
 WRITING = Lock()
+# The syslog parser keeps the state of its one lexer in a global.
+PARSING = Lock()
 
 
 def keep(name: str, records: list[str]) -> None:
@@ -120,7 +122,8 @@ class Syslog(StreamRequestHandler):
         data, records = self.rfile.read(), []
         while data:
             length, data = data.split(b" ", 1)
-            message = SyslogMessage.parse(data[: int(length)].decode("ascii"))
+            with PARSING:
+                message = SyslogMessage.parse(data[: int(length)].decode("ascii"))
             assert (message.appname, message.facility.value) == ("strongroom", 13)
             records.append(message.msg)
             data = data[int(length) :]

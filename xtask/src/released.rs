@@ -11,7 +11,7 @@ use std::time::Instant;
 use serde::Deserialize;
 
 use crate::build::target_directory;
-use crate::shell::{Failure, Outcome, cargo, program, read, run, run_quietly_seeing};
+use crate::shell::{Failure, Outcome, cargo, program, read, root, run, run_quietly_seeing};
 use crate::tools;
 
 /// The commit of the last release.
@@ -57,16 +57,18 @@ pub(crate) fn strongroom() -> Outcome<Option<PathBuf>> {
 
 /// Builds in the target directory of this checkout, to reuse the compiled dependencies.
 ///
-/// Our own crates have the same names in both versions, and cargo would confuse them. Without debug
-/// information the released ones get other file names; dependencies have no debug information
-/// anyway. The released ones are removed afterwards.
+/// Our own crates have the same names in both versions, and cargo would confuse them. With another
+/// number of codegen units the released ones get other file names; that of dependencies is fixed.
+/// The released ones are removed afterwards.
 fn build(source: &Path, kept: &Path) -> Outcome {
+    take_our_profile(&source.join("Cargo.toml"))?;
     let mut made = Vec::new();
     let arguments = ["build", "--workspace", "--bin", "strongroom", "--locked"];
     let mut command = cargo(&arguments);
     command.arg("--message-format=json-render-diagnostics").current_dir(source);
     command.env("CARGO_TARGET_DIR", target_directory()?);
     command.env("CARGO_PROFILE_DEV_DEBUG", "0").env("CARGO_INCREMENTAL", "0");
+    command.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "4");
     run_quietly_seeing(&mut command, |line| {
         made.extend(serde_json::from_str::<Made>(line).ok().filter(|it| it.is_of(source)));
     })?;
@@ -91,6 +93,17 @@ fn build(source: &Path, kept: &Path) -> Outcome {
         fs::remove_file(file)?;
     }
     Ok(())
+}
+
+/// A compiled dependency is reused only under the same profile.
+fn take_our_profile(manifest: &Path) -> Outcome {
+    let table = |path: &Path| {
+        let parsed = toml::from_str::<toml::Table>(&fs::read_to_string(path)?);
+        parsed.map_err(|error| Failure(format!("{}: {error}", path.display())))
+    };
+    let mut released = table(manifest)?;
+    released["profile"]["dev"] = table(&root().join("Cargo.toml"))?["profile"]["dev"].clone();
+    Ok(fs::write(manifest, released.to_string())?)
 }
 
 /// A build artifact, as cargo reports it.

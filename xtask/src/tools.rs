@@ -40,6 +40,8 @@ pub(crate) fn cargo_deny() -> Outcome<PathBuf> {
         println!("Installing cargo-deny {CARGO_DENY_VERSION} into {}", home.display());
         let version = format!("={CARGO_DENY_VERSION}");
         let mut install = cargo(&["install", "--locked", "cargo-deny", "--version", &version]);
+        // It runs for seconds; optimising it takes minutes.
+        install.arg("--debug").env("CARGO_PROFILE_DEV_DEBUG", "0");
         // It uses a temporary build folder, because it shares nothing with ours.
         run(install.arg("--root").arg(&home).env_remove("CARGO_TARGET_DIR"))?;
     }
