@@ -1,8 +1,8 @@
 //! Group commit: which records go into the next batch, and when.
 //!
 //! It is asked at each arrival and each completion. An idle leader proposes a record at once and alone. A busy
-//! one lets the callers that it has just answered catch up, because a batch costs as much as ten requests
-//! (docs/adr/0032).
+//! one lets the callers that it has just answered catch up, and the uses that wait for a processor, because a
+//! batch costs as much as ten requests (docs/adr/0032).
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::time::Duration;
@@ -40,6 +40,8 @@ pub(crate) struct Queue<W> {
     pub(crate) lost: Vec<u64>,
     /// For each batch in flight, `applied` when it was sealed.
     pub(crate) in_flight: VecDeque<u64>,
+    /// Costly uses that wait for a processor. Their records will come.
+    pub(crate) backlog: usize,
     /// The first leaf of the last batch that was applied.
     applied: u64,
     sealed_at: Instant,
@@ -59,6 +61,7 @@ impl<W> Queue<W> {
             in_hand,
             lost,
             in_flight,
+            backlog: 0,
             applied: 0,
             sealed_at: now,
             round,
@@ -70,7 +73,11 @@ impl<W> Queue<W> {
 
     pub(crate) fn seal(&mut self, now: Instant) -> Option<(Uses, Vec<W>)> {
         let spacing = if self.is_busy { BUSY_SPACING } else { SPACING };
-        let is_spaced = now.duration_since(self.sealed_at) >= spacing.max(self.round / 4);
+        let since = now.duration_since(self.sealed_at);
+        if self.backlog > 0 && since < GATHERING_MAX && self.pending.len() < GATHERED_MAX {
+            return None;
+        }
+        let is_spaced = since >= spacing.max(self.round / 4);
         let has_place = match self.in_flight.len() {
             0 => self
                 .gathering
@@ -198,6 +205,21 @@ mod tests {
         assert_eq!(sealed, [Some((USES_MAX, 1)), None, Some((2, 2)), Some((2, 2)), None]);
         queue.complete(Some(7), SPACING * 40);
         assert_eq!([12, 13].map(|steps| seal(&mut queue, steps)), [None, Some((2, 2))]);
+    }
+
+    #[test]
+    fn a_batch_waits_for_a_backlog_until_it_is_old_or_large() {
+        let (began, soon) = (Instant::now(), GATHERING_MAX / 2);
+        for (backlog, records, after, is_sealed) in [
+            (0, 1, soon, true),
+            (1, GATHERED_MAX - 1, soon, false),
+            (1, GATHERED_MAX, soon, true),
+            (1, 1, GATHERING_MAX, true),
+        ] {
+            let mut queue = Queue { backlog, ..Queue::new(1, began) };
+            queue.pending.extend((0..records).map(|_| record(Vec::new())));
+            assert_eq!(queue.seal(began + after).is_some(), is_sealed, "{backlog}, {records}");
+        }
     }
 
     #[test]

@@ -80,6 +80,13 @@ impl Release {
         self.places.try_acquire_many(places).map_err(|_| too_many())
     }
 
+    /// Counted as backlog until the other requests of this thread have had their turn.
+    pub(crate) async fn give_way(self: &Arc<Self>) {
+        self.queue().backlog += 1;
+        let _backlog = Backlog(self);
+        tokio::task::yield_now().await;
+    }
+
     /// Has a record committed in this term, and waits for nothing.
     pub(crate) fn note(self: &Arc<Self>, term: u64, record: Record) -> Result<(), Error> {
         if !self.replica.has_room_for_uses() {
@@ -175,6 +182,7 @@ impl Release {
         let mut queue = self.queue();
         if queue.term < term {
             let earlier = std::mem::replace(&mut *queue, Queue::new(term, Instant::now()));
+            queue.backlog = earlier.backlog;
             for waiting in earlier.pending.into_iter().filter_map(|(_, waiter)| waiter) {
                 drop(waiting.tell.send(Err(NOT_LEADER)));
             }
@@ -301,6 +309,17 @@ impl Queue<Waiter> {
         while let Some((record, _)) = self.pending.pop_front_if(is_gone) {
             self.in_hand.remove(&record.one.operation);
         }
+    }
+}
+
+/// One use of the backlog. It may be cancelled there, and the batch must not wait for it then.
+struct Backlog<'a>(&'a Arc<Release>);
+
+impl Drop for Backlog<'_> {
+    fn drop(&mut self) {
+        let mut queue = self.0.queue();
+        queue.backlog -= 1;
+        self.0.launch(queue);
     }
 }
 

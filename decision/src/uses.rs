@@ -103,6 +103,12 @@ impl Lane {
         Err(NOT_LEADER)
     }
 
+    /// Before a computation that takes long. Without it the leader sees only the uses that are done, never
+    /// finds itself busy, and commits each of them alone.
+    pub async fn give_way(&self) {
+        self.releasing().give_way().await;
+    }
+
     fn decide_use<V: Verb, F>(
         &self,
         view: &View<'_>,

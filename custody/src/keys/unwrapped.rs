@@ -35,10 +35,13 @@ impl Uses<'_> {
     }
 
     pub(super) async fn unwrapped(&mut self, usable: &Usable) -> Result<Arc<Key>, Error> {
+        // Also for each item of a batch, which would keep other requests from the thread for seconds.
+        let is_costly = usable.key.algorithm.has_public_key();
+        if is_costly {
+            self.keys.lane.give_way().await;
+        }
         if let Some(known) = self.opened.get(&usable.id()) {
-            // A batch of these would keep other requests from the thread for seconds.
-            if usable.key.algorithm.has_public_key() {
-                tokio::task::yield_now().await;
+            if is_costly {
                 self.check_time()?;
             }
             return known.clone();
