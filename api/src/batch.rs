@@ -8,6 +8,7 @@ use std::collections::VecDeque;
 use decision::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use wire::body::Malformed;
 use wire::{BATCH_MAX, Input, Outcome};
 
 use crate::answer::{self, Answer};
@@ -40,7 +41,7 @@ impl<U> Items<U> {
     }
 
     fn of<T>(
-        input: Input<Result<T, Refusal>>,
+        input: Input<Result<T, Malformed>>,
         mut convert: impl FnMut(T, &str) -> Result<U, Refusal>,
     ) -> Result<Self, Refusal> {
         let batch = match input {
@@ -57,6 +58,7 @@ impl<U> Items<U> {
         }
         let (mut items, mut refused) = (Vec::with_capacity(batch.len()), VecDeque::new());
         for (index, item) in batch.into_iter().enumerate() {
+            let item = item.map_err(Refusal::from);
             match item.and_then(|item| convert(item, &format!("batch[{index}]."))) {
                 Ok(item) => items.push(item),
                 Err(refusal) => refused.push_back((index, refusal)),
@@ -132,7 +134,7 @@ mod tests {
     use super::*;
     use crate::problem::told;
 
-    fn items(batch: Vec<Result<u8, Refusal>>) -> Result<Items<u8>, Refusal> {
+    fn items(batch: Vec<Result<u8, Malformed>>) -> Result<Items<u8>, Refusal> {
         Items::of(Input::Batch { batch }, |item, at| match item {
             0 => Err(Refusal::invalid(format!("`{at}x` is 0"))),
             item => Ok(item),
@@ -156,7 +158,7 @@ mod tests {
         let one = Form::One.answer(vec![Err::<u8, _>(Error::Cryptographic)], |it| it, &call);
         assert!(matches!(one, Err(Refusal::Problem(_))));
 
-        let unread = || Err(Refusal::malformed("`batch[3].x`: expected base64"));
+        let unread = || Err(Malformed("`batch[3].x`: expected base64".into()));
         let Items { items, form } =
             items(vec![Ok(0), Ok(5), Ok(6), unread(), Ok(7), unread()]).unwrap();
         assert_eq!(items, [5, 6, 7]);
@@ -174,7 +176,7 @@ mod tests {
 
     #[test]
     fn a_batch_without_a_good_item_is_refused_as_a_whole() {
-        let refused = items(vec![Ok(0), Err(Refusal::malformed("no"))]).err().unwrap();
+        let refused = items(vec![Ok(0), Err(Malformed("no".into()))]).err().unwrap();
         assert_eq!(told(refused), (422, "`batch[0].x` is 0".into()));
     }
 }

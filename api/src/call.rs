@@ -16,9 +16,9 @@ use serde::de::DeserializeOwned;
 use terms::{KeyName, KitId, Namespace, NodeId, TokenId, Version};
 use tokio::sync::OwnedSemaphorePermit;
 use wire::Code;
+use wire::body::{self, Malformed};
 
 use crate::headers::Headers;
-use crate::json;
 use crate::problem::{Problem, Refusal};
 use crate::route::Route;
 
@@ -111,14 +111,14 @@ impl Call {
 
     /// The body, which has to be there.
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, Refusal> {
-        json::parse(&self.body)
+        Ok(body::parse(&self.body)?)
     }
 
     /// A body with one item or many.
     pub(crate) fn items<T: DeserializeOwned>(
         &self,
-    ) -> Result<wire::Input<Result<T, Refusal>>, Refusal> {
-        json::parse_items(&self.body)
+    ) -> Result<wire::Input<Result<T, Malformed>>, Refusal> {
+        Ok(body::parse_items(&self.body)?)
     }
 
     /// The body, or what its absence stands for.
@@ -205,8 +205,8 @@ mod tests {
 
     #[test]
     fn a_body_that_may_be_absent() {
-        assert!(json::parse::<Nothing>(b"{}").is_ok());
-        let (_, detail) = told(json::parse::<Nothing>(b"{\"x\":1}").err().unwrap());
+        assert!(body::parse::<Nothing>(b"{}").is_ok());
+        let (_, detail) = told(body::parse::<Nothing>(b"{\"x\":1}").err().unwrap().into());
         assert!(detail.contains("`x`"), "{detail}");
     }
 

@@ -20,7 +20,6 @@ mod cluster;
 mod conditional;
 mod door;
 mod headers;
-mod json;
 mod keys;
 mod kits;
 mod lifecycle;

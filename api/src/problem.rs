@@ -6,6 +6,7 @@ use edge::Whole;
 use terms::{Action, NodeId};
 use tracing::{error, warn};
 use wire::Code;
+use wire::body::Malformed;
 
 use crate::metrics::{PROBLEMS, ProblemCode};
 use crate::older;
@@ -102,6 +103,12 @@ impl Problem {
         } else if self.told.status >= 500 {
             warn!(request_id, code, "a request could not be served");
         }
+    }
+}
+
+impl From<Malformed> for Refusal {
+    fn from(Malformed(detail): Malformed) -> Self {
+        Self::malformed(detail)
     }
 }
 

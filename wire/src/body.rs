@@ -4,21 +4,25 @@
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
-use wire::{Input, Items};
 
-use crate::problem::Refusal;
+use crate::{Input, Items};
+
+/// What is wrong with a body, for its sender.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct Malformed(pub String);
 
 /// Some editors and shells begin a file with it; it says nothing that JSON does not.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
-pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
+pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Malformed> {
     let body = body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(body);
     if matches!(body, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [_, 0, ..] | [0, _, ..]) {
-        return Err(Refusal::malformed("the body is UTF-16: send it as UTF-8"));
+        return Err(Malformed("the body is UTF-16: send it as UTF-8".into()));
     }
     // serde reads an array as a struct's fields in order; the contract has objects only.
     if body.trim_ascii_start().first() != Some(&b'{') {
-        return Err(Refusal::malformed("the body must be a JSON object"));
+        return Err(Malformed("the body must be a JSON object".into()));
     }
     serde_json::from_slice(body).map_err(|_| {
         // Parsed a second time for the path of what is wrong, which costs too much for good bodies.
@@ -27,37 +31,37 @@ pub(crate) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Refusal> {
             Err(error) => explain(&error.path().to_string(), &error.inner().to_string()),
             Ok(_) => "something follows the JSON object".to_owned(),
         };
-        Refusal::malformed(detail)
+        Malformed(detail)
     })
 }
 
 /// One item or many. What is wrong with one of many is a problem of that item.
-pub(crate) fn parse_items<T: DeserializeOwned>(
+pub fn parse_items<T: DeserializeOwned>(
     body: &[u8],
-) -> Result<Input<Result<T, Refusal>>, Refusal> {
-    let refusal = match parse::<Input<T>>(body) {
+) -> Result<Input<Result<T, Malformed>>, Malformed> {
+    let malformed = match parse::<Input<T>>(body) {
         Ok(Input::One(item)) => return Ok(Input::One(Ok(item))),
         Ok(Input::Batch { batch }) => {
             return Ok(Input::Batch { batch: batch.into_iter().map(Ok).collect() });
         }
-        Err(refusal) => refusal,
+        Err(malformed) => malformed,
     };
     // Read a second time, item by item, which costs too much for good bodies.
     let body = body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(body);
     let Ok(Batch { batch: Items(batch) }) = serde_json::from_slice(body) else {
-        return Err(refusal);
+        return Err(malformed);
     };
     let items = batch.iter().enumerate().map(|(index, item)| {
         let at = format!("batch[{index}]");
         let item = item.get();
         if !item.starts_with('{') {
-            return Err(Refusal::malformed(format!("`{at}` is a JSON object")));
+            return Err(Malformed(format!("`{at}` is a JSON object")));
         }
         let mut deserializer = serde_json::Deserializer::from_str(item);
         serde_path_to_error::deserialize::<_, T>(&mut deserializer).map_err(|error| {
             let path = error.path().to_string();
             let path = if path == "." { at } else { format!("{at}.{path}") };
-            Refusal::malformed(explain(&path, &error.inner().to_string()))
+            Malformed(explain(&path, &error.inner().to_string()))
         })
     });
     Ok(Input::Batch { batch: items.collect() })
@@ -98,32 +102,31 @@ fn in_words(message: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::problem::told;
 
     #[test]
     fn a_body_may_be_a_file_that_an_editor_saved() {
         let body = "\u{feff}\r\n{\r\n\t\"bytes\": 3\r\n}\r\n";
-        assert_eq!(parse::<wire::RandomRequest>(body.as_bytes()).ok().map(|it| it.bytes), Some(3));
+        assert_eq!(parse::<crate::RandomRequest>(body.as_bytes()).ok().map(|it| it.bytes), Some(3));
     }
 
     #[test]
     fn of_a_batch_that_is_too_long_no_more_is_read_than_is_refused() {
         let batch = |item: &str| format!(r#"{{"batch":[{}]}}"#, vec![item; 100_000].join(","));
         for item in ["1", r#"{"ciphertext":""}"#] {
-            let items = parse_items::<wire::Decrypt>(batch(item).as_bytes());
+            let items = parse_items::<crate::Decrypt>(batch(item).as_bytes());
             let Ok(Input::Batch { batch }) = items else { panic!("it is a batch of {item}") };
-            assert_eq!(batch.len(), wire::BATCH_MAX + 1);
+            assert_eq!(batch.len(), crate::BATCH_MAX + 1);
         }
     }
 
     #[test]
     fn what_is_wrong_with_a_body_is_named_and_not_echoed() {
-        type Encrypt = Input<wire::Encrypt>;
+        type Encrypt = Input<crate::Encrypt>;
         let long = format!(r#"{{"plaintext":"{}"}}"#, "x?".repeat(50));
-        let table: [(&str, Result<(), Refusal>, &str); 14] = [
+        let table: [(&str, Result<(), Malformed>, &str); 14] = [
             ("", parse::<Encrypt>(b"").map(drop), "JSON object"),
             ("utf-16", parse::<Encrypt>(b"\xff\xfe{\0}\0").map(drop), "send it as UTF-8"),
-            ("[]", parse::<wire::CreateKey>(b"[\"a\"]").map(drop), "JSON object"),
+            ("[]", parse::<crate::CreateKey>(b"[\"a\"]").map(drop), "JSON object"),
             (
                 "type",
                 parse::<Encrypt>(b"{\"plaintext\":\"hunter2\",\"aad\":5}").map(drop),
@@ -140,26 +143,25 @@ mod tests {
             ),
             (
                 "number",
-                parse::<wire::RandomRequest>(br#"{"bytes":"hunter2"}"#).map(drop),
+                parse::<crate::RandomRequest>(br#"{"bytes":"hunter2"}"#).map(drop),
                 "`bytes`: expected a whole number",
             ),
             (
                 "object",
-                parse::<wire::UpdateKey>(br#"{"rotation":"hunter2"}"#).map(drop),
+                parse::<crate::UpdateKey>(br#"{"rotation":"hunter2"}"#).map(drop),
                 "`rotation`: expected an object",
             ),
             (
                 "word",
-                parse::<wire::CreateKey>(br#"{"name":"a","algorithm":"hunter2"}"#).map(drop),
+                parse::<crate::CreateKey>(br#"{"name":"a","algorithm":"hunter2"}"#).map(drop),
                 "aes-256-gcm",
             ),
-            ("syntax", parse::<wire::CreateKey>(br#"{"name":"hunter2""#).map(drop), "EOF"),
-            ("after", parse::<wire::CreateKey>(br#"{"name":"hunter2"} x"#).map(drop), "follows"),
-            ("utf-8", parse::<wire::CreateKey>(b"{\"name\":\"\xff\"}").map(drop), "unicode"),
+            ("syntax", parse::<crate::CreateKey>(br#"{"name":"hunter2""#).map(drop), "EOF"),
+            ("after", parse::<crate::CreateKey>(br#"{"name":"hunter2"} x"#).map(drop), "follows"),
+            ("utf-8", parse::<crate::CreateKey>(b"{\"name\":\"\xff\"}").map(drop), "unicode"),
         ];
         for (case, result, expected) in table {
-            let (status, detail) = told(result.expect_err(case));
-            assert_eq!(status, 400, "{case}: {detail}");
+            let Malformed(detail) = result.expect_err(case);
             assert!(detail.contains(expected), "{case}: {detail:?} does not say {expected:?}");
             assert!(!detail.contains("hunter2") && !detail.contains("x?x?"), "{case}: {detail}");
         }

@@ -12,6 +12,7 @@ mod agreement;
 mod audit_entry;
 mod audit_log;
 mod backup;
+pub mod body;
 mod bytes;
 mod ca;
 mod certificate;
