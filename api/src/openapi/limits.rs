@@ -4,6 +4,7 @@
 //! comment of its field: a schema can not.
 
 use domain::KekPolicy;
+use serde::Serialize;
 use serde_json::{Value, json};
 use terms::limits::{
     AAD_MAX, BACKUP_RECIPIENTS_MAX, CONTEXT_MAX, DERIVED_BITS_MAX, DESCRIPTION_MAX,
@@ -11,7 +12,7 @@ use terms::limits::{
     PLAINTEXT_MAX, RANDOM_MAX, REASON_MAX, ROTATE_BYTES_MIN, SINK_TEXT_MAX, SUBJECT_MAX,
     TOKEN_NAME_MAX, WITNESSES_MAX,
 };
-use terms::{KeyName, NodeName, host};
+use terms::{Algorithm, KeyName, NodeName, Scheme, host};
 
 /// One line of text: no control characters. Invisible ones are refused too, but generators do not agree on how
 /// a pattern names them.
@@ -33,6 +34,9 @@ pub(super) fn of_schema(name: &str) -> Option<Value> {
         "Bytes64" | "SecretBase64" => json!({"pattern": BASE64, "format": "byte"}),
         "Time" => json!({"pattern": TIME, "format": "date-time"}),
         "Span" => json!({"pattern": SPAN}),
+        "Sign" | "Verify" => one_of("message", "digest"),
+        "Wrap" => one_of("key_material", "key"),
+        "CertificateRequest" => one_of("self_signed", "pem"),
         // The name that a released document gave to the ids of nodes.
         "u64" => json!({
             "description": "The number that the cluster gave to a node. No number is given twice.",
@@ -53,6 +57,13 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
             json!({"pattern": TEXT, "maxLength": DESCRIPTION_MAX})
         }
         ("RotationRequest" | "RotationPatch", "next_at") => json!({"readOnly": true}),
+        ("RotationRequest" | "RotationPatch", "retire_after") => {
+            json!({"not": {"type": "string", "pattern": "^(0+[a-z]+)+$"}})
+        }
+        ("DataKeyPairRequest", "algorithm") => only(Algorithm::ALL, |it| it.has_public_key()),
+        ("ImportParametersRequest", "scheme") => {
+            only(Scheme::ALL, |it| Scheme::IMPORT.contains(it))
+        }
         ("Verify", "signature") => json!({"pattern": "^[A-Za-z0-9+/=_-]*$"}),
         ("Encrypt", "plaintext") | ("Sign" | "Verify" | "MakeMac" | "VerifyMac", "message") => {
             bytes(PLAINTEXT_MAX)
@@ -144,6 +155,17 @@ pub(super) fn of_parameter(path: &str, name: &str) -> Value {
     };
     schema["type"] = json!("string");
     schema
+}
+
+/// Exactly one of two fields. Of a `oneOf` generators would make two types; they pass over an `if`.
+fn one_of(first: &str, second: &str) -> Value {
+    let given = |field: &str| json!({"required": [field], "properties": {field: {"not": {"type": "null"}}}});
+    json!({"if": given(first), "then": {"not": given(second)}, "else": given(second)})
+}
+
+/// Some of the words of a type, which stays the type of the field.
+fn only<T: Serialize>(all: &[T], is_allowed: impl Fn(&T) -> bool) -> Value {
+    json!({"not": {"enum": all.iter().filter(|word| !is_allowed(word)).collect::<Vec<_>>()}})
 }
 
 fn number(most: i64) -> Value {
