@@ -7,15 +7,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use domain::{
-    AUDIT_FORMAT, Authority, BeginAudit, Change, Command, CreateKey, Initialise, Member, NewEpoch,
-    Principal, RotateKey, Standing, SwitchFormat, Target, Tick, Token, Traits, Wrapped,
+    AUDIT_FORMAT, Attribution, Authority, Basis, BeginAudit, Change, Command, CreateKey,
+    Initialise, Intent, Member, NewEpoch, Principal, RotateKey, Standing, SwitchFormat, Target,
+    Tick, Token, Traits, Use, Uses, VersionUse, Wrapped,
 };
 use peers::testing::{FixedRoster, SoftwareIdentity};
 use peers::{CancellationToken, Identity, Options, Peers};
 use raft_store::{Addresses, Config, Replica};
 use terms::{
-    Algorithm, ClusterId, Epoch, KekId, KeyId, KeyName, Label, Lineage, MemberRole, Namespace,
-    NodeId, OperationId, Purpose, Time, TokenId, Version,
+    Action, Algorithm, ClusterId, Epoch, KekId, KeyId, KeyName, Label, Lineage, MemberRole,
+    Namespace, NodeId, OperationId, Purpose, Time, TokenId, Version,
 };
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
@@ -127,6 +128,14 @@ impl Node {
     }
 }
 
+/// Commits a command that must be applied.
+pub async fn done(node: &Node, command: Command) -> Duration {
+    let began = Instant::now();
+    let committed = node.replica.propose(command, in_time()).await.expect("it is committed");
+    assert!(committed.outcome.is_ok(), "{:?}", committed.outcome);
+    began.elapsed()
+}
+
 /// Far enough away for whatever is asked of a replica here.
 pub fn in_time() -> Instant {
     Instant::now() + Duration::from_mins(5)
@@ -171,6 +180,10 @@ fn told(number: u64, change: Change) -> Command {
     }
 }
 
+pub fn key_id(key: u64) -> KeyId {
+    KeyId(id(2, key))
+}
+
 fn name(key: u64) -> KeyName {
     let name = format!("tenant-{:03}.orders-{key:07}", key % 997);
     KeyName::new(name).expect("it is one")
@@ -193,6 +206,41 @@ pub fn begin_audit() -> [Command; 2] {
         .map(|change| Command { by: Principal::Cluster, ..told(u64::MAX, change) })
 }
 
+/// A batch of encryptions under a key of [`create_key`]. Failed items get the same leaves, and are not counted.
+pub fn encryptions(number: u64, key: u64, count: u64, is_counted: bool) -> Command {
+    let (roles, namespace, anchors, valid_until) = Default::default();
+    let by = Principal::Token(TokenId(id(4, 1)));
+    let basis = Basis { key: Some(name(key)), by, roles, namespace, anchors, valid_until };
+    let used = VersionUse {
+        key: key_id(key),
+        version: Version(1),
+        items: 1,
+        failed: (!is_counted).into(),
+        protected: 1,
+        bytes: 64,
+        protected_bytes: 64,
+    };
+    let one = |at| Use {
+        operation: OperationId(id(5, number * count + at)),
+        attribution: Attribution {
+            action: Action::Encrypt,
+            attempt: 1,
+            request_id: format!("{number:032x}"),
+            edge: NodeId(1),
+            source: None,
+            details: Vec::new(),
+        },
+        basis: 0,
+        decided_at: None,
+        intent: Intent::Release,
+        versions: vec![used],
+        aad: None,
+        again: None,
+    };
+    let batch = Uses { bases: vec![basis], uses: (0..count).map(one).collect(), ..Uses::default() };
+    Command { by: Principal::Cluster, ..told(number, batch.into()) }
+}
+
 /// Carries the log's clock to now.
 pub fn tick(number: u64) -> Command {
     let readings = BTreeMap::from([(NodeId(1), now())]);
@@ -212,7 +260,7 @@ fn new_key(key: u64, namespace: Namespace, name: KeyName) -> CreateKey {
     CreateKey {
         namespace,
         name,
-        id: KeyId(id(2, key)),
+        id: key_id(key),
         algorithm: Algorithm::Aes256Gcm,
         purpose: Purpose::EncryptDecrypt,
         description: String::new(),

@@ -17,7 +17,8 @@ use std::time::Duration;
 use benches::cluster::size;
 use benches::memory::{on_disk, resident};
 use benches::replica::{
-    Meeting, Node, begin_audit, create_key, in_time, initialise, now, rotate_key, tick, version,
+    Meeting, Node, begin_audit, create_key, done, in_time, initialise, now, rotate_key, tick,
+    version,
 };
 use benches::report::Spread;
 use hdrhistogram::Histogram;
@@ -159,13 +160,6 @@ fn numbers(phase: u64) -> AtomicU64 {
 
 fn next(numbers: &AtomicU64) -> u64 {
     numbers.fetch_add(1, Ordering::Relaxed)
-}
-
-async fn done(node: &Node, command: domain::Command) -> Duration {
-    let began = Instant::now();
-    let committed = node.replica.propose(command, in_time()).await.expect("it is committed");
-    assert!(committed.outcome.is_ok(), "{:?}", committed.outcome);
-    began.elapsed()
 }
 
 async fn reopen(meeting: &Meeting, sizes: &Sizes, phase: u64) -> (Arc<Node>, AtomicU64, Duration) {

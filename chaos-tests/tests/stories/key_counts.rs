@@ -218,4 +218,5 @@ async fn lists_are_filtered_and_ordered_among_many_keys() {
         slowest = slowest.max(began.elapsed());
     }
     figure("the slowest of six lists after that", format!("{slowest:.1?}"));
+    assert!(slowest <= Duration::from_millis(size("CHAOS_LIST_MS", 10_000) as u64));
 }

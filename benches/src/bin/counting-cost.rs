@@ -1,0 +1,76 @@
+//! What the exact counts of keys cost an encryption.
+//!
+//! The rounds of a whole cluster differ by more than the bar. So one replica applies batches that it counts in
+//! turns with batches that it does not count, and three times the difference is held against the CPU time of
+//! an encryption on three nodes. Sizes come from the environment: `BENCH_BATCHES` a measurement, `BENCH_ROUNDS`.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use benches::cluster::{size, target};
+use benches::cpu;
+use benches::load::{Load, Pace};
+use benches::replica::{
+    Meeting, Node, begin_audit, create_key, done, encryptions, initialise, key_id,
+};
+use benches::report::{Spread, server_cpu_us};
+use chaos_tests::dev_cluster::{DevCluster, Plan};
+use serde_json::{Value, json};
+use wire::Bytes64;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+const BAR_PERCENT: f64 = 3.0;
+/// Fewer than 64 callers bring together, and the smaller a batch is, the more a count costs.
+const USES: u32 = 32;
+const KEY: u64 = 1;
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    let (dir, cluster) =
+        (tempfile::tempdir().expect("a directory"), DevCluster::start(&Plan::default()).await);
+    let nodes = target(&cluster);
+    let _: Value = nodes.ask("/v1/keys", &json!({"name": "k"})).await;
+    let load =
+        Load::same(&nodes, "/v1/keys/k/encrypt", &json!({"plaintext": Bytes64(vec![7; 64])}));
+    let (node, _) = Node::start(&Meeting::at(dir.path()), 1, |_| {}).await;
+    node.replica.initialise().await.expect("it is initialised");
+    for command in [initialise()].into_iter().chain(begin_audit()).chain([create_key(1, KEY)]) {
+        done(&node, command).await;
+    }
+
+    let (mut numbers, mut costs, mut shares) = (2.., Vec::new(), Vec::new());
+    for round in 0..size("BENCH_ROUNDS", 1_usize) {
+        let mut us = [0.0; 2];
+        for side in [round % 2, 1 - round % 2] {
+            us[side] = us_a_use(&node, &mut numbers, side == 0).await;
+        }
+        let whole = nodes.drive(&load, Pace::Closed, 64, Duration::from_secs(1)).await;
+        costs.push(us[0] - us[1]);
+        shares.push(100.0 * 3.0 * (us[0] - us[1]) / server_cpu_us(&whole));
+    }
+    node.stop().await;
+    let share = Spread::of(shares);
+    println!("FIGURE counting: CPU us a use and node = {}", Spread::of(costs).show(2));
+    println!(
+        "FIGURE counting: % of encrypt on three nodes (bar {BAR_PERCENT}) = {}",
+        share.show(1)
+    );
+    if share.median <= BAR_PERCENT { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+}
+
+async fn us_a_use(node: &Node, numbers: impl Iterator<Item = u64>, is_counted: bool) -> f64 {
+    let counted = || {
+        let usage = node.replica.read(|view| domain::view::key_usage(view, key_id(KEY)));
+        usage.expect("it reads").all.uses
+    };
+    let (batches, spent) = (size("BENCH_BATCHES", 100_u32), || cpu::seconds(&[std::process::id()]));
+    let (before, began) = (counted(), spent());
+    for number in numbers.take(batches as usize) {
+        done(node, encryptions(number, KEY, USES.into(), is_counted)).await;
+    }
+    let us = 1e6 * (spent() - began) / f64::from(batches * USES);
+    assert_eq!(counted() - before, u64::from(batches * USES) * u64::from(is_counted));
+    us
+}
