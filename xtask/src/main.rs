@@ -1,4 +1,4 @@
-//! The project's own commands: `cargo xtask check`, `fix`, `test`, `prove`, `kryoptic`.
+//! The project's own commands: `cargo xtask check`, `fix`, `test`, `prove`, `fuzz`, `kryoptic`.
 //!
 //! `check` changes nothing and is what CI runs; `fix` changes things. Every program that is needed
 //! and missing is installed into a cache folder (or by the system's packages), saying so; nothing
@@ -10,6 +10,7 @@ mod bugs;
 mod build;
 mod check;
 mod engine;
+mod fuzz;
 mod house;
 mod prove;
 mod released;
@@ -61,6 +62,14 @@ enum Command {
         /// Only these
         names: Vec<String>,
     },
+    /// Fuzzes the parsers of outside bytes
+    Fuzz {
+        /// Only these folders of fuzz/seeds
+        targets: Vec<String>,
+        /// For each target
+        #[arg(long, env = "FUZZ_SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..))]
+        seconds: u32,
+    },
     /// Runs a proof at full size and records its figures in docs/proofs.md
     Prove {
         /// Shows the proofs that there are
@@ -79,6 +88,7 @@ fn main() -> ExitCode {
         Command::Test { arguments } => test::test(&arguments),
         Command::Engine { command } => engine::install_and_run(&command),
         Command::Bugs { names } => bugs::find(&names),
+        Command::Fuzz { targets, seconds } => fuzz::fuzz(&targets, seconds),
         Command::Kryoptic => tools::kryoptic().map(|module| println!("{}", module.display())),
         Command::Released => released::strongroom()
             .map(|program| program.iter().for_each(|program| println!("{}", program.display()))),

@@ -1,0 +1,7 @@
+#!/bin/sh
+# Cargo calls this in place of rustc for the crates of the workspace. It adds the counters that guide libFuzzer.
+exec "$@" -Cpasses=sancov-module \
+    -Cllvm-args=-sanitizer-coverage-level=4 \
+    -Cllvm-args=-sanitizer-coverage-inline-8bit-counters \
+    -Cllvm-args=-sanitizer-coverage-pc-table \
+    -Cllvm-args=-sanitizer-coverage-trace-compares

@@ -1,0 +1,75 @@
+//! Keys and certificates, in the forms in which people bring them.
+
+use crypto::SecretBytes;
+use crypto::key::{Key, PublicKey, Signed, spki_of_pem};
+use crypto::sign::OperatorKey;
+use crypto::x509::{self, Chain, Subject};
+use terms::{Algorithm, Encoding, KeyFormat};
+
+pub(crate) fn secret(bytes: &[u8]) -> SecretBytes {
+    SecretBytes::from_zeroizing(bytes.to_vec().into())
+}
+
+fn pairs() -> impl Iterator<Item = Algorithm> {
+    Algorithm::ALL.iter().copied().filter(|algorithm| algorithm.has_public_key())
+}
+
+/// A private key of any algorithm, or a chain of certificates.
+pub(crate) fn der(bytes: &[u8]) -> bool {
+    let material = secret(bytes);
+    let keys = pairs().filter_map(|algorithm| Key::import(algorithm, &material).ok());
+    let keys = keys.inspect(|key| {
+        key.public().expect("an imported key can be used");
+        let exported = key.export(KeyFormat::Pkcs8).expect("and exported");
+        let again = Key::import(key.algorithm(), &exported).expect("and imported again");
+        assert!(again.stored().ct_eq(key.stored()));
+    });
+    (keys.count() > 0) | Chain::parse_der(bytes).inspect(survives_pem).is_ok()
+}
+
+/// A file in any encoding that a person may have saved it in.
+pub(crate) fn pem(bytes: &[u8]) -> bool {
+    let is_known = files::pem::certificates(bytes).is_ok() | files::pem::private_key(bytes).is_ok();
+    let Ok(text) = files::text(bytes.to_vec().into()) else { return is_known };
+    is_known
+        | files::pem::public_key(&text).is_ok()
+        | spki_of_pem(&text).is_some()
+        | OperatorKey::from_pem(&text).is_ok()
+        | Chain::parse_pem(&text).inspect(survives_pem).is_ok()
+}
+
+fn survives_pem(chain: &Chain) {
+    assert_eq!(&Chain::parse_pem(&chain.pem()).expect("it was written here"), chain);
+}
+
+/// A `SubjectPublicKeyInfo`, and all that is done with one: its inner bytes are parsed only then.
+pub(crate) fn public_key(bytes: &[u8]) -> bool {
+    let keys = pairs().filter_map(|it| Some((it, PublicKey::from_spki(it, bytes)?)));
+    let keys = keys.inspect(|(algorithm, key)| {
+        assert_eq!(spki_of_pem(&key.pem()).as_deref(), Some(bytes), "DER has one form");
+        assert!(key.jwk().contains_key("kty"));
+        for scheme in algorithm.signing_schemes() {
+            for encoding in Encoding::ALL {
+                // The key's own bytes stand in for a signature. Weak keys can make it valid.
+                let _ = key.verify(*scheme, Signed::Message(b""), b"", *encoding, key.raw());
+            }
+        }
+        for scheme in algorithm.wrapping_schemes() {
+            drop(key.wrap(*scheme, b"", &secret(&[7; 32])));
+        }
+        drop(key.encapsulate());
+    });
+    keys.count() > 0
+}
+
+/// A distinguished name, and an alternative name on each further line. Another parser reads the certificate.
+pub(crate) fn subject(bytes: &[u8]) -> bool {
+    let text = String::from_utf8_lossy(bytes);
+    let (name, alternatives) = text.split_once('\n').unwrap_or((&text, ""));
+    let alternatives: Vec<_> = alternatives.lines().map(str::to_owned).collect();
+    let Ok(subject) = Subject::parse(name, &alternatives) else { return false };
+    let key = Key::new(Algorithm::Ed25519, secret(&[7; 32]));
+    let certificate = x509::self_signed(&key, &subject, 0..1, false).expect("it can be signed");
+    Chain::parse_pem(&certificate).expect("and read");
+    true
+}

@@ -1,0 +1,55 @@
+//! What is encrypted. The seeds are under keys whose every byte is 7, and under the RSA key of `seeds/der`.
+
+use std::sync::LazyLock;
+
+use crypto::key::Key;
+use crypto::stream::{self, StreamHeader};
+use crypto::wrapped::{self, Place, Wrapped};
+use crypto::{Header, seal};
+use terms::{Algorithm, Scheme};
+
+use crate::keys::secret;
+
+const PLAINTEXT: &[u8] = b"the only plaintext of the seeds.";
+
+/// A ciphertext, or an envelope file. Nothing opens but what was encrypted.
+pub(crate) fn ciphertext(mut bytes: &[u8]) -> bool {
+    let key = |length| secret(&vec![7; length]);
+    if let Ok(header) = Header::parse(bytes) {
+        let opened = crypto::decrypt(&key(header.suite.key_len()), b"", bytes);
+        return opened.inspect(|it| it.expose(|it| assert_eq!(it, PLAINTEXT))).is_ok();
+    }
+    let Ok(header) = StreamHeader::read(&mut bytes) else { return false };
+    let mut opened = Vec::new();
+    let is_whole = stream::decrypt(&header, &key(32), &mut bytes, &mut opened, |_| {}).is_ok();
+    assert_eq!(opened, if is_whole { PLAINTEXT } else { b"" });
+    is_whole
+}
+
+/// A key as it stands in the state.
+pub(crate) fn wrapped_blob(bytes: &[u8]) -> bool {
+    let Ok((blob, length, _public_key)) = wrapped::split(bytes) else { return false };
+    let (lineage, key, version, purpose, algorithm, flags) = Default::default();
+    let place = Place { lineage, key, version, purpose, algorithm, length, flags };
+    let parsed = wrapped::parse(blob, &place);
+    assert_eq!(wrapped::kek_of(bytes).ok(), parsed.as_ref().ok().map(|it| it.kek));
+    let Ok(Wrapped { suite, kek, sealed }) = parsed else { return false };
+    assert_eq!(wrapped::assemble(suite, kek, &sealed).as_deref(), Ok(blob));
+    true
+}
+
+/// Key material that is wrapped or sealed for the cluster. What is inside is the target `der`.
+pub(crate) fn import_blob(bytes: &[u8]) -> bool {
+    static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| {
+        let rsa = secret(include_bytes!("../seeds/der/good-rsa-2048"));
+        let others =
+            [Algorithm::Aes256Kwp, Algorithm::X25519, Algorithm::MlKem768, Algorithm::XWing];
+        let others = others.map(|it| Key::new(it, secret(&vec![7; it.material().bytes.into()])));
+        others.into_iter().chain(Key::import(Algorithm::Rsa2048, &rsa)).collect()
+    });
+    let [key, scheme, blob @ ..] = bytes else { return false };
+    let (key, scheme) = (usize::from(*key), usize::from(*scheme));
+    let (Some(key), Some(scheme)) = (KEYS.get(key), Scheme::ALL.get(scheme)) else { return false };
+    let opened = key.unwrap(*scheme, b"", blob).or_else(|_| seal::open(key, b"", blob));
+    opened.inspect(|it| it.expose(|it| assert_eq!(it, PLAINTEXT))).is_ok()
+}

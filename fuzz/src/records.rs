@@ -1,0 +1,94 @@
+//! What members, operators and auditors hand to one another.
+
+use std::fmt::Debug;
+
+use audit::proof::Inclusion;
+use audit::{Checkpoint, Leaf, Stamp, Tile, bundle};
+use crypto::admission::{GrantFile, OperatorsFile};
+use crypto::kit::KitShare;
+use crypto::note::Verifier;
+use crypto::signed::Signed;
+use domain::Command;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use trust::{
+    GrantStatement, KitStatement, NamesStatement, OperatorsLink, OperatorsStatement,
+    SettingsStatement, Statement, Voucher,
+};
+
+/// What an entry of the Raft log holds.
+pub(crate) fn command(bytes: &[u8]) -> bool {
+    let command = Command::from_bytes(bytes);
+    command.inspect(|it| assert_eq!(Command::from_bytes(&it.to_bytes()).as_ref(), Ok(it))).is_ok()
+}
+
+/// A leaf or a bundle of them, and the texts that vouch for one.
+pub(crate) fn leaf(bytes: &[u8]) -> bool {
+    let read = |bytes: &[u8]| {
+        let Ok(leaf) = Leaf::parse(bytes) else { return false };
+        assert_eq!(Stamp::of(bytes).as_ref(), Ok(&leaf.stamp));
+        serde_json::to_vec(&wire::AuditEntry::of(0, bytes, leaf, false)).expect("it can be shown");
+        true
+    };
+    let text = String::from_utf8_lossy(bytes);
+    let proof = Inclusion::parse(&text).inspect(|proof| {
+        assert_eq!(Inclusion::parse(&proof.to_text()).as_ref(), Some(proof));
+        drop(Checkpoint::parse(&proof.note).and_then(|it| proof.frontier(it.size)));
+    });
+    read(bytes)
+        | (bundle::is_whole(bytes) && !bytes.is_empty() && bundle::leaves(bytes).all(read))
+        | proof.is_some()
+        | Checkpoint::parse(&text).is_some()
+        | Tile::parse(&text).is_some()
+        | Verifier::parse(&text).is_some()
+        | Verifier::parse_witness(&text).is_some()
+}
+
+/// The file of a recovery kit's holder. Most changes are caught by its checksum, so that is made to fit too.
+pub(crate) fn share(bytes: &[u8]) -> bool {
+    let read = |text: &str| {
+        let Ok(share) = KitShare::parse(text) else { return false };
+        let again = KitShare::parse(&share.to_text()).expect("it was written here");
+        assert_eq!((again.label(), again.index()), (share.label(), share.index()));
+        drop(crypto::kit::KitPrivate::combine(&[share]));
+        true
+    };
+    let text = String::from_utf8_lossy(bytes);
+    let fields = text.rsplit_once("checksum:").map_or(&*text, |(fields, _)| fields);
+    let parts = fields.lines().filter(|line| !line.starts_with('#'));
+    let parts = parts.filter_map(|line| line.split_once(':')).flat_map(<[&str; 2]>::from);
+    let parts: Vec<_> = parts.map(|part| part.trim().as_bytes()).collect();
+    let sum = crypto::digest::sha256_parts(&parts);
+    let sum = u128::from_be_bytes(*sum.first_chunk().expect("sixteen of thirty-two"));
+    let resealed = read(&format!("{fields}checksum: {sum:032x}\n"));
+    read(&text) | resealed
+}
+
+/// What operators sign, and the files that carry it.
+pub(crate) fn statement(bytes: &[u8]) -> bool {
+    fn stored<T: Debug + DeserializeOwned + PartialEq + Serialize>(bytes: &[u8]) -> bool {
+        let Ok(read) = trust::decode::<T>(bytes) else { return false };
+        assert_eq!(trust::decode(&trust::encode(&read)), Ok(read));
+        true
+    }
+    fn typed<T: Debug + PartialEq, E: Debug>(
+        bytes: &[u8],
+        parse: fn(&str) -> Result<T, E>,
+        write: fn(&T) -> String,
+    ) -> bool {
+        let Ok(read) = parse(&String::from_utf8_lossy(bytes)) else { return false };
+        assert_eq!(parse(&write(&read)).expect("it was written here"), read);
+        true
+    }
+    stored::<Statement>(bytes)
+        | stored::<KitStatement>(bytes)
+        | stored::<GrantStatement>(bytes)
+        | stored::<Voucher>(bytes)
+        | stored::<OperatorsStatement>(bytes)
+        | stored::<OperatorsLink>(bytes)
+        | stored::<SettingsStatement>(bytes)
+        | stored::<NamesStatement>(bytes)
+        | typed(bytes, Signed::parse, Signed::to_text)
+        | typed(bytes, OperatorsFile::parse, OperatorsFile::to_text)
+        | typed(bytes, GrantFile::parse, GrantFile::to_text)
+}

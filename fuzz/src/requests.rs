@@ -1,0 +1,78 @@
+//! The bodies of requests.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use wire::Input;
+use wire::body::{parse, parse_items};
+
+const BODIES: &[fn(&[u8]) -> bool] = &[
+    one::<wire::Agree>,
+    one::<wire::Approve>,
+    one::<wire::AuditText>,
+    one::<wire::CertificateRequest>,
+    one::<wire::CompromiseRequest>,
+    one::<wire::CreateJoinToken>,
+    one::<wire::CreateKey>,
+    one::<wire::CreateSink>,
+    one::<wire::CreateToken>,
+    one::<wire::CsrRequest>,
+    one::<wire::DataKeyPairRequest>,
+    one::<wire::Decapsulate>,
+    one::<wire::Derive>,
+    one::<wire::Encapsulate>,
+    one::<wire::ExportRequest>,
+    one::<wire::GrantJoins>,
+    one::<wire::HashRequest>,
+    one::<wire::Import>,
+    one::<wire::ImportParametersRequest>,
+    one::<wire::KeyBackupRequest>,
+    one::<wire::MakeBackup>,
+    one::<wire::PinRecoveryKit>,
+    one::<wire::PruneAudit>,
+    one::<wire::RestoreKey>,
+    one::<wire::RotateCa>,
+    one::<wire::RotateOperators>,
+    one::<wire::ScheduleDestruction>,
+    one::<wire::SetPrimary>,
+    one::<wire::SettingsPatch>,
+    one::<wire::TransferLeader>,
+    one::<wire::Unwrap>,
+    one::<wire::UpdateKey>,
+    one::<wire::UpdateSink>,
+    one::<wire::UpdateWitnesses>,
+    one::<wire::Wrap>,
+    one::<wire::recipient::DataKeyRequest>,
+    one::<wire::recipient::RandomRequest>,
+    many::<wire::Encrypt>,
+    many::<wire::MakeMac>,
+    many::<wire::Reencrypt>,
+    many::<wire::Sign>,
+    many::<wire::Verify>,
+    many::<wire::VerifyMac>,
+    many::<wire::recipient::Decrypt>,
+];
+
+/// As the body of every route.
+pub(crate) fn request(bytes: &[u8]) -> bool {
+    BODIES.iter().filter(|read| read(bytes)).count() > 0
+}
+
+fn one<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> bool {
+    parse::<T>(bytes).inspect(is_stable).is_ok()
+}
+
+fn many<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> bool {
+    let items = match parse_items::<T>(bytes) {
+        Ok(Input::One(item)) => vec![item],
+        Ok(Input::Batch { batch }) => batch,
+        Err(_) => return false,
+    };
+    items.iter().flatten().inspect(|item| is_stable(*item)).count() > 0
+}
+
+/// What the server has read, a client can send.
+fn is_stable<T: DeserializeOwned + Serialize>(read: &T) {
+    let written = |value: &T| serde_json::to_string(value).expect("it can be written");
+    let again = parse::<T>(written(read).as_bytes()).expect("and read again");
+    assert_eq!(written(&again), written(read));
+}

@@ -1,0 +1,85 @@
+//! The files of a replica. Each is read as it is, and again with checksums that fit, or nearly every change
+//! would end at those.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use crc32c::{crc32c, crc32c_append};
+use wal::fault::FaultFiles;
+use wal::{Files, Identity, Log, Options};
+
+const SEGMENT_BYTES: usize = 4096;
+const SLOT_BYTES: usize = 4096;
+/// The rest of a slot of the tail marker is zeros, unless a vote is long.
+const SLOT_USED: usize = 128;
+
+/// A snapshot, which is also what a backup holds.
+pub(crate) fn snapshot(bytes: &[u8]) -> bool {
+    const FOOTER: u8 = 3;
+    let (mut file, mut at) = (bytes.to_vec(), 8);
+    while let Some(length) = length_at(&file, at + 1)
+        && at + 9 + length <= file.len()
+    {
+        let (before, block) = file[..at + 9 + length].split_at_mut(at);
+        let (head, body) = block.split_at_mut(9);
+        if let (FOOTER, Some(hash)) = (head[0], body.last_chunk_mut()) {
+            *hash = crypto::sha256(before);
+        }
+        let checksum = crc32c_append(crc32c(&head[..5]), body);
+        head[5..].copy_from_slice(&checksum.to_le_bytes());
+        at += 9 + length;
+    }
+    let is_whole = |file: &[u8]| raft_store::backup::inspect(file).is_ok();
+    is_whole(bytes) | is_whole(&file)
+}
+
+/// The used part of the tail marker's slots, then the first segment of a log.
+pub(crate) fn log_record(bytes: &[u8]) -> bool {
+    let Some((slot, segment)) = bytes.split_at_checked(SLOT_USED) else { return false };
+    let (mut slot, mut segment) = (slot.to_vec(), segment.to_vec());
+    slot.resize(SLOT_BYTES, 0);
+    segment.resize(SEGMENT_BYTES, 0);
+    let as_it_is = opens(&slot, &segment);
+
+    for header in [&mut slot[..], &mut segment[..128]] {
+        header[12..16].fill(0);
+        let checksum = crc32c(header);
+        header[12..16].copy_from_slice(&checksum.to_le_bytes());
+    }
+    let (salt, mut at) = (segment[48..56].to_vec(), 128);
+    while let Some(length) = length_at(&segment, at)
+        && let Some(record) = segment.get_mut(at..at + (40 + length).next_multiple_of(8))
+        && record[8] != 0
+    {
+        let place = [&salt[..], &(at as u64).to_le_bytes(), &record[..4]].concat();
+        let checksum = crc32c_append(crc32c(&place), &record[8..]);
+        record[4..8].copy_from_slice(&checksum.to_le_bytes());
+        at += record.len();
+    }
+    as_it_is | opens(&slot, &segment)
+}
+
+/// A log that opens has all that it says it has.
+fn opens(slot: &[u8], segment: &[u8]) -> bool {
+    let (files, dir) = (FaultFiles::new(), Path::new("/log"));
+    files.create_dir_all(dir).expect("it is in memory");
+    files.put(&dir.join("tail"), slot.repeat(2));
+    files.put(&dir.join("segment-0000000001.wal"), segment.to_vec());
+    let options = Options {
+        segment_bytes: SEGMENT_BYTES as u64,
+        files: Arc::new(files),
+        ..Options::new(Identity { cluster: [7; 16], node: 1 })
+    };
+    let Ok((log, recovered)) = Log::open(dir, options) else { return false };
+    let entries = log.read(..).expect("its entries can be read");
+    assert_eq!(entries.first().map(|entry| entry.index), recovered.first);
+    if let Some(last) = entries.last() {
+        assert_eq!(Some((last.index, last.term)), recovered.last);
+    }
+    log.close().expect("its disk does not fail");
+    true
+}
+
+fn length_at(bytes: &[u8], at: usize) -> Option<usize> {
+    Some(u32::from_le_bytes(*bytes.get(at..)?.first_chunk()?) as usize)
+}

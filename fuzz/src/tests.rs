@@ -1,0 +1,55 @@
+//! The sample that fits CI: the corpora, and seeded changes of them.
+
+use std::fs;
+use std::path::Path;
+
+use wal::fault::Random;
+
+use crate::TARGETS;
+
+const CHANGES: usize = 500;
+
+/// The entries of a folder of `seeds`, in order.
+fn names(folder: &str) -> Vec<String> {
+    let entries = fs::read_dir(Path::new("seeds").join(folder)).unwrap();
+    let mut names: Vec<_> =
+        entries.map(|it| it.unwrap().file_name().into_string().unwrap()).collect();
+    names.sort();
+    names
+}
+
+fn seed(target: &str, name: &str) -> Vec<u8> {
+    fs::read(Path::new("seeds").join(target).join(name)).unwrap()
+}
+
+#[test]
+fn each_target_accepts_its_good_seeds_and_refuses_the_others() {
+    assert_eq!(names(""), TARGETS.iter().map(|(target, _)| *target).collect::<Vec<_>>());
+    for (target, read) in TARGETS {
+        assert!(names(target).iter().any(|name| name.starts_with("good-")), "{target}");
+        for name in names(target) {
+            assert_eq!(read(&seed(target, &name)), name.starts_with("good-"), "{target}/{name}");
+        }
+    }
+}
+
+#[test]
+fn changed_seeds_break_no_parser() {
+    for (target, read) in TARGETS {
+        let seeds: Vec<_> = names(target).iter().map(|name| seed(target, name)).collect();
+        let mut random = Random(17);
+        let mut below = |bound: usize| usize::try_from(random.below(bound as u64)).unwrap();
+        let changed = seeds.iter().cycle().take(CHANGES).map(|seed| {
+            let (mut bytes, at) = (seed.clone(), below(seed.len()));
+            match below(4) {
+                0 => bytes.truncate(at),
+                1 => bytes[at] ^= 1 << below(8),
+                2 => bytes[at] = 0xff,
+                _ => bytes.insert(at, seed[below(seed.len())]),
+            }
+            bytes
+        });
+        let refused = changed.filter(|bytes| !read(bytes)).count();
+        assert!(refused > 0, "{target} accepts everything");
+    }
+}

@@ -1,0 +1,86 @@
+//! `fuzz`: runs libFuzzer on the targets of the crate `fuzz`, one on each processor.
+//!
+//! What it finds is kept beside the build, and the next run goes on from there.
+
+use std::fs::{self, File};
+use std::path::Path;
+use std::sync::Mutex;
+use std::thread;
+
+use crate::build::target_directory;
+use crate::shell::{Failure, Outcome, cargo, program, root, run};
+
+/// An input that takes longer is a finding.
+const INPUT_SECONDS_MAX: u32 = 10;
+
+pub(crate) fn fuzz(names: &[String], seconds: u32) -> Outcome {
+    let mut targets = Vec::new();
+    for entry in fs::read_dir(root().join("fuzz/seeds"))? {
+        targets.push(entry?.file_name().to_string_lossy().into_owned());
+    }
+    targets.sort();
+    if let Some(unknown) = names.iter().find(|name| !targets.contains(name)) {
+        return Err(Failure(format!("no target {unknown}; there are {}", targets.join(", "))));
+    }
+    targets.retain(|target| names.is_empty() || names.contains(target));
+    let mut build =
+        cargo(&["build", "--workspace", "--example", "engine", "--features", "fuzz/engine"]);
+    run(build.env("RUSTC_WORKSPACE_WRAPPER", root().join("fuzz/instrument.sh")))?;
+
+    let (built, left, failed) = (target_directory()?, Mutex::new(targets.iter()), Mutex::default());
+    let next = || left.lock().expect("nothing panics under it").next();
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
+            scope.spawn(|| {
+                for target in std::iter::from_fn(next) {
+                    if let Err(Failure(why)) = run_one(&built, target, seconds) {
+                        Vec::push(&mut failed.lock().expect("nothing panics under it"), why);
+                    }
+                }
+            });
+        }
+    });
+    let failed: Vec<String> = failed.into_inner().expect("nothing panics under it");
+    if failed.is_empty() { Ok(()) } else { Err(Failure(failed.join("\nxtask: "))) }
+}
+
+fn run_one(built: &Path, target: &str, seconds: u32) -> Outcome {
+    let home = built.join("fuzz").join(target);
+    let (corpus, log) = (home.join("corpus"), home.join("log"));
+    fs::create_dir_all(&corpus)?;
+    println!("{target}: {seconds} s, see {}", log.display());
+    let mut engine = program(built.join("debug/examples/engine"), &[]);
+    // It adds to the first of the two folders.
+    engine.arg(corpus).arg(root().join("fuzz/seeds").join(target)).env("FUZZ_TARGET", target);
+    engine.arg(format!("-max_total_time={seconds}")).arg(format!("-timeout={INPUT_SECONDS_MAX}"));
+    engine.arg(format!("-artifact_prefix={}/", home.display()));
+    let status = engine.stderr(File::create(&log)?).status()?;
+    let said = fs::read(&log)?;
+    let (inputs, edges) =
+        totals(&String::from_utf8_lossy(&said)).filter(|_| status.success()).ok_or_else(|| {
+            Failure(format!("{target} failed: its log and the input are in {}", home.display()))
+        })?;
+    println!("FIGURE {target}: inputs in {seconds} s, edges reached = {inputs}, {edges}");
+    Ok(())
+}
+
+/// From libFuzzer's last line of status.
+fn totals(log: &str) -> Option<(u64, u64)> {
+    let (inputs, rest) = log.lines().find_map(|line| line.split_once("\tDONE"))?;
+    let edges = rest.split_whitespace().skip_while(|word| *word != "cov:").nth(1)?;
+    Some((inputs.strip_prefix('#')?.parse().ok()?, edges.parse().ok()?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_run_that_ended_with_coverage_has_totals() {
+        let running = "#9\tNEW    cov: 70 ft: 80 corp: 2/9b lim: 4096 exec/s: 0 rss: 40Mb\n";
+        assert_eq!(totals(running), None);
+        assert_eq!(totals("#12\tDONE   corp: 1/1b lim: 4 exec/s: 6 rss: 40Mb\n"), None);
+        let done = format!("{running}#12\tDONE   cov: 71 ft: 81 corp: 3/12b\nDone 12 runs\n");
+        assert_eq!(totals(&done), Some((12, 71)));
+    }
+}
