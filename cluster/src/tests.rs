@@ -281,8 +281,19 @@ impl Cluster {
         }
     }
 
+    /// Asks again as an edge does: a node that has lost its quorum still takes itself for the leader.
     async fn create_key(&self, name: &str) {
-        self.keys().create_key(&self.invocation(), &plain(name)).await.unwrap();
+        let deadline = Instant::now() + PATIENCE;
+        loop {
+            if let Some(leader) = self.nodes.values().find(|node| node.is_leader()) {
+                match leader.keys.create_key(&self.invocation(), &plain(name)).await {
+                    Err(Error::NotLeader { .. }) => {}
+                    created => return drop(created.unwrap()),
+                }
+            }
+            assert!(Instant::now() < deadline, "no leader creates {name}");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
     }
 
     async fn encrypt(&self, key: &str) -> Vec<u8> {
