@@ -200,7 +200,12 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     let _turn = turn().await;
-    let mut cluster = with_uses(&Plan::default(), 2 << 16).await;
+    let segment_leaves = super::support::size("CHAOS_SEGMENT", 4_096);
+    let mut cluster =
+        with_uses(&Plan { segment_leaves, ..Plan::default() }, 2 * segment_leaves).await;
+    let segment = segment_leaves as u64;
+    // A snapshot has the leaves written, so that the node does not make them anew from its Raft log.
+    cluster.direct(1).snapshot().await.unwrap();
     let files = cluster.nodes[1].data_dir.join("replica/audit");
     cluster.terminate(1);
     cluster.await_end(1).await;
@@ -211,20 +216,20 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     typed(&cluster, "audit export --tiles all", 0);
     assert!(typed(&cluster, "audit verify all", 0).contains("leaves 0 to"));
     let first = files.join("0000000000000000.leaves");
-    super::support::figure("bytes a leaf", fs::metadata(&first).unwrap().len() >> 16);
+    super::support::figure("bytes a leaf", fs::metadata(&first).unwrap().len() / segment);
     assert!(typed(&cluster, "audit search --action create_key", 0).contains("k v1"));
 
     for node in [1, 2] {
-        cluster.reconfigure(node, |config| config.replace("2GiB", "1MiB")).await;
+        cluster.reconfigure(node, |config| config.replace("2GiB", "64KiB")).await;
     }
     eventually("it is pruned", async || {
-        client.audit().await.unwrap().minimum == 1 << 16 && !first.exists()
+        client.audit().await.unwrap().minimum == segment && !first.exists()
     })
     .await;
     assert!(typed(&cluster, "audit search --action pruned", 0).contains("disk"));
     typed(&cluster, "audit show 5", 2);
     typed(&cluster, "audit export --tiles rest", 0);
-    assert!(typed(&cluster, "audit verify rest", 0).contains("leaves 65536 to"));
+    assert!(typed(&cluster, "audit verify rest", 0).contains(&format!("leaves {segment} to")));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
