@@ -153,7 +153,8 @@ impl<'a> Record<'a> {
     pub(crate) fn decode(salt: u64, offset: u64, bytes: &'a [u8]) -> Option<Self> {
         let head = bytes.get(..RECORD_HEAD_BYTES)?;
         let kind = Kind::of(head[8])?;
-        if head[9] > 1 || head[10..16] != [0; 6] {
+        // No log counts to the last index, and nothing could follow it.
+        if head[9] > 1 || head[10..16] != [0; 6] || u64_at(head, 16) == u64::MAX {
             return None;
         }
         let length = u32_at(head, 0) as usize;
