@@ -119,6 +119,7 @@ async fn found(plan: &Plan, recovery_kit: bool) -> Result<(), String> {
     let founded = membership::initialise(&first.admin(), &operators, 1).await?;
     files::write_founding(plan, &founded).map_err(|error| error.to_string())?;
     wait(first, Until::Member).await?;
+    answer_callers(std::slice::from_ref(first), &founded.ca).await?;
 
     let client = Client::builder([first.address()])
         .ca_pem(founded.ca.clone())
@@ -137,7 +138,7 @@ async fn found(plan: &Plan, recovery_kit: bool) -> Result<(), String> {
     wait_all(plan, Until::Member).await?;
     say("waiting until every node votes and holds the key encryption key");
     membership::wait_for_voters(&client, plan.nodes.len(), START).await?;
-    answer_callers(plan, &founded.ca).await?;
+    answer_callers(others, &founded.ca).await?;
     if recovery_kit {
         say("making a recovery kit");
         let out = plan.dir.join("recovery-kit");
@@ -147,11 +148,11 @@ async fn found(plan: &Plan, recovery_kit: bool) -> Result<(), String> {
     Ok(())
 }
 
-/// Waits until every node answers under a certificate of the cluster's CA: a node that just joined has
-/// its own a moment after it serves.
-async fn answer_callers(plan: &Plan, ca: &str) -> Result<(), String> {
+/// Waits until these nodes answer under a certificate of the cluster's CA: a new member has its own a moment
+/// after it serves.
+async fn answer_callers(nodes: &[PlannedNode], ca: &str) -> Result<(), String> {
     let deadline = Instant::now() + START;
-    for node in &plan.nodes {
+    for node in nodes {
         let client = Client::builder([node.address()]).ca_pem(ca).build();
         let client = client.map_err(|error| error.to_string())?.pinned(0);
         while let Err(error) = client.health().await {
