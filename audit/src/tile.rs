@@ -5,8 +5,6 @@ use std::ops::Range;
 
 use crate::tree::Subtree;
 
-const HEIGHT: u32 = 8;
-
 /// Up to 256 neighbouring hashes of one level, or as many leaves.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Tile {
@@ -17,7 +15,9 @@ pub struct Tile {
 }
 
 impl Tile {
-    pub const WIDTH: u64 = 1 << HEIGHT;
+    /// The levels of the tree from one level of tiles to the next.
+    pub const HEIGHT: u32 = 8;
+    pub const WIDTH: u64 = 1 << Self::HEIGHT;
 
     /// Reads what follows `tile/`. Each tile has one path: no other spelling is taken.
     pub fn parse(path: &str) -> Option<Self> {
@@ -31,13 +31,13 @@ impl Tile {
             None => (rest, Self::WIDTH),
         };
         let tile = Self { level, index: index.replace(['x', '/'], "").parse().ok()?, width };
-        (tile.index < 1 << (63 - HEIGHT - tile.height()) && tile.to_string() == path)
+        (tile.index < 1 << (63 - Self::HEIGHT - tile.height()) && tile.to_string() == path)
             .then_some(tile)
     }
 
     /// The tiles of one level of a tree of `leaves.end` leaves that have any of these below them.
     pub fn over(level: Option<u32>, leaves: Range<u64>) -> impl Iterator<Item = Self> {
-        let height = HEIGHT * level.unwrap_or(0);
+        let height = Self::HEIGHT * level.unwrap_or(0);
         let (first, end) = (leaves.start >> height, leaves.end >> height);
         (first / Self::WIDTH..end.div_ceil(Self::WIDTH)).map(move |index| Self {
             level,
@@ -51,14 +51,14 @@ impl Tile {
         let index = subtree.index / Self::WIDTH;
         let width = ((size >> subtree.level) - index * Self::WIDTH).min(Self::WIDTH);
         (
-            Self { level: Some(subtree.level / HEIGHT), index, width },
+            Self { level: Some(subtree.level / Self::HEIGHT), index, width },
             subtree.index.to_le_bytes()[0].into(),
         )
     }
 
     /// The levels of hashes that a tree of this size has.
     pub fn levels(size: u64) -> Range<u32> {
-        0..size.checked_ilog2().map_or(0, |bits| bits / HEIGHT + 1)
+        0..size.checked_ilog2().map_or(0, |bits| bits / Self::HEIGHT + 1)
     }
 
     pub fn leaves(self) -> Range<u64> {
@@ -72,7 +72,7 @@ impl Tile {
     }
 
     fn height(self) -> u32 {
-        HEIGHT * self.level.unwrap_or(0)
+        Self::HEIGHT * self.level.unwrap_or(0)
     }
 }
 

@@ -52,8 +52,9 @@ impl AuditFiles {
     pub fn hash_of(&self, subtree: Subtree) -> Result<Hash, Unheld> {
         let last = subtree.leaves().end - 1;
         let segment = self.0.leaves().segment_of(last);
-        if subtree.level >= segment.level {
-            return self.root(subtree).ok_or(Unheld::Missing(last));
+        let known = self.root(subtree);
+        if known.is_some() || subtree.level >= segment.level {
+            return known.ok_or(Unheld::Missing(last));
         }
         let within =
             Subtree { index: subtree.index % (1 << (segment.level - subtree.level)), ..subtree };

@@ -4,13 +4,15 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
-use chaos_tests::dev_cluster::Plan;
+use chaos_tests::dev_cluster::{Node, Plan};
 use client::Request;
 use http::Method;
 use serde_json::{Value, json};
 
 use super::auditor::{change, encrypt, eventually, small_segments, typed, with_uses};
 use super::support::{half_turn, turn};
+
+const FIRST_FILE: &str = "0000000000000000.leaves";
 
 /// All three members of a cluster that succeeds another get its audit log, and sign it under a new origin.
 pub(crate) async fn is_continued(client: &client::Client, cause: &str) {
@@ -215,15 +217,16 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     eventually("three copies", async || client.audit().await.unwrap().copies == 3).await;
     typed(&cluster, "audit export --tiles all", 0);
     assert!(typed(&cluster, "audit verify all", 0).contains("leaves 0 to"));
-    let first = files.join("0000000000000000.leaves");
-    super::support::figure("bytes a leaf", fs::metadata(&first).unwrap().len() / segment);
+    let first = fs::metadata(files.join(FIRST_FILE)).unwrap();
+    super::support::figure("bytes a leaf", first.len() / segment);
     assert!(typed(&cluster, "audit search --action create_key", 0).contains("k v1"));
 
     for node in [1, 2] {
         cluster.reconfigure(node, |config| config.replace("2GiB", "64KiB")).await;
     }
+    let is_gone = |node: &Node| !node.data_dir.join("replica/audit").join(FIRST_FILE).exists();
     eventually("it is pruned", async || {
-        client.audit().await.unwrap().minimum == segment && !first.exists()
+        client.audit().await.unwrap().minimum == segment && cluster.nodes.iter().all(is_gone)
     })
     .await;
     assert!(typed(&cluster, "audit search --action pruned", 0).contains("disk"));

@@ -1,7 +1,7 @@
 //! How a leaf gets into the tree. Its time and its place in the Raft log are set here, so that no proposer
 //! can choose them.
 
-use audit::{Leaf, LeafOf, Stamp, Text};
+use audit::{Leaf, LeafOf, Stamp, Text, Tile};
 use terms::Span;
 
 use super::{place as at, view};
@@ -18,8 +18,12 @@ impl<R: Records> Applying<'_, R> {
             Stamp { at: head.end.at.0, index: self.revision.0, term: self.term, ..leaf.stamp };
         let bytes = leaf.into_bytes();
         head.end.bytes += bytes.len() as u64;
+        // A tile that spans several segments is served whole when the first of them is pruned.
+        let spans_segments = head.segment_level < 2 * Tile::HEIGHT;
         head.tree.push_telling(&bytes, |subtree, hash| {
-            if subtree.level >= head.segment_level {
+            if subtree.level >= head.segment_level
+                || (spans_segments && subtree.level == Tile::HEIGHT)
+            {
                 self.draft.put(at::audit_subtree(subtree), hash);
             }
             if subtree.level == head.segment_level {

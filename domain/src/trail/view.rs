@@ -22,7 +22,7 @@ pub fn cosigned(records: &impl Records) -> Result<Option<Cosigned>, Broken> {
     read(records, &at::cosigned())
 }
 
-/// The hash of a complete subtree that is a segment, or larger.
+/// The hash of a complete subtree that is a segment or larger, or that stands in a tile over several segments.
 pub fn audit_subtree(records: &impl Records, subtree: Subtree) -> Result<Option<Hash>, Broken> {
     read(records, &at::audit_subtree(subtree))
 }
