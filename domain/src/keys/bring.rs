@@ -77,6 +77,13 @@ impl<R: Records> Applying<'_, R> {
             } else if held.state.destroy_at().is_some() {
                 held.state = KeyState::Disabled;
             }
+            // It never comes into the state. With deletion protection it is kept, and its date disables it.
+            if !key.deletion_protection
+                && let Some(imported) = &mut held.imported
+                && imported.expires_at.take_if(|at| *at <= self.now).is_some()
+            {
+                held.wrapped = None;
+            }
             held.standing().settle();
             self.restore_usage(key.id, held.version, usage);
             self.add_version(key.id, held)?;

@@ -393,6 +393,20 @@ fn a_restore_adds_and_never_loosens() {
 }
 
 #[test]
+fn material_that_has_expired_in_a_backup_is_not_restored() {
+    let mut replica = audited();
+    let mut other = replica.clone();
+    for change in [external("e"), begin_import("e", 70), import("e", 70, V1, hours(2))] {
+        replica.ok(change);
+    }
+    let saved = backup(&replica, "e");
+    other.clone().story([(saved.clone().into(), "enabled, v1")]);
+    other.pass(Span::from_hours(2));
+    other.story([(saved.into(), "pending_import, v1")]);
+    assert_eq!(other.version("e", V1).wrapped, None);
+}
+
+#[test]
 fn tombstones_keep_a_restored_cluster_as_strict() {
     let mut replica = audited();
     replica.ok(rotate("k", 1));
