@@ -20,10 +20,41 @@ pub(crate) fn test(arguments: &[String]) -> Outcome {
     command.envs(tools::kryoptic_if_built()?.map(|module| ("KRYOPTIC_MODULE", module)));
     let engine = engine::start_if_possible();
     command.envs(engine.iter().flat_map(Engine::environment));
-    let outcome = run_seeing(&mut command, |line| total.add(line));
+    let mut failures = Failures::default();
+    let outcome = run_seeing(&mut command, |line| {
+        total.add(line);
+        failures.add(line);
+    });
+    // Again at the end, where a long log is read first.
+    for line in failures.lines {
+        println!("{line}");
+    }
     let Counts { passed, failed, ignored } = total;
     println!("\ntotal: {passed} passed, {failed} failed, {ignored} skipped");
     outcome
+}
+
+/// The name of each failed test, and the beginning of what it said when it panicked.
+#[derive(Default)]
+struct Failures {
+    lines: Vec<String>,
+    left: usize,
+}
+
+impl Failures {
+    fn add(&mut self, line: &str) {
+        if line.starts_with("---- ") && line.ends_with(" stdout ----") {
+            self.left = 1;
+        } else if line.starts_with("thread '") && line.contains(" panicked at ") {
+            self.left = 4;
+        } else if line.is_empty() || line.starts_with("note: run with") {
+            self.left = 0;
+        }
+        if self.left > 0 {
+            self.left -= 1;
+            self.lines.push(line.chars().take(400).collect());
+        }
+    }
 }
 
 /// Sums the closing lines of all test binaries.
@@ -56,6 +87,17 @@ impl Counts {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn of_a_failure_its_name_and_its_message_are_kept() {
+        let kept = ["---- a::b stdout ----", "thread 'a::b' (7) panicked at a.rs:3:5:", "not 2"];
+        let mut failures = Failures::default();
+        for line in ["test a::b ... FAILED", kept[0], "FIGURE c = 1", kept[1], kept[2], "", "a log"]
+        {
+            failures.add(line);
+        }
+        assert_eq!(failures.lines, kept);
+    }
 
     #[test]
     fn closing_lines_are_summed_and_nothing_else_is() {
