@@ -57,12 +57,11 @@ impl Import {
                 self.check(algorithm, &material)?;
                 client.create_key(&self.new_key()).await?;
             }
-            (Err(error), _) => {
-                if error.code() == Some(Code::NotFound) {
-                    notice("tip: with --algorithm the key is created");
-                }
-                return Err(error.into());
+            (Err(error), None) if error.code() == Some(Code::NotFound) => {
+                let tip = "with --algorithm the key is created";
+                return Err(Failure::Unfit(format!("{error}\ntip: {tip}")));
             }
+            (Err(error), _) => return Err(error.into()),
         }
         let scheme = ImportParametersRequest { scheme: Some(Scheme::HpkeX25519) };
         let parameters = client.import_parameters(&self.name, &scheme).await?;
