@@ -206,8 +206,8 @@ mod tests {
     #[test]
     fn a_body_that_may_be_absent() {
         assert!(body::parse::<Nothing>(b"{}").is_ok());
-        let (_, detail) = told(body::parse::<Nothing>(b"{\"x\":1}").err().unwrap().into());
-        assert!(detail.contains("`x`"), "{detail}");
+        let (status, detail) = told(body::parse::<Nothing>(b"{\"x\":1}").err().unwrap().into());
+        assert!(status == 400 && detail.contains("`x`"), "{status}: {detail}");
     }
 
     #[test]
