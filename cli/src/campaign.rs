@@ -30,6 +30,7 @@ pub(crate) use self::options::Reencrypt;
 use self::report::Report;
 use self::routes::Routes;
 use self::state::Campaign;
+use crate::output::{count, notice};
 use crate::target::STANDARD;
 use crate::{Failure, Global};
 
@@ -63,6 +64,10 @@ pub(crate) async fn run(mut options: Reencrypt, global: &Global) -> Result<(), F
     };
     let (report, outcome) = ended.map_err(Failure::local)??;
     global.show(&report, Report::page)?;
+    if report.skipped_for_pointer > 0 {
+        let files = count(report.skipped_for_pointer, "file");
+        notice(format!("warning: {files} of JSON lines not looked at: that takes --pointer"));
+    }
     outcome
 }
 

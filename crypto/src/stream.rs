@@ -97,6 +97,11 @@ impl StreamHeader {
         &self.wrapped_key
     }
 
+    /// Whether the data key had another wrapping before this one.
+    pub fn was_moved(&self) -> bool {
+        Self::new(&self.wrapped_key, &self.salt).is_ok_and(|unmoved| unmoved.first != self.first)
+    }
+
     /// A header for the same chunks, with another wrapping of the same data key.
     pub fn moved(&self, wrapped_key: &[u8]) -> Result<Vec<u8>, StreamError> {
         Ok([&encoded(FORMAT_MOVED, wrapped_key, &self.salt)?[..], &self.first].concat())

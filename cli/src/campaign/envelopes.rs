@@ -36,8 +36,11 @@ impl Campaign<'_> {
         if self.waiting.iter().any(|waiting| waiting.identity == identity) {
             return Ok(());
         }
-        let wrapped = StreamHeader::read(&mut file).map_err(Why::local)?.wrapped_key().to_vec();
-        match self.judge(&wrapped)? {
+        let header = StreamHeader::read(&mut file).map_err(Why::local)?;
+        let wrapped = header.wrapped_key().to_vec();
+        // Whoever knows the version that it was moved from knows its data key.
+        let is_exposed = self.options.makes_data_keys() && header.was_moved();
+        match self.judge(&wrapped, is_exposed)? {
             None => {}
             Some(old) if self.options.dry_run => self.report.leave(old, 1),
             Some(old) => {
@@ -57,7 +60,7 @@ impl Campaign<'_> {
             self.options.aad.len().max(self.options.to_aad.as_ref().map_or(0, String::len));
         for of_one_key in waiting.chunk_by(|one, other| one.old.key == other.old.key) {
             for batch in batches(of_one_key, |it| (it.wrapped.len() + aad_length) * 4 / 3) {
-                if self.options.new_data_key || self.options.accept_compromised {
+                if self.options.makes_data_keys() {
                     let opened = self.open_data_keys(batch);
                     self.rewrite_opened(opened);
                 } else {

@@ -175,7 +175,7 @@ impl Campaign<'_> {
             let item = found.and_then(|value| {
                 let Some(value) = value else { return Ok(None) };
                 let ciphertext = ciphertext(value, pointer)?;
-                let Some(old) = self.judge(&ciphertext.0)? else { return Ok(None) };
+                let Some(old) = self.judge(&ciphertext.0, false)? else { return Ok(None) };
                 let aad =
                     self.aad_of(document).inspect_err(|_| self.report.leave(old.clone(), 1))?;
                 let at = value.get().as_ptr().addr() - piece.bytes.as_ptr().addr();

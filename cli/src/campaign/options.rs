@@ -41,3 +41,9 @@ pub struct Reencrypt {
     #[arg(value_name = "PATH", value_hint = ValueHint::AnyPath)]
     pub(crate) paths: Vec<PathBuf>,
 }
+
+impl Reencrypt {
+    pub(super) fn makes_data_keys(&self) -> bool {
+        self.new_data_key || self.accept_compromised
+    }
+}

@@ -23,6 +23,8 @@ pub(super) struct Report {
     pub(super) files: u64,
     pub(super) rewritten_files: u64,
     pub(super) skipped_files: u64,
+    /// Of those, the ones that `--pointer` would have taken.
+    pub(super) skipped_for_pointer: u64,
     pub(super) reencrypted: u64,
     pub(super) current: u64,
     pub(super) other_keys: u64,
@@ -97,7 +99,10 @@ impl Report {
             ("left", self.left.values().sum()),
             ("failed", self.failed),
         ];
-        let numbers = numbers.map(|(name, number)| (name, number.to_string()));
+        let numbers = numbers.map(|(name, number)| match name {
+            "left" if !self.complete => (name, format!("{number} or more")),
+            _ => (name, number.to_string()),
+        });
         let remarks =
             [(self.dry_run, ("dry run", "true")), (!self.complete, ("complete", "false"))];
         let remarks = remarks.into_iter().filter(|(holds, _)| *holds);

@@ -70,6 +70,7 @@ impl Routes {
         &mut self,
         cluster: &dyn Cluster,
         ciphertext: &[u8],
+        is_exposed: bool,
     ) -> Result<Standing, Error> {
         let Ok(Header { key, version, .. }) = Header::parse(ciphertext) else {
             return Ok(Standing::Foreign);
@@ -80,7 +81,7 @@ impl Routes {
         }
         loop {
             if let Some(primary) = self.known.get(&id) {
-                let is_current = self.target.is_none() && version == primary.version;
+                let is_current = self.target.is_none() && version == primary.version && !is_exposed;
                 let old = || Standing::Old(Old { key: primary.key.clone(), version });
                 return Ok(if is_current { Standing::Current } else { old() });
             }

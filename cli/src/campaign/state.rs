@@ -41,12 +41,17 @@ impl Campaign<'_> {
         self.halt.is_some() || self.interrupted.load(Ordering::Relaxed)
     }
 
-    /// Counts a ciphertext that needs nothing, and returns where any other one is.
-    pub(super) fn judge(&mut self, ciphertext: &[u8]) -> Result<Option<Old>, Why> {
+    /// Counts a ciphertext that needs nothing, and returns where any other one is. One that `is_exposed` is
+    /// old under the primary version of its key too.
+    pub(super) fn judge(
+        &mut self,
+        ciphertext: &[u8],
+        is_exposed: bool,
+    ) -> Result<Option<Old>, Why> {
         if self.halt.is_some() {
             return Err(Why::Stopped);
         }
-        match self.routes.standing(self.cluster, ciphertext) {
+        match self.routes.standing(self.cluster, ciphertext, is_exposed) {
             Ok(Standing::Old(old)) => return Ok(Some(old)),
             Ok(Standing::Current) => self.report.current += 1,
             Ok(Standing::OfOtherKey) => self.report.other_keys += 1,

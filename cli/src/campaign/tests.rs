@@ -209,6 +209,22 @@ fn encrypted_files_move_once_and_keep_their_content_and_mode() {
 }
 
 #[test]
+fn a_file_that_got_only_a_new_header_gets_a_new_data_key_once() {
+    let scene = Scene::new();
+    scene.write_envelope("moved", "a", 1, b"moved");
+    scene.write_envelope("current", "a", PRIMARY, b"current");
+    fs::write(scene.path("rows.JSONL"), "{}").unwrap();
+    assert_eq!(scene.run("").0["skipped_for_pointer"], 1);
+    let chunk = || fs::read(scene.path("moved")).unwrap().last_chunk::<16>().copied();
+    let before = chunk();
+    for reencrypted in [1, 0] {
+        assert_eq!(scene.run("--new-data-key").0["reencrypted"], reencrypted);
+    }
+    assert_ne!(chunk(), before);
+    assert_eq!(scene.read_envelope("moved", "a", b""), (PRIMARY, b"moved".to_vec()));
+}
+
+#[test]
 fn a_file_that_can_not_be_rewritten_stays_as_it_is() {
     let scene = Scene::new();
     for name in ["cut", "linked", "sound"] {

@@ -25,8 +25,9 @@ pub(super) fn open(path: &Path) -> io::Result<(File, bool)> {
 impl Campaign<'_> {
     /// Follows `named` if it is a link, and no link below it.
     pub(super) fn walk(&mut self, named: &Path) {
+        let has_pointers = !self.options.pointers.is_empty();
         if !named.is_dir() {
-            if !self.is_stopped() && !self.take(named, !self.options.pointers.is_empty()) {
+            if !self.is_stopped() && !self.take(named, has_pointers) {
                 let why = "it is no file of `strongroom encrypt`, and JSON lines need --pointer";
                 self.report.fail(named, None, Why::local(why));
             }
@@ -48,18 +49,13 @@ impl Campaign<'_> {
                 }
                 let is_whole =
                     kind.is_file() && !path.file_name().is_some_and(replacement::is_temporary);
-                if !(is_whole && self.take(&path, self.has_lines(&path))) {
+                let has_lines = is_named_as_lines(&path);
+                if !(is_whole && self.take(&path, has_lines && has_pointers)) {
                     self.report.skipped_files += 1;
+                    self.report.skipped_for_pointer += u64::from(is_whole && has_lines);
                 }
             }
         }
-    }
-
-    fn has_lines(&self, path: &Path) -> bool {
-        let is_known = |extension: &std::ffi::OsStr| {
-            EXTENSIONS.iter().any(|it| extension.eq_ignore_ascii_case(it))
-        };
-        !self.options.pointers.is_empty() && path.extension().is_some_and(is_known)
     }
 
     /// False for a file that is of neither kind.
@@ -82,6 +78,10 @@ impl Campaign<'_> {
         }
         true
     }
+}
+
+fn is_named_as_lines(path: &Path) -> bool {
+    path.extension().is_some_and(|its| EXTENSIONS.iter().any(|it| its.eq_ignore_ascii_case(it)))
 }
 
 /// All at once: a directory that is read while files are replaced in it may show one twice.
