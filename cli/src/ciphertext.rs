@@ -61,9 +61,7 @@ pub(crate) async fn reencrypt(reencrypt: Reencrypt, global: &Global) -> Result<(
         (None, _) => campaign::run(reencrypt, global).await,
         (Some(list), Some(key)) => print_anew(&reencrypt, key, &read(list)?, global).await,
         (Some(list), None) => {
-            read(list).map_err(|why| {
-                Failure::local(format_args!("{why}\ntip: JSON lines need --pointer"))
-            })?;
+            read(list)?;
             Err(Failure::local("ciphertexts in base64, one a line, need --key"))
         }
     }
@@ -109,7 +107,9 @@ fn read(list: &Path) -> Result<Vec<(usize, Bytes64)>, Failure> {
     }
     let text = files::text(bytes).map_err(|why| Failure::unread(why.at(path)))?;
     let parse = |(line, entry): (usize, &str)| {
-        let wrong = |why| Failure::local(format_args!("{}:{line}: {why}", path.display()));
+        let tip =
+            if entry.starts_with(['{', '[']) { "\ntip: JSON lines need --pointer" } else { "" };
+        let wrong = |why| Failure::local(format_args!("{}:{line}: {why}{tip}", path.display()));
         Bytes64::parse(entry).map(|ciphertext| (line, ciphertext)).map_err(wrong)
     };
     let lines = files::entries(&text).map(parse).collect::<Result<Vec<_>, _>>()?;

@@ -20,6 +20,9 @@ use crate::output::{facts, notice, or_dash, warn_if_compromised};
 use crate::target::STANDARD;
 use crate::{Failure, Global, brought};
 
+/// In base64. That of `ml-dsa-87` has 6,172 characters.
+const SIGNATURE_TEXT_MAX: usize = 8 << 10;
+
 #[derive(Args, Debug)]
 pub struct Sign {
     #[command(flatten)]
@@ -145,6 +148,13 @@ pub(crate) async fn verify(verify: Verify, global: &Global) -> Result<(), Failur
         Some(file) => brought::bytes(file, "signature")?.to_string(),
         None => signature.unwrap_or_default(),
     };
+    if signature.len() > SIGNATURE_TEXT_MAX {
+        let why = format_args!(
+            "no signature has more than {} KiB: is it the message?",
+            SIGNATURE_TEXT_MAX / 4 * 3 / 1024
+        );
+        return Err(Failure::local(why));
+    }
     let client = global.client()?;
     let wire::Sign { message, digest, scheme, encoding, context } = signed.item(&client).await?;
     let Tried { version, accept_compromised } = tried;
@@ -238,7 +248,7 @@ fn hash_of(scheme: Scheme) -> Result<HashAlgorithm, Failure> {
             return Failure::local(format_args!("{scheme} is no scheme for signatures"));
         }
         let tip = if scheme == Scheme::Ed25519 {
-            "with `--scheme ed25519ph` the same key signs any size; whoever verifies needs that scheme too"
+            "with `--scheme ed25519ph` the same key takes any size; `sign` and `verify` both need it"
         } else {
             "sign a small file that has its digest, such as the output of `sha512sum`"
         };

@@ -57,7 +57,7 @@ pub struct Create {
     /// How often all versions together may encrypt or sign
     #[arg(long, value_name = "NUMBER")]
     max_uses: Option<u64>,
-    /// How many bytes all versions together may encrypt or sign
+    /// How many bytes all versions together may encrypt or sign; a file counts as its data key or digest
     #[arg(long, value_name = "NUMBER")]
     max_bytes: Option<u64>,
     /// Refuse to destroy the key until `key update` turns this off

@@ -8,15 +8,18 @@ use client::Client;
 use crypto::SecretBytes;
 use terms::Family;
 use wire::{
-    Algorithm, Code, CreateKey, ImportParametersRequest, Key, Origin, Purpose, Scheme, Time, Word,
+    Algorithm, Code, CreateKey, ImportParametersRequest, Key, KeyFormat, Origin, Purpose, Scheme,
+    Time, Word,
 };
 
 use super::show;
-use crate::brought::Written;
+use crate::brought::{Material, Written};
 use crate::choice::one_of;
 use crate::output::notice;
 use crate::target::STANDARD;
 use crate::{Failure, Global, source, values};
+
+const CONVERT: &str = "(`openssl pkcs8 -topk8 -nocrypt` converts other forms)";
 
 #[derive(Args, Debug)]
 pub struct Import {
@@ -43,18 +46,18 @@ pub struct Import {
 
 impl Import {
     pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
-        let material =
-            SecretBytes::from_zeroizing(self.written.read(&self.file)?.bytes.into_zeroizing());
+        let Material { bytes, format } = self.written.read(&self.file)?;
+        let material = SecretBytes::from_zeroizing(bytes.into_zeroizing());
         if material.expose(|bytes| self.written.may_be_forgotten(bytes)) {
             notice(
                 "warning: the file is text, and is taken byte for byte; --hex and --base64 decode it",
             );
         }
         match (client.key(&self.name).await, self.algorithm) {
-            (Ok(key), _) => self.check_key(&key, &material)?,
+            (Ok(key), _) => self.check_key(&key, &material, format)?,
             (Err(error), Some(algorithm)) if error.code() == Some(Code::NotFound) => {
                 // First, because the name of a key stays taken for ever.
-                self.check(algorithm, &material)?;
+                self.check(algorithm, &material, format)?;
                 client.create_key(&self.new_key()).await?;
             }
             (Err(error), None) if error.code() == Some(Code::NotFound) => {
@@ -87,7 +90,12 @@ impl Import {
         }
     }
 
-    fn check_key(&self, key: &Key, material: &SecretBytes) -> Result<(), Failure> {
+    fn check_key(
+        &self,
+        key: &Key,
+        material: &SecretBytes,
+        format: Option<KeyFormat>,
+    ) -> Result<(), Failure> {
         let Key { name, algorithm, purpose, .. } = key;
         if self.algorithm.is_some_and(|it| *algorithm != it)
             || self.purpose.is_some_and(|it| *purpose != it)
@@ -97,13 +105,23 @@ impl Import {
             )));
         }
         match algorithm {
-            Word::Known(algorithm) => self.check(*algorithm, material),
+            Word::Known(algorithm) => self.check(*algorithm, material, format),
             Word::Unknown(_) => Ok(()),
         }
     }
 
     /// The cluster checks it as well, but does not say what is wrong.
-    fn check(&self, algorithm: Algorithm, material: &SecretBytes) -> Result<(), Failure> {
+    fn check(
+        &self,
+        algorithm: Algorithm,
+        material: &SecretBytes,
+        format: Option<KeyFormat>,
+    ) -> Result<(), Failure> {
+        // HMAC would take its bytes.
+        if format == Some(KeyFormat::Pkcs8) && !algorithm.has_public_key() {
+            let why = format_args!("it is the private key of a pair, and {algorithm} has no pairs");
+            return Err(source::unread(&self.file, why));
+        }
         crypto::key::Key::import(algorithm, material).map(drop).map_err(|_| {
             let (got, expected) = (material.len(), expected(algorithm));
             source::unread(
@@ -119,11 +137,9 @@ fn expected(algorithm: Algorithm) -> String {
     match algorithm.family() {
         Family::Aead | Family::KeyWrap => format!("{bytes} bytes"),
         Family::Hmac => "16 to 1024 bytes".to_owned(),
-        Family::Rsa => format!("PKCS#8 with a modulus of {} bits", 8 * bytes),
+        Family::Rsa => format!("PKCS#8 with a modulus of {} bits {CONVERT}", 8 * bytes),
         Family::Ecdh if algorithm == Algorithm::X25519 => format!("{bytes} bytes, or PKCS#8"),
-        Family::Ecdsa | Family::Ecdh => {
-            "PKCS#8 with a key on that curve (`openssl pkcs8 -topk8 -nocrypt` converts)".to_owned()
-        }
+        Family::Ecdsa | Family::Ecdh => format!("PKCS#8 with a key on that curve {CONVERT}"),
         Family::EdDsa | Family::MlDsa | Family::Kem => {
             format!("a seed of {bytes} bytes, or PKCS#8 with the seed")
         }
@@ -138,12 +154,21 @@ mod tests {
     #[test]
     fn material_of_the_wrong_length_is_refused_with_both_numbers() {
         let import = typed::<Import>("a key.bin");
-        let check =
-            |length| import.check(Algorithm::Aes256Gcm, &SecretBytes::random(length).unwrap());
+        let check = |length| {
+            import.check(Algorithm::Aes256Gcm, &SecretBytes::random(length).unwrap(), None)
+        };
         check(32).unwrap();
         assert_eq!(
             check(33).unwrap_err().to_string(),
             "cannot read key.bin: its 33 bytes are no key of aes-256-gcm, which takes 32 bytes"
         );
+    }
+
+    #[test]
+    fn a_private_key_is_no_secret_for_hmac() {
+        let (import, bytes) = (typed::<Import>("a ec.pem"), SecretBytes::random(138).unwrap());
+        import.check(Algorithm::HmacSha256, &bytes, None).unwrap();
+        let refused = import.check(Algorithm::HmacSha256, &bytes, Some(KeyFormat::Pkcs8));
+        assert!(refused.unwrap_err().to_string().contains("private key of a pair"));
     }
 }

@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal;
 
-use wire::{Compromise, Key, Rotation, Transition, Version, Versions};
+use wire::{Compromise, Key, KeyState, Rotation, Time, Transition, Version, Versions};
 
 use crate::output::{facts, or_dash, rows};
 use crate::page::{Page, Table};
@@ -39,7 +39,10 @@ fn page(key: &Key) -> Page {
         ("labels", labels(key)),
         ("rotation", or_dash(key.rotation.map(rotation))),
         ("deletion protection", key.deletion_protection.to_string()),
-        (ending(key.destroy_at.is_some(), "destroyed at", "destroys at"), or_dash(key.destroy_at)),
+        (
+            ending(key.destroy_at.is_some(), "destroyed at", "destroys at"),
+            or_dash(key.destroy_at.or(destroyed_at(key))),
+        ),
         ("exportable", key.exportable.to_string()),
         ("protection", key.protection.to_string()),
         ("revision", key.revision.to_string()),
@@ -80,6 +83,11 @@ fn details(key: &Key) -> Vec<(&'static str, Option<String>)> {
         ("last used", text(used)),
         ("wrapped material", key.remains.as_ref().map(crate::remains::describe)),
     ]
+}
+
+fn destroyed_at(key: &Key) -> Option<Time> {
+    let is_end = |it: &&Transition| it.version.is_none() && it.state == KeyState::Destroyed;
+    key.transitions.iter().find(is_end).map(|it| it.at)
 }
 
 fn rotation(Rotation { period, next_at, jitter, retire_after }: Rotation) -> String {

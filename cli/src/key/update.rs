@@ -55,7 +55,7 @@ pub struct Update {
     /// How often all versions together may encrypt or sign; or `none`
     #[arg(long, value_name = "NUMBER", value_parser = values::number_or_none)]
     max_uses: Option<Patch<u64>>,
-    /// How many bytes all versions together may encrypt or sign; or `none`
+    /// How many bytes all versions together may encrypt or sign; a file counts as its data key or digest; or `none`
     #[arg(long, value_name = "NUMBER", value_parser = values::number_or_none)]
     max_bytes: Option<Patch<u64>>,
     /// Whether to refuse the destruction of the key

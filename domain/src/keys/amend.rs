@@ -138,10 +138,15 @@ pub(super) fn postpone(
     edit: Edit<Time>,
     date: &mut Option<Time>,
 ) -> Result<(), Reject> {
-    if edit.value().is_some_and(|new| date.is_none_or(|old| new < old)) {
-        let why = format!("`{name}` can only be moved to a later time, or be removed with `null`");
-        return Err(Reject::Invalid(why));
-    }
-    edit.apply_to(date);
-    Ok(())
+    let why = match (edit.value(), *date) {
+        (Some(_), None) => "can not be added later",
+        (Some(new), Some(old)) if new < old => {
+            "can only be moved to a later time, or be removed with `null`"
+        }
+        (Some(_), Some(_)) | (None, _) => {
+            edit.apply_to(date);
+            return Ok(());
+        }
+    };
+    Err(Reject::Invalid(format!("`{name}` {why}")))
 }
