@@ -10,7 +10,7 @@ use futures_util::{StreamExt, stream};
 use serde_json::{Value, json};
 use wire::Code;
 
-use super::auditor::{await_copies, each_entry, encrypt, eventually};
+use super::auditor::{await_copies, each_entry, encrypt, eventually, typed};
 use super::keyring::{HELLO, create, get, now_ms, patch, post};
 use super::support::{clients, figure, half_turn, size, turn};
 
@@ -205,18 +205,21 @@ async fn lists_are_filtered_and_ordered_among_many_keys() {
     ] {
         assert_eq!(names(&client, query).await, expected, "{query}");
     }
-    for query in [
-        "order_by=name",
-        "order_by=created",
-        "order_by=last_used",
-        "order_by=next_rotation",
-        "label=team:z",
-        "state=suspended",
+    for (options, listed) in [
+        ("--order-by name", 200),
+        ("--order-by created", 200),
+        ("--order-by last_used", 200),
+        ("--order-by next_rotation", 200),
+        ("--label team=z", 3),
+        ("--state suspended", 1),
     ] {
         let began = Instant::now();
-        get(&client, &format!("/v1/keys?{query}")).await.unwrap();
+        let printed = typed(&cluster, &format!("key list --limit 200 {options}"), 0);
         slowest = slowest.max(began.elapsed());
+        assert_eq!(printed.lines().count(), 1 + listed, "{options}");
     }
-    figure("the slowest of six lists after that", format!("{slowest:.1?}"));
+    let over_two_pages = typed(&cluster, "key list --limit 1001 -o name", 0);
+    assert_eq!(over_two_pages.lines().count(), 1_001);
+    figure("the slowest of six `key list --limit 200` after that", format!("{slowest:.1?}"));
     assert!(slowest <= Duration::from_millis(size("CHAOS_LIST_MS", 10_000) as u64));
 }
