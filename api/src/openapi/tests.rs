@@ -101,6 +101,22 @@ fn every_reference_leads_somewhere_and_ids_are_unique() {
     assert_eq!(unique.len(), ids.len());
 }
 
+#[test]
+fn the_body_of_every_request_is_fuzzed() {
+    let (document, fuzzed) = (parsed(), include_str!("../../../fuzz/src/requests.rs"));
+    let mut references = Vec::new();
+    for item in document["paths"].as_object().unwrap().values() {
+        for operation in item.as_object().unwrap().values() {
+            walk(&operation["requestBody"], &mut references, &mut Vec::new());
+        }
+    }
+    assert!(references.len() > 40);
+    for reference in references {
+        let name = reference.rsplit('/').next().unwrap().trim_end_matches("Input");
+        assert!(fuzzed.contains(&format!("::{name}>")), "{name} is not in fuzz/src/requests.rs");
+    }
+}
+
 fn walk(value: &Value, references: &mut Vec<String>, ids: &mut Vec<String>) {
     match value {
         Value::Object(fields) => {
