@@ -107,8 +107,10 @@ pub(crate) fn prove(name: &str, overrides: &[String]) -> Outcome {
             Need::Unaudited => command.env("STRONGROOM_UNAUDITED", build_unaudited()?),
         };
     }
-    // Last, because other builds of it are written to the same place.
-    command.env("STRONGROOM_BIN", build_server("release")?);
+    // Last, because other builds of it are written to the same place. Our own commands build what they need.
+    if proof.cargo[0] != "xtask" {
+        command.env("STRONGROOM_BIN", build_server("release")?);
+    }
     let start = Instant::now();
     run_seeing(&mut command, |line| {
         counts.add(line);
