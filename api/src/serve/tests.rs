@@ -308,6 +308,8 @@ async fn whoever_writes_all_before_reading_gets_the_answer() {
             format!("POST / HTTP/1.1\r\nhost: a\r\ncontent-length: {}\r\n\r\n", body.len());
         stream.write_all(request.as_bytes()).await.unwrap();
         stream.write_all(&body).await.unwrap();
+        // TLS keeps back what a full socket did not take.
+        stream.flush().await.unwrap();
         let said = head(&mut stream).await;
         assert!(said.starts_with("HTTP/1.1 413"), "{said}");
     }
