@@ -22,7 +22,8 @@ const TEXT: &str = r"^[^\x00-\x08\x0b-\x1f\x7f-\x9f]*$";
 /// Standard base64 with padding, whose last character has no bits that say nothing.
 const BASE64: &str =
     "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)?$";
-const TIME: &str = r"^\d{4}-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?Z$";
+/// From 1970 on.
+const TIME: &str = r"^(19[7-9]\d|[2-9]\d{3})-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?Z$";
 /// With so many digits it stays within 64 bits of milliseconds, as long as nobody tries hard.
 const SPAN: &str = "^([0-9]{1,8}(s|m|h|d|w)|[0-9]{1,19}ms){1,6}$";
 const PLAIN_NAME: &str = "^[a-z0-9][a-z0-9-]{0,62}$";
