@@ -22,8 +22,9 @@ REASONS = [
     ("invalid_argument", r"`certificate_names\[|bytes, at most \d+ are kept"),
     ("invalid_argument", r"`(options\.|filter\.|witnesses\[|audit\.\w+_interval|position`|before`|from`)|at most \d+ sinks"),
     ("invalid_argument", "in the future|to a later time|added later|`draft_algorithms`"),
+    ("invalid_argument", "the primary version"),
     # What one field allows of another is said in words: generators of clients do not read such conditions.
-    ("invalid_argument", "`purpose`: a key of"),
+    ("invalid_argument", r"`purpose`: a key of|after `activate_at`|less than `period`|needs a `period`"),
     ("malformed", "signature` is standard base64; for `jws`"),
     # Texts with a grammar of their own.
     ("malformed", "`public_key`"),
