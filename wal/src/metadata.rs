@@ -4,7 +4,7 @@
 //! the metadata at the start of a segment can be compared with what recovery computed.
 
 use crate::entry::Purged;
-use crate::format::{u32_at, u64_at};
+use crate::format::{count_at, u32_at, u64_at};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Metadata {
@@ -51,7 +51,7 @@ impl Metadata {
     }
 
     pub(crate) fn decode(mut bytes: &[u8]) -> Option<Self> {
-        let vote_number = u64_at(take(&mut bytes, 8)?, 0);
+        let vote_number = count_at(take(&mut bytes, 8)?, 0)?;
         let last = take_id(&mut bytes)?;
         let purged = take_id(&mut bytes)?;
         let vote = take_bytes(&mut bytes)?;
@@ -76,7 +76,9 @@ pub(crate) fn put_id(bytes: &mut Vec<u8>, id: Option<(u64, u64)>) {
 #[expect(clippy::option_option, reason = "unreadable is not absent")]
 pub(crate) fn take_id(bytes: &mut &[u8]) -> Option<Option<(u64, u64)>> {
     let id = take(bytes, 24)?;
-    Some((u64_at(id, 0) == 1).then(|| (u64_at(id, 8), u64_at(id, 16))))
+    let id = (u64_at(id, 0) == 1).then(|| (u64_at(id, 8), u64_at(id, 16)));
+    // As in a record: nothing could follow the last index.
+    id.is_none_or(|(index, _)| index < u64::MAX).then_some(id)
 }
 
 /// `None` is encoded as a length that no value has.
@@ -105,6 +107,14 @@ pub(crate) fn take<'a>(bytes: &mut &'a [u8], count: usize) -> Option<&'a [u8]> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_number_that_nothing_could_follow_is_unreadable() {
+        let voted = Metadata { vote_number: u64::MAX, ..Metadata::default() };
+        for metadata in [voted, Metadata { last: Some((u64::MAX, 1)), ..Metadata::default() }] {
+            assert_eq!(Metadata::decode(&metadata.encode()), None, "{metadata:?}");
+        }
+    }
 
     #[test]
     fn metadata_survives_its_encoding() {

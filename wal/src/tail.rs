@@ -11,7 +11,7 @@ use std::sync::Arc;
 use crate::entry::Identity;
 use crate::error::OpenError;
 use crate::files::{DataFile, Files};
-use crate::format::{self, Unreadable, identity_at, u64_at};
+use crate::format::{self, Unreadable, count_at, identity_at, u64_at};
 use crate::metadata::{put_bytes, put_id, take, take_bytes, take_id};
 
 const MAGIC: [u8; 8] = *b"STRMTAIL";
@@ -151,15 +151,15 @@ fn decode(slot: &[u8]) -> Result<(Identity, u64, Mark), Unreadable> {
     let mark = (|| {
         let numbers = take(&mut rest, 48)?;
         let mark = Mark {
-            oldest: u64_at(numbers, 8),
-            sequence: u64_at(numbers, 16),
+            oldest: count_at(numbers, 8)?,
+            sequence: count_at(numbers, 16)?,
             salt: u64_at(numbers, 24),
             offset: u64_at(numbers, 32),
-            vote_number: u64_at(numbers, 40),
+            vote_number: count_at(numbers, 40)?,
             last: take_id(&mut rest)?,
             vote: take_bytes(&mut rest)?,
         };
-        Some((identity_at(slot, 16), u64_at(numbers, 0), mark))
+        Some((identity_at(slot, 16), count_at(numbers, 0)?, mark))
     })();
     mark.ok_or(Unreadable::Damaged("a slot of the tail marker does not parse"))
 }
