@@ -18,11 +18,11 @@ QUORUM = os.environ["TOUR_QUORUM"].split(",")
 REASONS = [
     ("malformed", "`page_token`"),
     ("invalid_argument", r"`(ttl|after|page_token|rotation\.period)`|must be from \d+s|statement|X25519|`recipients\["),
-    ("invalid_argument", "invisible character"),
+    ("invalid_argument", "invisible character|visible text"),
     ("invalid_argument", r"`certificate_names\[|bytes, at most \d+ are kept"),
     ("invalid_argument", r"`(options\.|filter\.|witnesses\[|audit\.\w+_interval|position`|before`|from`)|at most \d+ sinks"),
     ("invalid_argument", "in the future|to a later time|added later|`draft_algorithms`"),
-    ("invalid_argument", "the primary version"),
+    ("invalid_argument", r"the primary version|`digest` has \d+ bytes"),
     # What one field allows of another is said in words: generators of clients do not read such conditions.
     ("invalid_argument", r"`purpose`: a key of|after `activate_at`|less than `period`|needs a `period`"),
     ("malformed", "signature` is standard base64; for `jws`"),
