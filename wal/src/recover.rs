@@ -289,7 +289,9 @@ impl<'a> Replay<'a> {
                 }
             }
             Kind::Entry => {
-                if self.metadata.next().is_some_and(|next| next != index) {
+                // A truncation that names an entry which is not there makes the two differ.
+                let held = self.index.last().map(|(last, _)| last + 1);
+                if [self.metadata.next(), held].into_iter().flatten().any(|next| next != index) {
                     return Err("an entry does not continue the one before it");
                 }
                 self.metadata.last = Some((index, term));
