@@ -66,7 +66,7 @@ impl Signed {
         let mut lines = text.lines();
         let (magic, label) =
             lines.next().and_then(|line| line.split_once(' ')).ok_or(SignedError::Malformed)?;
-        if magic != MAGIC {
+        if magic != MAGIC || label.contains(char::is_control) {
             return Err(SignedError::Malformed);
         }
         let decode = |text| STANDARD.decode(text).map_err(|_| SignedError::Malformed);
