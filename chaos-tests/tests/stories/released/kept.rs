@@ -79,7 +79,15 @@ pub(super) async fn holds(cluster: &DevCluster, kept: &Kept) {
     };
     for key in &kept.keys {
         let name = key["name"].as_str().expect("it has a name");
-        same(name, key, &shown(&format!("/v1/keys/{name}")).await);
+        let (mut key, now) = (key.clone(), shown(&format!("/v1/keys/{name}")).await);
+        // Format 4 may be in force by now, and then such a key is rotated once, and no more.
+        let next = key["primary_version"].as_u64().map(|primary| primary + 1);
+        if now["algorithm"] == "aes-128-gcm" && now["primary_version"].as_u64() == next {
+            assert!(shown("/v1/cluster").await["format"].as_u64() >= Some(4), "{name} was rotated");
+            let moved = ["primary_version", "updated_at", "revision"];
+            key.as_object_mut().expect("an object").retain(|field, _| !moved.contains(&&**field));
+        }
+        same(name, &key, &now);
     }
     same("the settings", &kept.settings, &shown("/v1/cluster/settings").await);
     let mut before = kept.cluster.clone();
