@@ -272,6 +272,11 @@ impl Kubernetes {
         self.pod(ordinal).state().starts
     }
 
+    /// What the containers of this pod have logged, those of earlier pods of its name included.
+    pub fn log(&self, pod: &str) -> String {
+        String::from_utf8_lossy(&fs::read(self.world.log(pod)).unwrap_or_default()).into_owned()
+    }
+
     fn pod(&self, ordinal: usize) -> Arc<Pod> {
         let set = lock(&self.set);
         let pod = set.pods.iter().find(|pod| pod.ordinal == ordinal);

@@ -202,6 +202,38 @@ async fn a_founding_outlives_kills_at_any_moment() {
     figure("seconds to one cluster of three after the last kill, worst", worst.as_secs());
 }
 
+/// The founder loses its volume while only two nodes vote. Nobody used that cluster, so the nodes
+/// give it up and found another.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_founding_that_lost_its_quorum_begins_again() {
+    let _turn = half_turn().await;
+    let Some(()) = playable() else { return };
+    let kube = founded_by_two().await;
+    kube.lose_with_volume(0);
+    kube.cut(2, false).await;
+    one_cluster(&kube).await;
+}
+
+/// Pod 2 is cut off after it said that it is empty. The cluster has made the keys that it keeps for
+/// itself.
+async fn founded_by_two() -> Kubernetes {
+    for _ in 0..5 {
+        let kube = Kubernetes::start(Version::default());
+        kube.helm(&chart(), &json!({})).await.expect("it installs");
+        let logged = |what: &str| kube.log(&format!("{NAME}-0")).contains(what);
+        let changed = |subject: &str| logged(&format!(r#""subject":"{subject}""#));
+        until("the founding", INSTALL_MAX, || logged("this node founds the cluster")).await;
+        kube.cut(2, true).await;
+        let was_quicker = || changed(&format!("{NAME}-2"));
+        let two_vote = || logged("a member votes") && changed("lineage");
+        until("two voters", INSTALL_MAX, || two_vote() || was_quicker()).await;
+        if !was_quicker() {
+            return kube;
+        }
+    }
+    panic!("pod 2 always joined before it was cut off");
+}
+
 /// Two volumes are lost while the third node is disconnected. The two nodes must wait, because they
 /// would found a second cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

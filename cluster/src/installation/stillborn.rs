@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use domain::{Broken, Records, view};
-use terms::NodeId;
+use terms::{Namespace, NodeId};
 
 /// Whether nobody has anything in this state, and no person made it.
 pub(crate) fn is_untouched(records: &impl Records) -> Result<bool, Broken> {
@@ -15,8 +15,9 @@ pub(crate) fn is_untouched(records: &impl Records) -> Result<bool, Broken> {
         return Ok(true);
     }
     let unused = view::founding(records)?.is_some_and(|founding| !founding.used);
-    // One key is the CA's.
-    Ok(unused && view::count_keys(records, None, 2)?.0 < 2)
+    // The cluster makes keys for itself.
+    let own = view::keys(records, &Namespace::system(), None, usize::MAX)?.len();
+    Ok(unused && view::count_keys(records, None, own + 1)?.0 == own)
 }
 
 /// Whether a quorum is gone before all expected members belonged to it. Who never heard of voters was
