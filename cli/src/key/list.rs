@@ -5,10 +5,11 @@ use std::num::NonZeroU32;
 
 use clap::Args;
 use client::Client;
-use wire::{Algorithm, Key, KeyOrder, KeyState, Keys, ListKeys};
+use wire::{Algorithm, Key, KeyOrder, KeyState, ListKeys};
 
 use super::show::labels;
 use crate::choice::one_of;
+use crate::format::Format;
 use crate::output::{notice, or_dash, rows};
 use crate::page::Table;
 use crate::{Failure, Global};
@@ -32,7 +33,7 @@ pub struct List {
     /// The order; default: name
     #[arg(long, value_name = "ORDER", value_parser = one_of!(KeyOrder))]
     order_by: Option<KeyOrder>,
-    /// List only the first keys; default: 200 on a terminal, else all
+    /// List only the first keys; default: 200 for a table on a terminal, else all
     #[arg(long, value_name = "NUMBER")]
     limit: Option<NonZeroU32>,
 }
@@ -46,10 +47,8 @@ impl List {
             _ => label,
         });
         let list = ListKeys { state, algorithm, label, owner, order_by, ..ListKeys::default() };
-        let found = match limit.map(u32::from).or(stdout().is_terminal().then_some(ON_A_TERMINAL)) {
-            Some(limit) => first(client, list, limit).await?,
-            None => Keys { keys: client.all_keys(&list).await?, next_page_token: None },
-        };
+        let most = limit.map_or_else(|| unasked(global.format, stdout().is_terminal()), u32::from);
+        let found = client.first_keys(&list, most).await?;
         global.show(&found, |found| table(&found.keys, order_by))?;
         if limit.is_none() && found.next_page_token.is_some() {
             notice(format!("these are the first {ON_A_TERMINAL}: for more use --limit, or a pipe"));
@@ -58,18 +57,12 @@ impl List {
     }
 }
 
-/// A page may be short though more follow.
-async fn first(client: &Client, mut list: ListKeys, mut left: u32) -> Result<Keys, Failure> {
-    let mut keys = Vec::new();
-    loop {
-        list.page_size = Some(left.min(wire::PAGE_SIZE_MAX));
-        let page = client.keys(&list).await?;
-        left = left.saturating_sub(u32::try_from(page.keys.len()).unwrap_or(u32::MAX));
-        keys.extend(page.keys);
-        if left == 0 || page.next_page_token.is_none() {
-            return Ok(Keys { keys, next_page_token: page.next_page_token });
-        }
-        list.page_token = page.next_page_token;
+/// How many keys are listed without `--limit`. Programs get all, on a terminal too: `ssh -t` and `docker -t` give
+/// them one.
+fn unasked(format: Format, on_a_terminal: bool) -> u32 {
+    match format {
+        Format::Table | Format::Wide if on_a_terminal => ON_A_TERMINAL,
+        _ => u32::MAX,
     }
 }
 
@@ -113,4 +106,23 @@ fn table(keys: &[Key], order: Option<KeyOrder>) -> Table {
         wide.extend(["USES", "USED"]);
     }
     table.spare(["ROTATES", "CREATED", "ALGORITHM"]).wide(wide)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_table_on_a_terminal_is_cut_short() {
+        for (format, on_a_terminal) in [
+            (Format::Table, 200),
+            (Format::Wide, 200),
+            (Format::Json, u32::MAX),
+            (Format::Yaml, u32::MAX),
+            (Format::Name, u32::MAX),
+        ] {
+            assert_eq!(unasked(format, true), on_a_terminal, "{format:?}");
+            assert_eq!(unasked(format, false), u32::MAX, "{format:?}");
+        }
+    }
 }

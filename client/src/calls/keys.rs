@@ -45,15 +45,21 @@ impl Client {
 
     /// All keys that match, page by page.
     pub async fn all_keys(&self, list: &ListKeys) -> Result<Vec<Key>, Error> {
-        let mut list = ListKeys { page_size: Some(wire::PAGE_SIZE_MAX), ..list.clone() };
-        let mut all = Vec::new();
+        Ok(self.first_keys(list, u32::MAX).await?.keys)
+    }
+
+    /// The first `limit` keys that match, however many pages that takes, and where the others begin.
+    pub async fn first_keys(&self, list: &ListKeys, limit: u32) -> Result<Keys, Error> {
+        let (mut list, mut left, mut keys) = (list.clone(), limit, Vec::new());
         loop {
-            let Keys { keys, next_page_token } = self.keys(&list).await?;
-            all.extend(keys);
-            list.page_token = next_page_token;
-            if list.page_token.is_none() {
-                return Ok(all);
+            list.page_size = Some(left.min(wire::PAGE_SIZE_MAX));
+            let page = self.keys(&list).await?;
+            left = left.saturating_sub(u32::try_from(page.keys.len()).unwrap_or(u32::MAX));
+            keys.extend(page.keys);
+            if left == 0 || page.next_page_token.is_none() {
+                return Ok(Keys { keys, next_page_token: page.next_page_token });
             }
+            list.page_token = page.next_page_token;
         }
     }
 
