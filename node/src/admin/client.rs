@@ -20,6 +20,7 @@ use crate::logging::say;
 
 /// For a server to open its socket. At its first start it makes RSA keys, which takes seconds on a busy machine.
 const START: Duration = Duration::from_secs(15);
+const READY: Duration = Duration::from_secs(10);
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
 /// Why a server did not do what it was asked.
@@ -90,6 +91,16 @@ impl AdminClient {
                 }
                 told => return told,
             }
+        }
+    }
+
+    /// The next line of a script calls the node, and a new member has its certificate a moment after it serves.
+    /// It is a member in any case, so this gives up in silence.
+    pub(crate) async fn await_ready(&self) {
+        let give_up = Instant::now() + READY;
+        let is_ready = |node: NodeView| node.phase == "serving" && node.ready != Some(false);
+        while Instant::now() < give_up && !self.node().await.is_ok_and(is_ready) {
+            sleep(LOOK_AGAIN).await;
         }
     }
 

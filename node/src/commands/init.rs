@@ -29,8 +29,6 @@ const START: Duration = Duration::from_secs(30);
 const GATHERING: Duration = Duration::from_secs(15);
 /// For a takeover while others join.
 const TAKEOVER: Duration = Duration::from_mins(1);
-/// For the first node to be ready for callers.
-const READY: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(200);
 
 #[derive(clap::Args, Debug)]
@@ -140,7 +138,7 @@ async fn found(init: Init, config: &Config) -> Result<(), String> {
             format!("the operator key that was printed is not in force, run this again: {why}")
         })?;
     }
-    await_ready(&admin).await;
+    admin.await_ready().await;
     if let Some(out) = init.recovery_kit {
         let new = NewKit {
             name: "recovery-kit".into(),
@@ -195,20 +193,6 @@ impl Init {
             keys.push(operator_key(path).map_err(|error| error.to_string())?);
         }
         Ok((keys, printed))
-    }
-}
-
-/// The next line of a script calls the node, which has its certificate of the new CA a moment after it serves.
-/// The cluster stands in any case, so this gives up in silence.
-async fn await_ready(admin: &AdminClient) {
-    let give_up = Instant::now() + READY;
-    while Instant::now() < give_up
-        && !admin
-            .node()
-            .await
-            .is_ok_and(|node| node.phase == "serving" && node.ready != Some(false))
-    {
-        tokio::time::sleep(POLL).await;
     }
 }
 

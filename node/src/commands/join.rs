@@ -116,6 +116,7 @@ async fn follow(admin: &AdminClient, for_ever: bool) -> Result<(), String> {
         if told.as_ref() != Some(&told_now) {
             match (node.phase.as_str(), &node.note) {
                 ("serving", _) => {
+                    admin.await_ready().await;
                     cli::print(&node.node_id.unwrap_or_default().to_string()).map_err(text)?;
                     say(format_args!(
                         "{} serves as node {}",
