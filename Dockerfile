@@ -16,7 +16,7 @@ WORKDIR /src
 COPY . .
 RUN mkdir /manifests \
     && find . -name Cargo.toml -exec cp --parents {} /manifests \; \
-    && cp Cargo.lock /manifests \
+    && cp --parents Cargo.lock .cargo/config.toml /manifests \
     && find /manifests -mindepth 2 -name Cargo.toml -execdir mkdir src \; -execdir touch src/lib.rs \; \
     && echo 'fn main() {}' > /manifests/node/src/main.rs
 
