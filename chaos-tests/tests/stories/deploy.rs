@@ -182,12 +182,19 @@ async fn a_founding_outlives_kills_at_any_moment() {
         let kube = Kubernetes::start(Version::default());
         kube.helm(&chart, &json!({})).await.expect("it installs");
         until("all pods are there", INSTALL_MAX, || kube.pods().len() == 3).await;
+        let mut volume_lost = false;
         for _ in 0..random.within(1..5) {
             sleep(Duration::from_millis(random.within(0..2500))).await;
             let pod = random.index(3);
+            // Two volumes of three voters are a lost majority, which takes a person.
+            let all_admitted = kube.log(&format!("{NAME}-0")).matches("AdmitGranted").count() > 1;
             match random.within(0..4) {
                 0 => kube.lose(pod),
-                1 => kube.lose_with_volume(pod),
+                1 if volume_lost && all_admitted => kube.lose(pod),
+                1 => {
+                    volume_lost = true;
+                    kube.lose_with_volume(pod);
+                }
                 _ => kube.kill(pod),
             }
             kills += 1;
