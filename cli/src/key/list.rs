@@ -60,10 +60,8 @@ impl List {
 /// How many keys are listed without `--limit`. Programs get all, on a terminal too: `ssh -t` and `docker -t` give
 /// them one.
 fn unasked(format: Format, on_a_terminal: bool) -> u32 {
-    match format {
-        Format::Table | Format::Wide if on_a_terminal => ON_A_TERMINAL,
-        _ => u32::MAX,
-    }
+    let is_table = matches!(format, Format::Table | Format::Wide);
+    if is_table && on_a_terminal { ON_A_TERMINAL } else { u32::MAX }
 }
 
 fn table(keys: &[Key], order: Option<KeyOrder>) -> Table {
