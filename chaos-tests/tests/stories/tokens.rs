@@ -70,7 +70,8 @@ pub(crate) fn log_in() -> (Pkcs11, Session) {
 fn look_into_a_token() {
     let (_library, session) = log_in();
     let secret = [Attribute::Class(ObjectClass::SECRET_KEY), Attribute::KeyType(KeyType::AES)];
-    let keks = session.find_objects(&secret).expect("a search");
+    let mut keks = session.find_objects(&secret).expect("a search");
+    keks.retain(|object| !is_blank(&session, *object));
     assert!(!keks.is_empty(), "a token without a KEK");
     for kek in keks {
         refuses_everything(&session, kek);
@@ -85,6 +86,16 @@ fn look_into_a_token() {
                 .map_or(true, |it| it.is_empty())
         );
     }
+}
+
+/// SoftHSM stores a new object with its defaults before it applies the template, and one was seen
+/// that never got further. Its defaults allow encryption: if that fails, it holds no key.
+fn is_blank(session: &Session, object: ObjectHandle) -> bool {
+    let defaults =
+        [Attribute::Id(Vec::new()), Attribute::Label(Vec::new()), Attribute::Encrypt(true)];
+    let kinds = defaults.each_ref().map(Attribute::attribute_type);
+    session.get_attributes(object, &kinds).is_ok_and(|found| found == defaults)
+        && session.encrypt(&Mechanism::AesEcb, object, &[0; 16]).is_err()
 }
 
 fn refuses_everything(session: &Session, kek: ObjectHandle) {
