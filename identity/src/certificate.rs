@@ -1,0 +1,136 @@
+//! The path from a client's certificate to a root (RFC 5280, section 6).
+//!
+//! That the client holds the private key is proved in the handshake, not here.
+
+use std::cmp::Reverse;
+use std::ops::Range;
+use std::time::Duration;
+
+use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime};
+use terms::Time;
+use terms::issuer::{CertificateRules, GroupPatterns};
+use terms::limits::{CLIENT_CHAIN_BYTES_MAX, CLIENT_CHAIN_MAX};
+use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, VerifiedPath};
+use x509_parser::certificate::X509Certificate;
+use x509_parser::time::ASN1Time;
+
+use crate::error::{Refused, Unfit};
+use crate::names;
+use crate::subject::{Identity, groups_of};
+
+/// `chain` is what the client showed, in DER, its own certificate first.
+pub fn verify_chain(
+    chain: &[Vec<u8>],
+    rules: &CertificateRules,
+    patterns: &GroupPatterns,
+    now: Time,
+) -> Result<Identity, Refused> {
+    let bytes: usize = chain.iter().map(Vec::len).sum();
+    if !(1..=CLIENT_CHAIN_MAX).contains(&chain.len()) || bytes > CLIENT_CHAIN_BYTES_MAX {
+        return Err(Refused::Malformed);
+    }
+    let shown: Vec<_> = chain.iter().map(|der| CertificateDer::from(&der[..])).collect();
+    let valid = path(&shown[0], &shown[1..], &rules.roots, now)?;
+    if now >= valid.end {
+        return Err(Refused::Expired);
+    }
+
+    // The lenient parser sees only what an authority has signed.
+    let leaf = parse(&chain[0]).ok_or(Refused::Malformed)?;
+    let usage = leaf.key_usage().map_err(|_| Refused::Malformed)?.map(|it| it.value);
+    let is_misused = usage.is_some_and(|usage| {
+        // X509-SVID, section 5.2.
+        let is_signer = usage.key_cert_sign() || usage.crl_sign();
+        !usage.digital_signature() || (is_signer && rules.trust_domain.is_some())
+    });
+    if is_misused {
+        return Err(Refused::Chain);
+    }
+    let subject = names::subject(&leaf, rules).ok_or(Refused::Subject)?;
+    Ok(Identity {
+        groups: groups_of(&subject, Vec::new(), patterns)?,
+        subject,
+        mfa: false,
+        issued_at: validity(&leaf).start,
+        valid_from: valid.start,
+        valid_until: valid.end,
+        session_until: valid.end,
+    })
+}
+
+/// Whether a certificate can be a root of an issuer. It need not be self-signed.
+pub fn check_root(der: &[u8]) -> Result<(), Unfit> {
+    root(der).map(drop)
+}
+
+fn root(der: &[u8]) -> Result<(TrustAnchor<'static>, X509Certificate<'_>), Unfit> {
+    let anchor = webpki::anchor_from_trusted_cert(&der.into()).map(|anchor| anchor.to_owned());
+    let (anchor, certificate) = anchor.ok().zip(parse(der)).ok_or(Unfit::NoCertificate)?;
+    if may_sign(&certificate, 0) { Ok((anchor, certificate)) } else { Err(Unfit::NoAuthority) }
+}
+
+/// Finds a path, and says when all its certificates are valid. webpki refuses a leaf that is a CA, and every
+/// encoding but DER. It reads neither the dates and the path length of a root nor any key usage: that is done here.
+fn path(
+    leaf: &CertificateDer<'_>,
+    intermediates: &[CertificateDer<'_>],
+    roots: &[Vec<u8>],
+    now: Time,
+) -> Result<Range<Time>, Refused> {
+    let end_entity = EndEntityCert::try_from(leaf).map_err(|_| Refused::Malformed)?;
+    let mut roots: Vec<_> = roots.iter().filter_map(|der| root(der).ok()).collect();
+    roots.retain(|(_, root)| validity(root).contains(&now));
+    // Of a root and its renewal, the later end counts.
+    roots.sort_by_key(|(_, root)| Reverse(validity(root).end));
+    let (anchors, roots): (Vec<_>, Vec<_>) = roots.into_iter().unzip();
+
+    let valid = |path: &VerifiedPath<'_>| {
+        let root = &roots[anchors.iter().position(|it| std::ptr::eq(it, path.anchor()))?];
+        let (mut valid, mut below) = (overlap(validity(root), &parse(leaf)?), 0);
+        for intermediate in path.intermediate_certificates() {
+            let der = intermediate.der();
+            valid = overlap(valid, &parse(&der).filter(|it| may_sign(it, below))?);
+            below += 1;
+        }
+        may_sign(root, below).then_some(valid)
+    };
+    let is_valid =
+        |path: &VerifiedPath<'_>| valid(path).map(drop).ok_or(webpki::Error::UnknownIssuer);
+    let found = end_entity.verify_for_usage(
+        ALL_VERIFICATION_ALGS,
+        &anchors,
+        intermediates,
+        UnixTime::since_unix_epoch(Duration::from_millis(now.0)),
+        KeyUsage::client_auth(),
+        None,
+        Some(&is_valid),
+    );
+    match found {
+        Ok(path) => valid(&path).ok_or(Refused::Chain),
+        Err(webpki::Error::CertExpired { .. }) => Err(Refused::Expired),
+        Err(webpki::Error::CertNotValidYet { .. }) => Err(Refused::Early),
+        Err(_) => Err(Refused::Chain),
+    }
+}
+
+fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
+    x509_parser::parse_x509_certificate(der).ok().map(|(_, certificate)| certificate)
+}
+
+/// Whether it is an authority that may have so many others below it.
+fn may_sign(certificate: &X509Certificate<'_>, below: u32) -> bool {
+    let constraints = certificate.basic_constraints().ok().flatten().map(|it| it.value);
+    constraints.is_some_and(|it| it.ca && it.path_len_constraint.is_none_or(|max| below <= max))
+        && certificate.key_usage().is_ok_and(|it| it.is_none_or(|it| it.value.key_cert_sign()))
+}
+
+/// It ends as `notAfter` begins, which is a second before RFC 5280 demands it.
+fn validity(certificate: &X509Certificate<'_>) -> Range<Time> {
+    let time = |at: ASN1Time| Time(u64::try_from(at.timestamp()).unwrap_or(0).saturating_mul(1000));
+    time(certificate.validity().not_before)..time(certificate.validity().not_after)
+}
+
+fn overlap(valid: Range<Time>, certificate: &X509Certificate<'_>) -> Range<Time> {
+    let other = validity(certificate);
+    valid.start.max(other.start)..valid.end.min(other.end)
+}

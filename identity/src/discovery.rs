@@ -1,0 +1,18 @@
+//! The discovery document of an OIDC provider.
+
+use crate::error::Unfit;
+use crate::json;
+
+const URL_MAX: usize = 2_048;
+
+/// Where the document says that the keys of `issuer` are. The caller judges whether it may connect there.
+pub fn jwks_uri(discovery: &[u8], issuer: &str) -> Result<String, Unfit> {
+    let document = json::object(discovery).ok_or(Unfit::NoDiscovery)?;
+    if document["issuer"].as_str().ok_or(Unfit::NoDiscovery)? != issuer {
+        return Err(Unfit::OtherIssuer);
+    }
+    let may_be_url = |text: &&str| {
+        (1..=URL_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic())
+    };
+    document["jwks_uri"].as_str().filter(may_be_url).map(str::to_owned).ok_or(Unfit::NoDiscovery)
+}

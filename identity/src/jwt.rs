@@ -1,0 +1,125 @@
+//! A JWT in its compact form (RFC 7515), read as RFC 8725 advises.
+
+use std::fmt;
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde_json::Value;
+use terms::Time;
+use terms::issuer::{GroupPatterns, JwtAlgorithm, JwtKey, JwtRules};
+use terms::limits::JWT_MAX;
+
+use crate::error::Refused;
+use crate::subject::Identity;
+use crate::{claims, json, signature, twin};
+
+/// Members of a header that bring a key, point to one, or change what the signature means.
+const FORBIDDEN: [&str; 5] = ["jku", "x5u", "jwk", "crit", "b64"];
+/// Types that have the issuer, the audience and the subject of an ID token, and prove no login.
+const NOTICES: [&str; 2] = ["logout+jwt", "secevent+jwt"];
+
+/// Tells a JWT from our own tokens by its shape.
+pub fn is_jwt(text: &[u8]) -> bool {
+    text.starts_with(b"eyJ") && text.splitn(4, |byte| *byte == b'.').count() == 3
+}
+
+/// A well-formed JWT that nobody has verified yet.
+pub struct Jwt<'a> {
+    /// The header and the claims, as they were signed.
+    signed: &'a [u8],
+    signature: Vec<u8>,
+    algorithm: JwtAlgorithm,
+    kid: Option<String>,
+    issuer: String,
+    claims: Value,
+}
+
+impl<'a> Jwt<'a> {
+    pub fn parse(text: &'a [u8]) -> Result<Self, Refused> {
+        if text.len() > JWT_MAX {
+            return Err(Refused::Malformed);
+        }
+        let parts: Vec<_> = text.splitn(4, |byte| *byte == b'.').collect();
+        let [header, claims, signature] = parts[..] else { return Err(Refused::Malformed) };
+        let signed = &text[..text.len() - signature.len() - 1];
+        let object = |part| json::object(&decode(part)?).ok_or(Refused::Malformed);
+
+        let header = object(header)?;
+        let algorithm = header["alg"].as_str().and_then(|word| word.parse().ok());
+        let algorithm = algorithm.ok_or(Refused::Algorithm)?;
+        if FORBIDDEN.iter().any(|member| header.get(member).is_some())
+            || is_media_type(&header["cty"], "jwt")
+            || NOTICES.iter().any(|notice| is_media_type(&header["typ"], notice))
+        {
+            return Err(Refused::Malformed);
+        }
+        let text_of = |value: &Value| value.as_str().map(str::to_owned).ok_or(Refused::Malformed);
+        let kid = header.get("kid").map(text_of).transpose()?;
+        let claims = object(claims)?;
+        let issuer = text_of(&claims["iss"])?;
+        Ok(Self { signed, signature: decode(signature)?, algorithm, kid, issuer, claims })
+    }
+
+    /// Not verified: good for finding the issuer's record, and for nothing else.
+    pub fn issuer(&self) -> &str {
+        &self.issuer
+    }
+
+    pub fn kid(&self) -> Option<&str> {
+        self.kid.as_deref()
+    }
+
+    /// Who it is, and the index of the key that signed it. [`Refused::UnknownKey`] says that fetching keys may
+    /// help: no key has its `kid`, or there are no keys.
+    pub fn verify(
+        &self,
+        rules: &JwtRules,
+        keys: &[JwtKey],
+        patterns: &GroupPatterns,
+        now: Time,
+    ) -> Result<(Identity, usize), Refused> {
+        if self.issuer != rules.url {
+            return Err(Refused::Issuer);
+        }
+        let signer = self.signer(rules, keys)?;
+        Ok((claims::identity(&self.claims, rules, patterns, now)?, signer))
+    }
+
+    /// The one other text that verifies if this does, and that anybody can make of it: with the other `s` of ECDSA.
+    pub fn twin(&self) -> Option<Vec<u8>> {
+        let other = twin::of_jws(self.algorithm, &self.signature)?;
+        Some([self.signed, b".", URL_SAFE_NO_PAD.encode(other).as_bytes()].concat())
+    }
+
+    fn signer(&self, rules: &JwtRules, keys: &[JwtKey]) -> Result<usize, Refused> {
+        let is_named = |key: &JwtKey| self.kid.is_none() || key.kid == self.kid;
+        let is_fit = |key: &JwtKey| is_named(key) && key.algorithm == self.algorithm;
+        if !keys.iter().any(is_named) {
+            return Err(Refused::UnknownKey);
+        }
+        if !(rules.algorithms.contains(&self.algorithm) && keys.iter().any(is_fit)) {
+            return Err(Refused::Algorithm);
+        }
+        keys.iter()
+            .position(|key| is_fit(key) && signature::verifies(key, self.signed, &self.signature))
+            .ok_or(Refused::Signature)
+    }
+}
+
+/// Shows nothing from which the credential could be put together.
+impl fmt::Debug for Jwt<'_> {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_struct("Jwt").field("algorithm", &self.algorithm).finish_non_exhaustive()
+    }
+}
+
+/// The engine refuses padding and spare bits that are set, so bytes have one text.
+fn decode(part: &[u8]) -> Result<Vec<u8>, Refused> {
+    URL_SAFE_NO_PAD.decode(part).map_err(|_| Refused::Malformed)
+}
+
+/// Case does not count, and `application/` may be left out (RFC 7515, section 4.1.9).
+fn is_media_type(value: &Value, subtype: &str) -> bool {
+    let text = value.as_str().unwrap_or_default().to_ascii_lowercase();
+    text.strip_prefix("application/").unwrap_or(&text) == subtype
+}

@@ -1,0 +1,33 @@
+//! Who a JWT or a client certificate is.
+//!
+//! Every function here is a function of its arguments: keys, roots and the time are given to it.
+//!
+//! Deliberately absent: signing, fetching, caches, and lists of revoked credentials. Nothing that a credential
+//! brings along is trusted as a key or as the address of one.
+
+#![forbid(unsafe_code)]
+
+mod certificate;
+mod claims;
+mod der;
+mod discovery;
+mod error;
+mod json;
+mod jwk;
+mod jwt;
+mod kubernetes;
+mod names;
+mod signature;
+mod subject;
+#[cfg(test)]
+mod tests;
+mod twin;
+
+pub use certificate::{check_root, verify_chain};
+pub use discovery::jwks_uri;
+pub use error::{Refused, Unfit};
+pub use jwk::{fingerprint, read_key, read_keys, write_key};
+pub use jwt::{Jwt, is_jwt};
+pub use kubernetes::{review_request, reviewed, service_account};
+pub use subject::Identity;
+pub use twin::certificate_twin;

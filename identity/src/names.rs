@@ -1,0 +1,109 @@
+//! The name that a certificate gives its subject.
+
+use std::fmt::Write;
+
+use rustls_pki_types::DnsName;
+use terms::issuer::{CertificateRules, SubjectSource};
+use x509_parser::asn1_rs::ToDer;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
+use x509_parser::x509::{AttributeTypeAndValue, X509Name};
+
+/// Those of RFC 4514, section 3, and two more that are registered for LDAP.
+const DESCRIPTORS: [(&str, &str); 11] = [
+    ("2.5.4.3", "CN"),
+    ("2.5.4.5", "serialNumber"),
+    ("2.5.4.6", "C"),
+    ("2.5.4.7", "L"),
+    ("2.5.4.8", "ST"),
+    ("2.5.4.9", "STREET"),
+    ("2.5.4.10", "O"),
+    ("2.5.4.11", "OU"),
+    ("0.9.2342.19200300.100.1.1", "UID"),
+    ("0.9.2342.19200300.100.1.25", "DC"),
+    ("1.2.840.113549.1.9.1", "emailAddress"),
+];
+
+/// None unless the certificate has exactly one name of the kind.
+pub(crate) fn subject(leaf: &X509Certificate<'_>, rules: &CertificateRules) -> Option<String> {
+    if let Some(domain) = &rules.trust_domain {
+        return alternative(leaf, SubjectSource::Uri).filter(|uri| is_spiffe_id(uri, domain));
+    }
+    match rules.subject_from {
+        SubjectSource::Uri | SubjectSource::Email => alternative(leaf, rules.subject_from),
+        // A wildcard names nobody, and a dot at the end would be a second spelling.
+        SubjectSource::Dns => alternative(leaf, SubjectSource::Dns)
+            .filter(|name| DnsName::try_from(name.as_str()).is_ok() && !name.ends_with('.'))
+            .map(|name| name.to_ascii_lowercase()),
+        SubjectSource::CommonName => {
+            only(leaf.subject().iter_common_name())?.as_str().ok().map(str::to_owned)
+        }
+        SubjectSource::Subject => distinguished(leaf.subject()),
+    }
+}
+
+fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
+    items.next().filter(|_| items.next().is_none())
+}
+
+fn alternative(leaf: &X509Certificate<'_>, source: SubjectSource) -> Option<String> {
+    let names = &leaf.subject_alternative_name().ok()??.value.general_names;
+    // A name that can not be read may be a second one of this kind.
+    if names.iter().any(|name| matches!(name, GeneralName::Invalid(..))) {
+        return None;
+    }
+    let of_kind = names.iter().filter_map(|name| match (source, name) {
+        (SubjectSource::Uri, GeneralName::URI(text))
+        | (SubjectSource::Dns, GeneralName::DNSName(text))
+        | (SubjectSource::Email, GeneralName::RFC822Name(text)) => Some(*text),
+        _ => None,
+    });
+    only(of_kind).filter(|text| text.is_ascii()).map(str::to_owned)
+}
+
+/// The ID of a workload in this trust domain (SPIFFE-ID, section 2). It has one spelling, so no pattern is evaded
+/// by `..` or by `%`.
+fn is_spiffe_id(uri: &str, domain: &str) -> bool {
+    let is_segment = |segment: &str| {
+        !matches!(segment, "" | "." | "..")
+            && segment.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
+    };
+    let parts = uri.strip_prefix("spiffe://").and_then(|rest| rest.split_once('/'));
+    parts.is_some_and(|(host, path)| host == domain && path.split('/').all(is_segment))
+}
+
+/// As RFC 4514 writes it: the last part first.
+fn distinguished(name: &X509Name<'_>) -> Option<String> {
+    let parts = name
+        .iter_rdn()
+        .map(|part| Some(part.iter().map(attribute).collect::<Option<Vec<_>>>()?.join("+")));
+    let mut parts = parts.collect::<Option<Vec<_>>>()?;
+    parts.reverse();
+    Some(parts.join(","))
+}
+
+fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
+    let oid = attribute.attr_type().to_id_string();
+    let descriptor = DESCRIPTORS.iter().find(|(it, _)| *it == oid).map(|(_, name)| *name);
+    if let (Some(descriptor), Ok(value)) = (descriptor, attribute.as_str()) {
+        return Some(format!("{descriptor}={}", escaped(value)));
+    }
+    let mut text = format!("{}=#", descriptor.unwrap_or(&oid));
+    for byte in attribute.attr_value().to_der_vec().ok()? {
+        write!(text, "{byte:02X}").ok()?;
+    }
+    Some(text)
+}
+
+/// In hex, never as `\,`: the pattern `*,O=Acme` would match `CN=x\,O=Acme`.
+fn escaped(value: &str) -> String {
+    let pieces = value.char_indices().map(|(at, character)| {
+        let is_special = match character {
+            ' ' => at == 0 || at + 1 == value.len(),
+            '#' => at == 0,
+            _ => "\"+,;<=>\\".contains(character),
+        };
+        if is_special { format!("\\{:02X}", u32::from(character)) } else { character.into() }
+    });
+    pieces.collect()
+}

@@ -1,0 +1,141 @@
+use serde_json::{Value, json};
+use terms::Time;
+use terms::issuer::{JwtAlgorithm, JwtRules};
+
+use super::signer::{NOW, SECONDS, Signer, rules, verify};
+use crate::subject::matches;
+use crate::{Identity, Refused};
+
+fn read(claims: &Value, rules: &JwtRules, now: Time) -> Result<Identity, Refused> {
+    let signer = Signer::new(JwtAlgorithm::EdDsa);
+    verify(signer.jwt(&json!({}), claims), rules, &[signer.key()], now).map(|(it, _)| it)
+}
+
+fn names(count: usize, bytes: usize) -> Vec<String> {
+    (0..count).map(|number| format!("{number:0bytes$}")).collect()
+}
+
+#[test]
+fn each_claim_is_held_to_its_rule() {
+    use Refused::{Audience, Early, Expired, Groups, Issuer, Malformed, Subject, TooLong};
+    for (claims, refused) in [
+        (json!({"iss": "https://id.example/"}), Some(Issuer)),
+        (json!({"iss": null}), Some(Malformed)),
+        (json!({"aud": ["other", "strongroom"]}), None),
+        (json!({"aud": "KMS"}), Some(Audience)),
+        (json!({"aud": []}), Some(Audience)),
+        (json!({"aud": null}), Some(Audience)),
+        (json!({"exp": null}), Some(Malformed)),
+        (json!({"iat": null}), Some(Malformed)),
+        (json!({"iat": -1}), Some(Malformed)),
+        (json!({"exp": 1e300}), Some(Malformed)),
+        (json!({"nbf": SECONDS.to_string()}), Some(Malformed)),
+        (json!({"iat": SECONDS - 99, "exp": SECONDS - 29}), None),
+        (json!({"iat": SECONDS - 99, "exp": SECONDS - 30}), Some(Expired)),
+        (json!({"iat": SECONDS + 30, "nbf": SECONDS + 30}), None),
+        (json!({"iat": SECONDS + 31, "nbf": 0}), Some(Early)),
+        (json!({"nbf": SECONDS + 31}), Some(Early)),
+        (json!({"exp": SECONDS + 3_630}), None),
+        (json!({"exp": SECONDS + 3_631}), Some(TooLong)),
+        (json!({"iat": SECONDS - 3_631, "exp": SECONDS - 10}), Some(TooLong)),
+        (json!({"sub": "a".repeat(255)}), None),
+        (json!({"sub": "a".repeat(256)}), Some(Subject)),
+        (json!({"sub": ""}), Some(Subject)),
+        (json!({"sub": null}), Some(Subject)),
+        (json!({"sub": 7}), Some(Subject)),
+        (json!({"sub": "a\nb"}), Some(Subject)),
+        (json!({"sub": "a\u{202e}b"}), Some(Subject)),
+        (json!({"groups": names(64, 40)}), None),
+        (json!({"groups": names(65, 2)}), Some(Groups)),
+        (json!({"groups": names(13, 197)}), Some(Groups)),
+        (json!({"groups": names(64, 2), "sub": "bob"}), Some(Groups)),
+        (json!({"groups": names(1, 256)}), Some(Groups)),
+        (json!({"groups": ["a", ""]}), Some(Groups)),
+        (json!({"groups": ["a", 7]}), Some(Groups)),
+        (json!({"groups": {"a": true}}), Some(Groups)),
+        (json!({"_claim_names": {"groups": "src1"}}), Some(Groups)),
+        (json!({"_claim_names": {"address": "src1"}}), None),
+    ] {
+        assert_eq!(read(&claims, &rules(), NOW).err(), refused, "{claims}");
+    }
+}
+
+#[test]
+fn an_identity_says_exactly_when_its_jwt_is_accepted() {
+    for (claims, from, until) in [
+        (json!({}), NOW.0 - 30_000, NOW.0 + 630_000),
+        (json!({"nbf": SECONDS + 9, "exp": 1_800_000_060.25}), NOW.0 - 21_000, NOW.0 + 90_250),
+        (json!({"exp": SECONDS + 3_630}), NOW.0 - 30_000, NOW.0 + 3_630_001),
+    ] {
+        let identity = read(&claims, &rules(), NOW).unwrap();
+        assert_eq!((identity.valid_from, identity.valid_until), (Time(from), Time(until)));
+        assert_eq!((identity.issued_at, identity.session_until), (NOW, Time(NOW.0 + 3_600_000)));
+        let accepted = [from - 1, from, until - 1, until]
+            .map(|now| read(&claims, &rules(), Time(now)).is_ok());
+        assert_eq!(accepted, [false, true, true, false], "{claims}");
+    }
+}
+
+#[test]
+fn groups_come_from_the_claim_and_from_patterns() {
+    for (name, claims, groups) in [
+        (Some("groups"), json!({}), &[][..]),
+        (Some("groups"), json!({"groups": "a b"}), &["a b"]),
+        (Some("groups"), json!({"groups": ["z", "a", "z"], "sub": "bob"}), &["a", "builders", "z"]),
+        (Some("/realm/roles"), json!({"realm": {"roles": ["a"]}}), &["a"]),
+        (Some("https://x.example/g"), json!({"https://x.example/g": ["a"]}), &["a"]),
+        (None, json!({"groups": ["a"]}), &[]),
+    ] {
+        let rules = JwtRules { groups_claim: name.map(str::to_owned), ..rules() };
+        assert_eq!(read(&claims, &rules, NOW).unwrap().groups, groups, "{claims}");
+    }
+}
+
+#[test]
+fn an_address_that_is_not_verified_is_no_subject() {
+    for (name, verified, expected) in [
+        ("email", json!(true), Ok("a@x.example")),
+        ("email", json!("true"), Ok("a@x.example")),
+        ("email", json!(null), Ok("a@x.example")),
+        ("email", json!(false), Err(Refused::Subject)),
+        ("/email", json!("false"), Err(Refused::Subject)),
+        ("sub", json!(false), Ok("alice")),
+    ] {
+        let rules = JwtRules { subject_claim: name.into(), ..rules() };
+        let claims = json!({"email": "a@x.example", "email_verified": verified});
+        let subject = read(&claims, &rules, NOW).map(|it| it.subject);
+        assert_eq!(subject, expected.map(str::to_owned), "{name} {verified}");
+    }
+}
+
+#[test]
+fn only_listed_values_mean_a_second_factor() {
+    for (claims, mfa) in [
+        (json!({}), false),
+        (json!({"amr": ["pwd", "otp"]}), true),
+        (json!({"acr": "gold"}), true),
+        (json!({"amr": ["gold"], "acr": "otp"}), false),
+    ] {
+        assert_eq!(read(&claims, &rules(), NOW).unwrap().mfa, mfa, "{claims}");
+    }
+}
+
+#[test]
+fn a_star_stands_for_any_text() {
+    for (pattern, text, expected) in [
+        ("a", "a", true),
+        ("a", "ab", false),
+        ("*", "a/b", true),
+        ("a*", "a", true),
+        ("a*", "ba", false),
+        ("*a", "ab", false),
+        ("ab*ba", "aba", false),
+        ("a*b**c*d", "axbxcxd", true),
+        ("a*b*c*d", "axcxbxd", false),
+        ("*b*b", "b", false),
+        ("a.?", "abc", false),
+        (&format!("{}b*", "*a".repeat(100)), &"a".repeat(255), false),
+    ] {
+        assert_eq!(matches(pattern, text), expected, "{pattern} {text}");
+    }
+}

@@ -1,0 +1,8 @@
+//! Tables of what is accepted and what is refused. All keys are made here.
+
+mod certificates;
+mod claims;
+mod keys;
+mod kubernetes;
+mod signatures;
+mod signer;

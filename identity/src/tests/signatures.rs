@@ -1,0 +1,236 @@
+use aws_lc_rs::hmac;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use proptest::prelude::*;
+use proptest::sample::Index;
+use proptest::test_runner::{Config, RngSeed, TestRunner};
+use serde_json::json;
+use terms::issuer::JwtAlgorithm::{self, EdDsa, Es256, Es384, Ps256, Rs256};
+use terms::issuer::{JwtKey, JwtRules};
+use terms::limits::JWT_MAX;
+
+use super::signer::{NOW, Signer, encode, good_claims, rules, verify};
+use crate::{Jwt, Refused, is_jwt};
+
+fn signer_of(text: impl AsRef<[u8]>, keys: &[JwtKey]) -> Result<usize, Refused> {
+    verify(text, &rules(), keys, NOW).map(|(_, index)| index)
+}
+
+#[test]
+fn each_algorithm_verifies_with_its_own_key_only() {
+    let signers: Vec<_> = JwtAlgorithm::ALL.iter().copied().map(Signer::new).collect();
+    let keys: Vec<_> = signers.iter().map(Signer::key).collect();
+    for (index, signer) in signers.iter().enumerate() {
+        let (text, mut others) = (signer.good(), keys.clone());
+        let own = others.remove(index);
+        assert!(is_jwt(text.as_bytes()));
+        assert_eq!(signer_of(&text, &keys), Ok(index), "{}", own.algorithm);
+        assert_eq!(signer_of(&text, &others), Err(Refused::Algorithm), "{}", own.algorithm);
+    }
+}
+
+#[test]
+fn a_bad_header_is_refused_before_any_key_is_looked_up() {
+    let signer = Signer::new(EdDsa);
+    for (header, refused) in [
+        (json!({"alg": "none"}), Some(Refused::Algorithm)),
+        (json!({"alg": "HS256"}), Some(Refused::Algorithm)),
+        (json!({"alg": "eddsa"}), Some(Refused::Algorithm)),
+        (json!({"alg": null}), Some(Refused::Algorithm)),
+        (json!({"jku": "https://id.example/keys"}), Some(Refused::Malformed)),
+        (json!({"x5u": "https://id.example/chain"}), Some(Refused::Malformed)),
+        (json!({"jwk": signer.jwk()}), Some(Refused::Malformed)),
+        (json!({"crit": []}), Some(Refused::Malformed)),
+        (json!({"b64": true}), Some(Refused::Malformed)),
+        (json!({"cty": "JWT"}), Some(Refused::Malformed)),
+        (json!({"cty": "Application/jwt"}), Some(Refused::Malformed)),
+        (json!({"typ": "logout+jwt"}), Some(Refused::Malformed)),
+        (json!({"kid": 7}), Some(Refused::Malformed)),
+        (json!({"typ": "at+jwt", "x5c": ["AA"], "x5t": "AA"}), None),
+    ] {
+        let text = signer.jwt(&header, &json!({}));
+        assert_eq!(Jwt::parse(text.as_bytes()).err(), refused, "{header}");
+    }
+}
+
+#[test]
+fn a_public_key_is_no_secret_of_an_hmac() {
+    let key = Signer::new(Rs256).key();
+    let secret = hmac::Key::new(hmac::HMAC_SHA256, &key.public);
+    for (alg, refused) in [("HS256", Refused::Algorithm), ("RS256", Refused::Signature)] {
+        let header = json!({"alg": alg, "kid": "k"}).to_string();
+        let signed = format!("{}.{}", encode(header), encode(good_claims().to_string()));
+        for tag in [encode(hmac::sign(&secret, signed.as_bytes())), String::new()] {
+            let text = format!("{signed}.{tag}");
+            assert_eq!(signer_of(text, std::slice::from_ref(&key)), Err(refused));
+        }
+    }
+}
+
+#[test]
+fn only_a_missing_key_asks_for_a_fetch() {
+    let signer = Signer::new(Es256);
+    let (own, stranger, rsa) = (signer.key(), Signer::new(Es256).key(), Signer::new(Ps256).key());
+    let renamed = JwtKey { kid: Some("old".into()), ..own.clone() };
+    for (kid, keys, expected) in [
+        (Some("k"), vec![], Err(Refused::UnknownKey)),
+        (None, vec![], Err(Refused::UnknownKey)),
+        (Some("k"), vec![renamed.clone()], Err(Refused::UnknownKey)),
+        (Some("k"), vec![renamed.clone(), stranger.clone()], Err(Refused::Signature)),
+        (Some("k"), vec![stranger.clone(), own.clone()], Ok(1)),
+        (None, vec![rsa.clone(), stranger.clone(), renamed], Ok(2)),
+        (None, vec![stranger], Err(Refused::Signature)),
+        (None, vec![rsa], Err(Refused::Algorithm)),
+    ] {
+        let text = signer.jwt(&json!({"kid": kid}), &json!({}));
+        assert_eq!(signer_of(text, &keys), expected, "{kid:?} {keys:?}");
+    }
+    let narrowed = JwtRules { algorithms: [Rs256].into(), ..rules() };
+    assert_eq!(verify(signer.good(), &narrowed, &[own], NOW), Err(Refused::Algorithm));
+}
+
+#[test]
+fn json_that_could_be_read_in_two_ways_is_refused() {
+    let (signer, header) = (Signer::new(EdDsa), r#"{"alg":"EdDSA"}"#);
+    let claims = |more: &str| format!("{{{more},{}", &good_claims().to_string()[1..]);
+    let good = claims(r#""a":{"b":[1,-1,0.5,null,true]}"#);
+    assert_eq!(signer_of(signer.sign(header, &good), &[signer.key()]), Ok(0));
+    for (header, claims) in [
+        (r#"{"alg":"none","alg":"EdDSA"}"#, good.clone()),
+        (r#"["EdDSA"]"#, good.clone()),
+        (header, claims(r#""sub":"root""#)),
+        (header, claims(r#""s\u0075b":"root""#)),
+        (header, claims(r#""a":[{"b":1,"b":1}]"#)),
+        (header, claims(&format!(r#""a":{}{}"#, "[".repeat(2_000), "]".repeat(2_000)))),
+        (header, format!("{good}{{}}")),
+    ] {
+        let text = signer.sign(header, &claims);
+        assert_eq!(
+            Jwt::parse(text.as_bytes()).err(),
+            Some(Refused::Malformed),
+            "{header} {claims}"
+        );
+    }
+}
+
+#[test]
+fn a_jwt_has_a_longest_length() {
+    let signer = Signer::new(EdDsa);
+    let texts = (5_900..6_000).map(|n| signer.jwt(&json!({}), &json!({"a": "a".repeat(n)})));
+    let (short, long): (Vec<_>, Vec<_>) = texts.partition(|text| text.len() <= JWT_MAX);
+    assert!(Jwt::parse(short.last().unwrap().as_bytes()).is_ok());
+    assert_eq!(Jwt::parse(long[0].as_bytes()).err(), Some(Refused::Malformed));
+}
+
+#[test]
+fn a_signature_has_no_second_spelling() {
+    for algorithm in JwtAlgorithm::ALL {
+        let signer = Signer::new(*algorithm);
+        let (text, keys) = (signer.good(), [signer.key()]);
+        let (head, tail) = text.rsplit_once('.').unwrap();
+        let signature = URL_SAFE_NO_PAD.decode(tail).unwrap();
+        let longer = [[&[0], &signature[..]].concat(), [&signature[..], &[0]].concat()];
+        let others = (["=", "==", ".", "\n", " "].map(|end| format!("{text}{end}")).into_iter())
+            .chain(longer.map(|signature| format!("{head}.{}", encode(signature))))
+            .chain(('!'..='~').map(|last| format!("{}{last}", &text[..text.len() - 1])));
+        for other in others.filter(|other| *other != text) {
+            assert!(signer_of(&other, &keys).is_err(), "{other}");
+        }
+    }
+}
+
+/// Of big-endian numbers of one length, if it has that length too.
+fn sum(first: &[u8], second: &[u8]) -> Option<Vec<u8>> {
+    let (mut sum, mut carry) = (first.to_vec(), false);
+    for (byte, more) in sum.iter_mut().zip(second).rev() {
+        (*byte, carry) = byte.carrying_add(*more, carry);
+    }
+    (!carry).then_some(sum)
+}
+
+#[test]
+fn a_signature_of_rsa_or_ed25519_has_no_second_number() {
+    type Rewrite = fn(&[u8], &JwtKey) -> Option<Vec<u8>>;
+    let shortened: Rewrite = |signature, _| signature.strip_prefix(&[0]).map(<[u8]>::to_vec);
+    let plus_modulus: Rewrite = |signature, key| sum(signature, &key.public);
+    let plus_order: Rewrite = |signature, _| {
+        let order = [1 << 124, 0x14de_f9de_a2f7_9cd6_5812_631a_5cf5_d3ed].map(u128::to_be_bytes);
+        let s: Vec<_> = signature[32..].iter().rev().copied().collect();
+        let s = sum(&s, order.as_flattened())?;
+        Some(signature[..32].iter().chain(s.iter().rev()).copied().collect())
+    };
+    for (algorithm, rewrite) in [
+        (Rs256, shortened),
+        (Ps256, shortened),
+        (Rs256, plus_modulus),
+        (Ps256, plus_modulus),
+        (EdDsa, plus_order),
+    ] {
+        let signer = Signer::new(algorithm);
+        let keys = [signer.key()];
+        let other = (0..u32::MAX).find_map(|id| {
+            let text = signer.jwt(&json!({}), &json!({"jti": id}));
+            let (head, tail) = text.rsplit_once('.').unwrap();
+            let signature = rewrite(&URL_SAFE_NO_PAD.decode(tail).unwrap(), &keys[0])?;
+            Some(format!("{head}.{}", encode(signature)))
+        });
+        assert_eq!(signer_of(other.unwrap(), &keys), Err(Refused::Signature), "{algorithm}");
+    }
+}
+
+#[test]
+fn the_twin_of_an_ecdsa_jwt_verifies_and_leads_back() {
+    let twin = |text: &[u8]| Jwt::parse(text).unwrap().twin();
+    for algorithm in [Es256, Es384] {
+        let signer = Signer::new(algorithm);
+        for _ in 0..50 {
+            let text = signer.good().into_bytes();
+            let other = twin(&text).unwrap();
+            assert_ne!(other, text);
+            assert_eq!((signer_of(&other, &[signer.key()]), twin(&other)), (Ok(0), Some(text)));
+        }
+        let text = signer.good();
+        for signature in [&[][..], &[1; 40], &[0; 64], &[0xff; 64], &[0xff; 96]] {
+            let text = format!("{}.{}", text.rsplit_once('.').unwrap().0, encode(signature));
+            assert_eq!(twin(text.as_bytes()), None);
+        }
+    }
+    assert_eq!(twin(Signer::new(EdDsa).good().as_bytes()), None);
+}
+
+#[test]
+fn no_jwt_with_a_changed_byte_verifies() {
+    let signers = JwtAlgorithm::ALL.iter().copied().map(Signer::new);
+    let issued: Vec<_> = signers.map(|it| (it.good().into_bytes(), [it.key()])).collect();
+    let config = Config {
+        cases: 4_000,
+        rng_seed: RngSeed::Fixed(18),
+        failure_persistence: None,
+        ..Config::default()
+    };
+    let changes = (any::<Index>(), any::<Index>(), b'-'..=b'z');
+    let outcome = TestRunner::new(config).run(&changes, |(which, at, byte)| {
+        let (text, keys) = which.get(&issued);
+        let mut changed = text.clone();
+        *at.get_mut(&mut changed) = byte;
+        let is_accepted = signer_of(&changed, keys).is_ok();
+        prop_assert_eq!(is_accepted, changed == *text, "{}", changed.escape_ascii());
+        Ok(())
+    });
+    outcome.unwrap();
+}
+
+#[test]
+fn our_own_tokens_have_another_shape() {
+    for text in ["sr.id.secret", "eyJ.a", "eyJ.a.b.c.d", ""] {
+        assert!(!is_jwt(text.as_bytes()), "{text}");
+    }
+}
+
+#[test]
+fn debug_shows_no_part_of_a_jwt() {
+    let text = Signer::new(EdDsa).good();
+    let jwt = Jwt::parse(text.as_bytes()).unwrap();
+    assert_eq!((jwt.issuer(), jwt.kid()), ("https://id.example", Some("k")));
+    assert_eq!(format!("{jwt:?}"), "Jwt { algorithm: EdDsa, .. }");
+}

@@ -1,0 +1,71 @@
+//! The second form of an ECDSA signature.
+//!
+//! If (r, s) verifies, so does (r, n - s), and issuers make both. A credential that is refused by the digest of its
+//! bytes must therefore be looked up under the digest of its twin too.
+
+use terms::issuer::JwtAlgorithm;
+
+use crate::der::{self, BIT_STRING, INTEGER, SEQUENCE};
+
+// The orders of the groups.
+const P256: &[u8] = &[
+    0xff, 0xff, 0xff, 0xff, 0x00, 0x00, 0x00, 0x00, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
+    0xbc, 0xe6, 0xfa, 0xad, 0xa7, 0x17, 0x9e, 0x84, 0xf3, 0xb9, 0xca, 0xc2, 0xfc, 0x63, 0x25, 0x51,
+];
+const P384: &[u8] = &[
+    0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
+    0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xc7, 0x63, 0x4d, 0x81, 0xf4, 0x37, 0x2d, 0xdf,
+    0x58, 0x1a, 0x0d, 0xb2, 0x48, 0xb0, 0xa7, 0x7a, 0xec, 0xec, 0x19, 0x6a, 0xcc, 0xc5, 0x29, 0x73,
+];
+const P521: &[u8] = &[
+    0x01, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
+    0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
+    0xff, 0xfa, 0x51, 0x86, 0x87, 0x83, 0xbf, 0x2f, 0x96, 0x6b, 0x7f, 0xcc, 0x01, 0x48, 0xf7, 0x09,
+    0xa5, 0xd0, 0x3b, 0xb5, 0xc9, 0xb8, 0x89, 0x9c, 0x47, 0xae, 0xbb, 0x6f, 0xb7, 0x1e, 0x91, 0x38,
+    0x64, 0x09,
+];
+
+/// How the `AlgorithmIdentifier` of ECDSA with any SHA-2 begins: 1.2.840.10045.4.3.
+const ECDSA_WITH_SHA2: &[u8] = &[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04, 0x03];
+
+/// The same certificate with the other `s`, if its authority signed it with ECDSA.
+pub fn certificate_twin(der: &[u8]) -> Option<Vec<u8>> {
+    let whole = der::read_last(SEQUENCE, der)?;
+    let (_signed, rest) = der::read(SEQUENCE, whole)?;
+    let (algorithm, rest) = der::read(SEQUENCE, rest)?;
+    if !algorithm.starts_with(ECDSA_WITH_SHA2) {
+        return None;
+    }
+    let pair = der::read_last(SEQUENCE, der::read_last(BIT_STRING, rest)?.strip_prefix(&[0])?)?;
+    let (r, s) = der::read(INTEGER, pair)?;
+    // A certificate does not name the curve of its authority. The length of r does, but for a chance of 2^-128.
+    let order = [P256, P384, P521].into_iter().find(|it| der::magnitude(r).len() <= it.len())?;
+    let other = negated(order, der::read_last(INTEGER, s)?)?;
+
+    let pair =
+        der::write(SEQUENCE, &[der::write(INTEGER, r)?, der::write_integer(&other)?].concat())?;
+    let signature = der::write(BIT_STRING, &[&[0], &pair[..]].concat())?;
+    der::write(SEQUENCE, &[&whole[..whole.len() - rest.len()], &signature].concat())
+}
+
+/// The signature of a JWS is r and s, each as long as the order (RFC 7518, section 3.4).
+pub(crate) fn of_jws(algorithm: JwtAlgorithm, signature: &[u8]) -> Option<Vec<u8>> {
+    let curves = [(JwtAlgorithm::Es256, P256), (JwtAlgorithm::Es384, P384)];
+    let (_, order) = curves.into_iter().find(|(it, _)| *it == algorithm)?;
+    let (r, s) = signature.split_at_checked(order.len()).filter(|(r, s)| r.len() == s.len())?;
+    Some([r, &negated(order, s)?].concat())
+}
+
+/// `order - s`, as long as `order`, for an `s` between 0 and `order`.
+fn negated(order: &[u8], s: &[u8]) -> Option<Vec<u8>> {
+    let s = der::magnitude(s);
+    if s.is_empty() || (s.len(), s) >= (order.len(), order) {
+        return None;
+    }
+    let (mut difference, mut borrow) = (order.to_vec(), false);
+    let subtrahend = s.iter().rev().chain(std::iter::repeat(&0));
+    for (byte, less) in difference.iter_mut().rev().zip(subtrahend) {
+        (*byte, borrow) = byte.borrowing_sub(*less, borrow);
+    }
+    Some(difference)
+}
