@@ -12,12 +12,14 @@ pub enum Unfit {
     Address,
     #[error("must begin with `https://`: plain HTTP goes to loopback only")]
     Plain,
-    #[error("names a host that `hosts` in the node's [audit] does not list")]
+    #[error(
+        "names a host that `hosts` in the node's configuration does not list: that of [audit] for sinks and witnesses, that of [access] for issuers"
+    )]
     Unlisted,
     #[error("leads to a link-local address, where clouds keep credentials")]
     LinkLocal,
     #[error(
-        "needs authorities to trust: certificates in PEM as `ca`, or a list of the node's system"
+        "needs authorities to trust: certificates in PEM as `ca` (of an issuer: `ca_pem`), or a list of the node's system"
     )]
     Authorities,
     #[error(
@@ -38,6 +40,10 @@ pub enum Undelivered {
     Silent(Duration),
     #[error("it answers with status {status}")]
     Refused { status: u16, retry_after: Option<Duration> },
+    #[error("its answer is longer than {0} bytes")]
+    TooLong(usize),
+    #[error("its answer breaks off")]
+    BrokenOff,
     #[error(
         "it does not know this log: give it the origin and the log key that `audit status` shows"
     )]

@@ -1,9 +1,10 @@
-//! What a node sends out by itself: records of the audit log to sinks, and checkpoints to witnesses.
+//! What a node sends out by itself: records of the audit log to sinks, checkpoints to witnesses, and questions to
+//! issuers.
 //!
 //! Callers of the API choose where that goes, so the node's configuration bounds it: [`Hosts`] and [`Folder`].
 //! Every attempt has a time limit, and no error repeats what the other side said.
 //!
-//! Deliberately absent: the state, and trying again. `ledger` knows what is to be sent, and when.
+//! Deliberately absent: the state, and trying again. The caller knows what is to be sent, and when.
 
 #![forbid(unsafe_code)]
 
@@ -11,6 +12,7 @@ mod batch;
 mod error;
 mod file;
 mod folder;
+mod json;
 mod otlp;
 mod outlet;
 mod post;

@@ -1,12 +1,12 @@
-//! One POST over HTTP/1.1. Redirects are not followed.
+//! One request over HTTP/1.1. Redirects are not followed.
 
 use std::io;
 use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{CONNECTION, CONTENT_TYPE, HOST, RETRY_AFTER, USER_AGENT};
-use http::{Request, Response, Uri};
-use http_body_util::{BodyExt, Full, Limited};
+use http::{Method, Request, Response, Uri};
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper_util::rt::TokioIo;
 
 use crate::error::{Undelivered, Unfit};
@@ -49,11 +49,22 @@ impl Url {
         self
     }
 
+    /// In lower case, without a port, and an IPv6 address without brackets.
+    pub fn host(&self) -> &str {
+        &self.remote.host
+    }
+
+    /// The head of a POST.
     pub(crate) fn request(&self, path: &str, media_type: &str) -> http::request::Builder {
-        Request::post(format!("{path}{}", self.query))
+        self.head(Method::POST, path).header(CONTENT_TYPE, media_type)
+    }
+
+    pub(crate) fn head(&self, method: Method, path: &str) -> http::request::Builder {
+        Request::builder()
+            .method(method)
+            .uri(format!("{path}{}", self.query))
             .header(HOST, &self.authority)
             .header(USER_AGENT, concat!("strongroom/", env!("CARGO_PKG_VERSION")))
-            .header(CONTENT_TYPE, media_type)
             .header(CONNECTION, "close")
     }
 
@@ -63,6 +74,15 @@ impl Url {
         head: http::request::Builder,
         body: String,
     ) -> Result<Response<Bytes>, Undelivered> {
+        Ok(self.exchange(head, body).await?.map(Result::unwrap_or_default))
+    }
+
+    /// The head of the answer, with its body or the reason why there is none.
+    pub(crate) async fn exchange(
+        &self,
+        head: http::request::Builder,
+        body: String,
+    ) -> Result<Response<Result<Bytes, Undelivered>>, Undelivered> {
         let request = head.body(Full::new(Bytes::from(body))).map_err(io::Error::other)?;
         let exchange = |stream| async {
             let handshake = hyper::client::conn::http1::Builder::new()
@@ -72,8 +92,14 @@ impl Url {
             let answer = async move {
                 let (head, body) =
                     sender.send_request(request).await.map_err(io::Error::other)?.into_parts();
-                let body = Limited::new(body, ANSWER_MAX).collect().await.unwrap_or_default();
-                Ok(Response::from_parts(head, body.to_bytes()))
+                let body = match Limited::new(body, ANSWER_MAX).collect().await {
+                    Ok(body) => Ok(body.to_bytes()),
+                    Err(error) if error.is::<LengthLimitError>() => {
+                        Err(Undelivered::TooLong(ANSWER_MAX))
+                    }
+                    Err(_) => Err(Undelivered::BrokenOff),
+                };
+                Ok(Response::from_parts(head, body))
             };
             let driven = async {
                 // Its failure is that of the answer.
@@ -87,7 +113,7 @@ impl Url {
 }
 
 /// The body of a success.
-pub(crate) fn accepted(answer: Response<Bytes>) -> Result<Bytes, Undelivered> {
+pub(crate) fn accepted<B>(answer: Response<B>) -> Result<B, Undelivered> {
     if answer.status().is_success() {
         return Ok(answer.into_body());
     }

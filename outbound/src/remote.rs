@@ -51,7 +51,7 @@ impl Hosts {
 
 #[derive(Clone, Debug)]
 pub struct Remote {
-    host: String,
+    pub(crate) host: String,
     port: u16,
     tls: Option<Arc<ClientConfig>>,
     /// `host:port` of an HTTP proxy that tunnels.

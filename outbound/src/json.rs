@@ -1,0 +1,141 @@
+//! Questions whose answers count: the keys of an issuer, and its word on a token.
+
+use std::io;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::{ACCEPT, AUTHORIZATION};
+use http::{HeaderValue, Method};
+use tokio::time::timeout;
+
+use crate::error::Undelivered;
+use crate::post::{Url, accepted};
+
+const JSON: &str = "application/json";
+/// Kubernetes answers 406 where it is not asked for the type of a JWKS.
+const ANSWERS: &str = "application/json, application/jwk-set+json";
+/// From looking up the name to the last byte. Shorter than for a sink, because a caller waits.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+impl Url {
+    /// The whole body of a success, which is not parsed here.
+    pub async fn get_json(&self, bearer: Option<&str>) -> Result<Bytes, Undelivered> {
+        self.ask(self.head(Method::GET, &self.path), bearer, String::new()).await
+    }
+
+    /// The same for a POST.
+    pub async fn post_json(
+        &self,
+        bearer: Option<&str>,
+        body: String,
+    ) -> Result<Bytes, Undelivered> {
+        self.ask(self.request(&self.path, JSON), bearer, body).await
+    }
+
+    async fn ask(
+        &self,
+        mut head: http::request::Builder,
+        bearer: Option<&str>,
+        body: String,
+    ) -> Result<Bytes, Undelivered> {
+        if let Some(bearer) = bearer {
+            // A token that was read from a file may end with a line break.
+            let mut value = HeaderValue::try_from(format!("Bearer {}", bearer.trim()))
+                .map_err(|_| io::Error::other("the token for it is not one line of text"))?;
+            value.set_sensitive(true);
+            head = head.header(AUTHORIZATION, value);
+        }
+        let answer = timeout(PATIENCE, self.exchange(head.header(ACCEPT, ANSWERS), body)).await;
+        accepted(answer.map_err(|_| Undelivered::Silent(PATIENCE))??)?
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::remote::Hosts;
+
+    async fn issuer() -> (TcpListener, Url) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let url = format!("http://{}/keys?v=1", listener.local_addr().unwrap());
+        (listener, Url::parse(&url, None, &Hosts(None)).unwrap())
+    }
+
+    /// Answers one request, which ends with `end`, and returns it.
+    async fn serve(listener: &TcpListener, end: &str, answer: &str) -> String {
+        let (mut stream, mut heard) = (listener.accept().await.unwrap().0, Vec::new());
+        while !heard.ends_with(end.as_bytes()) {
+            heard.push(stream.read_u8().await.unwrap());
+        }
+        drop(stream.write_all(format!("HTTP/1.1 {answer}").as_bytes()).await);
+        String::from_utf8(heard).unwrap()
+    }
+
+    #[tokio::test]
+    async fn only_the_whole_body_of_a_success_is_an_answer() {
+        let (listener, url) = issuer().await;
+        let long = |bytes| format!("200 OK\r\n\r\n{}", " ".repeat(bytes));
+        for (answer, expected) in [
+            (&*long(65_536), "Ok(65536)"),
+            (&long(65_537), "Err(TooLong(65536))"),
+            ("200 OK\r\nContent-Length: 9\r\n\r\n{}", "Err(BrokenOff)"),
+            ("200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\n{}\r\n", "Err(BrokenOff)"),
+            ("302 X\r\nLocation: /b\r\n\r\n{}", "Err(Refused { status: 302, retry_after: None })"),
+            (
+                "500 X\r\nContent-Length: 9\r\n\r\n",
+                "Err(Refused { status: 500, retry_after: None })",
+            ),
+        ] {
+            let (body, heard) =
+                tokio::join!(url.get_json(None), serve(&listener, "\r\n\r\n", answer));
+            assert_eq!(format!("{:?}", body.map(|it| it.len())), expected);
+            assert!(
+                heard.starts_with("GET /keys?v=1 ") && heard.contains("jwk-set+json"),
+                "{heard}"
+            );
+            assert!(!heard.contains("Authorization") && !heard.contains("Content-"), "{heard}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_post_carries_its_body_and_a_token_of_one_line() {
+        let (listener, url) = issuer().await;
+        let (body, heard) = tokio::join!(
+            url.post_json(Some("secret\n"), "[7]".into()),
+            serve(&listener, "\r\n\r\n[7]", "201 Created\r\n\r\n{}")
+        );
+        assert_eq!(body.unwrap(), "{}");
+        for line in ["POST /keys", "Authorization: Bearer secret\r\n", "Type: application/json"] {
+            assert!(heard.contains(line), "{heard}");
+        }
+        let refused = url.get_json(Some("secret\r\nX: y")).await.unwrap_err();
+        assert_eq!(refused.to_string(), "the token for it is not one line of text");
+    }
+
+    #[tokio::test]
+    async fn an_issuer_that_stalls_is_given_five_seconds() {
+        let (listener, url) = issuer().await;
+        let stalls = async {
+            let mut stream = listener.accept().await.unwrap().0;
+            stream.read_u8().await.unwrap();
+            stream.write_all(b"HTTP/1.1 200 OK\r\n\r\n{").await.unwrap();
+            tokio::time::pause();
+            stream
+        };
+        let began = Instant::now();
+        let (body, _open) = tokio::join!(url.get_json(None), stalls);
+        assert!(matches!(body, Err(Undelivered::Silent(_))), "{body:?}");
+        assert_eq!(began.elapsed().as_secs(), 5);
+    }
+
+    #[test]
+    fn a_host_is_told_in_one_spelling() {
+        for (url, host) in [("http://ID.Example:8/a", "id.example"), ("http://[::1]", "::1")] {
+            assert_eq!(Url::parse(url, None, &Hosts(None)).unwrap().host(), host);
+        }
+    }
+}
