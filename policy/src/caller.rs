@@ -1,0 +1,85 @@
+//! Who asks, as his credential says.
+
+use std::sync::OnceLock;
+
+use sha2::{Digest, Sha256};
+use terms::AuthMethod;
+
+/// The Cedar type of a principal.
+#[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]
+pub enum Kind {
+    User,
+    Service,
+    Token,
+}
+
+/// A principal with its groups and the way in which it was authenticated.
+#[derive(Clone, Debug)]
+pub struct Caller {
+    kind: Kind,
+    id: String,
+    name: String,
+    groups: Vec<String>,
+    method: AuthMethod,
+    mfa: bool,
+    /// Computed at the first use: a decision by roles alone does not need it.
+    digest: OnceLock<[u8; 32]>,
+}
+
+impl Caller {
+    /// `id` and `groups` are Cedar ids. `name` is that of a token, and empty for the other kinds.
+    pub fn new(
+        kind: Kind,
+        id: String,
+        name: String,
+        mut groups: Vec<String>,
+        method: AuthMethod,
+        mfa: bool,
+    ) -> Self {
+        groups.sort_unstable();
+        groups.dedup();
+        Self { kind, id, name, groups, method, mfa, digest: OnceLock::new() }
+    }
+
+    pub fn kind(&self) -> Kind {
+        self.kind
+    }
+
+    pub fn id(&self) -> &str {
+        &self.id
+    }
+
+    /// Sorted, each once.
+    pub fn groups(&self) -> &[String] {
+        &self.groups
+    }
+
+    pub fn method(&self) -> AuthMethod {
+        self.method
+    }
+
+    pub fn mfa(&self) -> bool {
+        self.mfa
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub(crate) fn is_in(&self, group: &str) -> bool {
+        self.groups.binary_search_by(|own| own.as_str().cmp(group)).is_ok()
+    }
+
+    /// Equal for two callers only if no policy can tell them apart.
+    pub(crate) fn digest(&self) -> &[u8; 32] {
+        self.digest.get_or_init(|| {
+            let mut hash = Sha256::new();
+            hash.update([self.kind as u8, self.method as u8, self.mfa.into()]);
+            for text in [&self.id, &self.name].into_iter().chain(&self.groups) {
+                hash.update(text.len().to_le_bytes());
+                hash.update(text);
+            }
+            hash.finalize().into()
+        })
+    }
+}

@@ -1,0 +1,147 @@
+//! What a text must pass before it is stored.
+
+use std::sync::LazyLock;
+
+use cedar_policy_core::ast::{EntityUID, PolicySet};
+use cedar_policy_core::extensions::Extensions;
+use cedar_policy_core::parser::Loc;
+use cedar_policy_core::validator::typecheck::{PolicyCheck, Typechecker};
+use cedar_policy_core::validator::{ValidationError, ValidationMode, Validator, ValidatorSchema};
+use terms::{Level, Namespace, Scope};
+
+use crate::caller::Kind;
+use crate::entities::{CLUSTER_ID, Type, parts};
+use crate::head::{Principals, is_id};
+use crate::resource::LEVELS;
+use crate::statement::Statement;
+use crate::syntax::{self, Fault, on_own_stack, start};
+
+/// The schema, in Cedar's own syntax.
+pub const SCHEMA: &str = include_str!("strongroom.cedarschema");
+
+const FAULTS_MAX: usize = 16;
+/// Conditions may read the entities of the request, but none that those or a literal refer to.
+const LEVEL: u32 = 1;
+
+pub(crate) static VALIDATOR: LazyLock<Validator> = LazyLock::new(|| {
+    let parsed = ValidatorSchema::from_cedarschema_str(SCHEMA, Extensions::all_available());
+    Validator::new(parsed.expect("a test parses it").0)
+});
+
+/// At most 16 faults of a text, in its order.
+///
+/// Cedar checks each statement against every action: this takes milliseconds, and far longer for the
+/// worst texts, so it must not run on a thread that serves others.
+pub fn check(scope: &Scope, text: &str) -> Result<(), Vec<Fault>> {
+    let mut faults = match syntax::parse(text) {
+        Ok(statements) => on_own_stack(|| {
+            let each = statements.into_iter().flat_map(|one| faults(scope, &Statement::new(one)));
+            each.take(FAULTS_MAX).collect()
+        }),
+        Err(faults) => faults,
+    };
+    faults.sort();
+    faults.dedup();
+    faults.truncate(FAULTS_MAX);
+    if faults.is_empty() { Ok(()) } else { Err(faults) }
+}
+
+fn faults(scope: &Scope, statement: &Statement) -> Vec<Fault> {
+    let cedar = &statement.cedar;
+    let offset = start(cedar.loc());
+    let mut faults = invalid(statement);
+    for uid in [
+        cedar.principal_constraint().as_inner().get_euid(),
+        cedar.resource_constraint().as_inner().get_euid(),
+    ]
+    .into_iter()
+    .flatten()
+    {
+        let offset = uid.loc().map_or(offset, Loc::start);
+        faults.extend(impossible(scope, uid).map(|message| Fault::new(offset, message)));
+    }
+    // After another fault this would only tell its consequence.
+    if faults.is_empty() {
+        faults.extend(idle(scope, statement).map(|message| Fault::new(offset, message)));
+    }
+    for (name, annotation) in cedar.annotations() {
+        if !matches!(name.as_ref(), "id" | "description") {
+            let message = format!("the only annotations are @id and @description, got @{name}");
+            faults.push(Fault::new(annotation.loc.as_ref().map_or(offset, Loc::start), message));
+        }
+    }
+    faults.sort();
+    // Cedar tells one mistake once for each action and type of principal.
+    faults.dedup_by_key(|fault| fault.offset);
+    faults
+}
+
+fn invalid(statement: &Statement) -> Vec<Fault> {
+    let is_not_only_on_keys = statement.reaches(Level::Key)
+        && (statement.reaches(Level::Namespace) || statement.reaches(Level::Cluster));
+    let fault = |error: &ValidationError| {
+        let mut fault = Fault::of_cedar(error, start(statement.cedar.loc()));
+        if is_not_only_on_keys && matches!(error, ValidationError::UnsafeAttributeAccess(_)) {
+            fault.message.push_str(
+                " (if it is about keys only, write `resource is Key` in the head: some of its \
+                 actions are asked of a namespace or the cluster)",
+            );
+        }
+        fault
+    };
+    // The validator would build each of hundreds of errors for each action, which takes seconds.
+    let types = Typechecker::new(VALIDATOR.schema(), ValidationMode::Strict);
+    for (_, check) in types.typecheck_by_request_env(statement.cedar.template()) {
+        if let PolicyCheck::Fail(errors) | PolicyCheck::Irrelevant(errors, _) = check
+            && errors.len() >= FAULTS_MAX
+        {
+            return errors.iter().map(fault).collect();
+        }
+    }
+    let set = PolicySet::singleton(statement.cedar.clone());
+    let result = VALIDATOR.validate_with_level(&set, ValidationMode::Strict, LEVEL);
+    result.validation_errors().map(fault).collect()
+}
+
+/// Why no request in the scope has this entity of a head.
+fn impossible(scope: &Scope, uid: &EntityUID) -> Option<String> {
+    let (ours, id) = parts(uid);
+    match ours? {
+        Type::Principal(Kind::Token) => (!is_id(id)).then(|| {
+            "a Token is named by its id of 32 lower-case hexadecimal digits; for its name use \
+             principal.name in a condition"
+                .into()
+        }),
+        Type::Resource(Level::Key) => (!is_id(id)).then(|| {
+            "a Key is named by its id of 32 lower-case hexadecimal digits; for its name use \
+             resource.name in a condition"
+                .into()
+        }),
+        Type::Resource(Level::Cluster) => {
+            (id != CLUSTER_ID).then(|| format!("the only Cluster is Cluster::\"{CLUSTER_ID}\""))
+        }
+        Type::Resource(Level::Namespace) => match scope.namespace() {
+            Some(own) => (own != id).then(|| {
+                format!("a policy of the namespace {own} never applies to another namespace")
+            }),
+            None => {
+                Namespace::new(id).err().map(|error| format!("the name of a Namespace {error}"))
+            }
+        },
+        Type::Principal(Kind::User | Kind::Service) | Type::Group | Type::Action => None,
+    }
+}
+
+/// Why the heads of a statement match no request in the scope.
+fn idle(scope: &Scope, statement: &Statement) -> Option<String> {
+    let reason = if *statement.principals() == Principals::Nobody {
+        "a principal is a User, a Service or a Token; for a Group write `principal in`".into()
+    } else if statement.rights().next().is_none() {
+        "it names no action; for a group of actions write `action in`".into()
+    } else if !LEVELS.into_iter().any(|level| level >= scope.level() && statement.reaches(level)) {
+        format!("none of its actions is asked of a resource that it names in the scope {scope}")
+    } else {
+        return None;
+    };
+    Some(format!("this statement never applies: {reason}"))
+}

@@ -1,0 +1,172 @@
+//! The circumstances of a request, and their form for Cedar.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr};
+use std::sync::{Arc, LazyLock};
+use std::time::{Duration, UNIX_EPOCH};
+
+use cedar_policy_core::ast::{self, ExtensionFunction, Value};
+use cedar_policy_core::extensions::Extensions;
+use serde::de::{self, Deserializer, MapAccess, Visitor};
+use sha2::{Digest, Sha256};
+use terms::{Algorithm, Export, Level, Purpose, Right, RightGroup, Roles, Time};
+
+use crate::caller::Caller;
+use crate::mentions::Mentions;
+
+const AAD_TEXT_MAX: usize = 1_024;
+const PAIRS_MAX: usize = 8;
+const PAIR_BYTES_MAX: usize = 384;
+/// The end of the year 9999: Cedar reads no later time.
+const TIME_MAX: Time = Time(253_402_300_799_999);
+
+/// A right sees only the part that its context has in the schema.
+#[derive(Clone, Copy, Default)]
+pub struct Context<'a> {
+    /// `None` is 0.0.0.0.
+    pub source: Option<IpAddr>,
+    pub now: Time,
+    pub is_forwarded: bool,
+    pub aad: &'a [u8],
+    pub version: u32,
+    pub is_sealed: bool,
+    /// What `create_key` would make. `None` is three empty texts.
+    pub making: Option<(Algorithm, Purpose, Export)>,
+    pub giving: Roles,
+}
+
+/// Without the aad, which logs must not hold.
+impl fmt::Debug for Context<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Context")
+            .field("source", &self.source)
+            .field("now", &self.now)
+            .field("is_forwarded", &self.is_forwarded)
+            .field("version", &self.version)
+            .field("is_sealed", &self.is_sealed)
+            .field("making", &self.making)
+            .field("giving", &self.giving)
+            .finish_non_exhaustive()
+    }
+}
+
+impl Context<'_> {
+    /// An IPv4 client of an IPv6 socket has its IPv4 address, or no IPv4 range would hold it.
+    pub(crate) fn address(&self) -> IpAddr {
+        self.source.map_or(Ipv4Addr::UNSPECIFIED.into(), |source| source.to_canonical())
+    }
+
+    pub(crate) fn second(&self) -> Time {
+        Time(self.now.0 - self.now.0 % 1_000)
+    }
+
+    /// The record of the attributes that the right has and that are `wanted`.
+    pub(crate) fn record(&self, caller: &Caller, right: Right, wanted: Mentions) -> ast::Context {
+        let wanted = wanted.without(lacked_by(right));
+        let mut record = BTreeMap::from([("break_glass".into(), false.into())]);
+        let mut put = |one: Mentions, name: &str, value: &dyn Fn() -> Value| {
+            if wanted.contains(one) {
+                record.insert(name.into(), value());
+            }
+        };
+        put(Mentions::METHOD, "method", &|| caller.method().as_str().into());
+        put(Mentions::MFA, "mfa", &|| caller.mfa().into());
+        put(Mentions::SOURCE, "source", &|| ip(self.address()));
+        put(Mentions::NOW, "now", &|| datetime(self.second()));
+        put(Mentions::FORWARDED, "forwarded", &|| self.is_forwarded.into());
+        if self.aad.len() <= AAD_TEXT_MAX
+            && let Ok(text) = str::from_utf8(self.aad)
+        {
+            put(Mentions::AAD_TEXT, "aad", &|| text.into());
+        }
+        put(Mentions::AAD_PAIRS, "aad_pairs", &|| pairs(self.aad).into());
+        put(Mentions::AAD_SHA256, "aad_sha256", &|| hex::encode(Sha256::digest(self.aad)).into());
+        put(Mentions::VERSION, "version", &|| i64::from(self.version).into());
+        put(Mentions::SEALED, "sealed", &|| self.is_sealed.into());
+        let making = self.making;
+        put(Mentions::ALGORITHM, "algorithm", &|| making.map_or("", |key| key.0.as_str()).into());
+        put(Mentions::PURPOSE, "purpose", &|| making.map_or("", |key| key.1.as_str()).into());
+        put(Mentions::EXPORT, "export", &|| making.map_or("", |key| key.2.as_str()).into());
+        put(Mentions::ROLES, "roles", &|| {
+            Value::set(self.giving.iter().map(|role| role.as_str().into()), None)
+        });
+        ast::Context::Value(Arc::new(record))
+    }
+}
+
+/// The attributes that the context of a right does not have.
+fn lacked_by(right: Right) -> Mentions {
+    use Right::{CreateBinding, CreateMachine, CreateMachineSecret, CreateToken, PutPolicy};
+    let aad = Mentions::AAD | Mentions::AAD_TEXT | Mentions::AAD_PAIRS | Mentions::AAD_SHA256;
+    let using = aad | Mentions::VERSION | Mentions::SEALED;
+    let making = Mentions::ALGORITHM | Mentions::PURPOSE | Mentions::EXPORT;
+    let giving = [CreateToken, CreateBinding, CreateMachine, CreateMachineSecret, PutPolicy];
+    if right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys]) && right.levels() == [Level::Key]
+    {
+        making | Mentions::ROLES
+    } else if right == Right::CreateKey {
+        using | Mentions::ROLES
+    } else if giving.contains(&right) {
+        using | making
+    } else {
+        using | making | Mentions::ROLES
+    }
+}
+
+pub(crate) fn datetime(time: Time) -> Value {
+    static DATETIME: LazyLock<&ExtensionFunction> = LazyLock::new(|| constructor("datetime"));
+    let time = UNIX_EPOCH + Duration::from_millis(time.min(TIME_MAX).0);
+    construct(&DATETIME, humantime::format_rfc3339_millis(time).to_string())
+}
+
+fn ip(address: IpAddr) -> Value {
+    static IP: LazyLock<&ExtensionFunction> = LazyLock::new(|| constructor("ip"));
+    let text = match address {
+        IpAddr::V4(address) => address.to_string(),
+        // Cedar refuses the forms with dots, which `Display` is free to write.
+        IpAddr::V6(address) => address.segments().map(|segment| format!("{segment:x}")).join(":"),
+    };
+    construct(&IP, text)
+}
+
+fn constructor(name: &str) -> &'static ExtensionFunction {
+    let name = name.parse().expect("it is an identifier");
+    Extensions::all_available().func(&name).expect("Cedar is built with its default extensions")
+}
+
+fn construct(constructor: &ExtensionFunction, text: String) -> Value {
+    let value = constructor.call(&[text.into()]).expect("the text has the form that Cedar reads");
+    value.try_into().expect("a constructor gives a value")
+}
+
+/// `name=value` for each member of a small JSON object of strings; else nothing.
+fn pairs(aad: &[u8]) -> Vec<String> {
+    let mut json = serde_json::Deserializer::from_slice(aad);
+    let pairs = json.deserialize_map(Pairs);
+    pairs.and_then(|pairs| json.end().map(|()| pairs)).unwrap_or_default()
+}
+
+/// A map would hide a name that comes twice, on whose value readers of JSON disagree.
+struct Pairs;
+
+impl<'de> Visitor<'de> for Pairs {
+    type Value = Vec<String>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a small object of strings")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Self::Value, A::Error> {
+        let (mut names, mut pairs) = (Vec::new(), Vec::new());
+        while let Some((name, value)) = map.next_entry::<String, String>()? {
+            let pair = [name.as_str(), "=", &value].concat();
+            if pairs.len() == PAIRS_MAX || pair.len() > PAIR_BYTES_MAX || names.contains(&name) {
+                return Err(de::Error::invalid_value(de::Unexpected::Map, &self));
+            }
+            names.push(name);
+            pairs.push(pair);
+        }
+        Ok(pairs)
+    }
+}

@@ -1,0 +1,181 @@
+//! Callers, rights and resources as Cedar's entities.
+
+use std::collections::{BTreeMap, HashSet};
+use std::sync::{Arc, LazyLock};
+
+use cedar_policy_core::ast::{Eid, Entity, EntityType, EntityUID, Value};
+use cedar_policy_core::entities::{Entities, NoEntitiesSchema, TCComputation};
+use cedar_policy_core::extensions::Extensions;
+use terms::{KeyName, Label, Level, Right, Time};
+
+use crate::caller::{Caller, Kind};
+use crate::context::datetime;
+use crate::resource::{KeyFacts, NamespaceFacts, Resource};
+use crate::rights::Rights;
+
+pub(crate) const CLUSTER_ID: &str = "cluster";
+
+/// The entity types of the schema.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Type {
+    Principal(Kind),
+    Group,
+    Action,
+    Resource(Level),
+}
+
+static TYPES: LazyLock<[(Type, EntityType); 8]> = LazyLock::new(|| {
+    [
+        (Type::Principal(Kind::User), "User"),
+        (Type::Principal(Kind::Service), "Service"),
+        (Type::Principal(Kind::Token), "Token"),
+        (Type::Group, "Group"),
+        (Type::Action, "Action"),
+        (Type::Resource(Level::Cluster), "Cluster"),
+        (Type::Resource(Level::Namespace), "Namespace"),
+        (Type::Resource(Level::Key), "Key"),
+    ]
+    .map(|(ours, name)| (ours, name.parse().expect("it is an identifier")))
+});
+
+/// In the order of `Right::ALL`. Without its groups as parents, a `forbid` on a group would not apply.
+static ACTIONS: LazyLock<Vec<Arc<Entity>>> = LazyLock::new(|| {
+    let action = |right: &Right| {
+        let groups = right.groups().iter().map(|group| Type::Action.uid(group.as_str()));
+        entity(Type::Action.uid(right.as_str()), [], groups, &BTreeMap::new())
+    };
+    Right::ALL.iter().map(action).collect()
+});
+
+impl Type {
+    pub(crate) fn of(cedar: &EntityType) -> Option<Self> {
+        TYPES.iter().find(|one| one.1 == *cedar).map(|one| one.0)
+    }
+
+    pub(crate) fn uid(self, id: &str) -> EntityUID {
+        let (_, cedar) = TYPES.iter().find(|one| one.0 == self).expect("the table has every type");
+        EntityUID::from_components(cedar.clone(), Eid::new(id), None)
+    }
+}
+
+/// The type, if the schema has it, and the id.
+pub(crate) fn parts(uid: &EntityUID) -> (Option<Type>, &str) {
+    (Type::of(uid.entity_type()), uid.eid().as_ref())
+}
+
+/// All that conditions can learn of a caller, a resource and some actions.
+#[derive(Debug)]
+pub(crate) struct World {
+    pub(crate) principal: Arc<EntityUID>,
+    pub(crate) action: Arc<EntityUID>,
+    pub(crate) resource: Arc<EntityUID>,
+    pub(crate) entities: Entities,
+    /// An estimate of its memory.
+    pub(crate) bytes: usize,
+}
+
+impl World {
+    /// `named` are the actions that conditions have as literals.
+    pub(crate) fn new(
+        caller: &Caller,
+        right: Right,
+        resource: &Resource<'_>,
+        mut named: Rights,
+    ) -> Self {
+        let mut own = vec![principal(caller)];
+        own.extend(resource.namespace().map(namespace));
+        let target = match resource {
+            Resource::Cluster => cluster(),
+            Resource::Namespace(facts) => namespace_uid(facts),
+            Resource::Key(facts, found) => {
+                own.push(key(facts, found.name, Some(found)));
+                own[2].uid().clone()
+            }
+            Resource::AbsentKey(facts, name) => {
+                own.push(key(facts, name, None));
+                own[2].uid().clone()
+            }
+        };
+        let principal = Arc::new(own[0].uid().clone());
+        named.insert(right);
+        own.extend(named.iter().map(|right| Arc::clone(&ACTIONS[right as usize])));
+        let bytes = estimate(caller, resource, own.len());
+        let entities = Entities::new()
+            .add_entities(
+                own,
+                None::<&NoEntitiesSchema>,
+                TCComputation::AssumeAlreadyComputed,
+                Extensions::all_available(),
+            )
+            .expect("their uids differ");
+        let action = Arc::new(ACTIONS[right as usize].uid().clone());
+        Self { principal, action, resource: Arc::new(target), entities, bytes }
+    }
+}
+
+fn estimate(caller: &Caller, resource: &Resource<'_>, entities: usize) -> usize {
+    let labels = |labels: &BTreeMap<Label, Label>| -> usize {
+        let texts = labels.iter().map(|(name, value)| name.as_str().len() + value.as_str().len());
+        texts.map(|bytes| 300 + bytes).sum::<usize>() + if labels.is_empty() { 0 } else { 1_500 }
+    };
+    let groups: usize = caller.groups().iter().map(|group| 300 + group.len()).sum();
+    let namespace = resource.namespace().map_or(0, |facts| labels(facts.labels));
+    let key = resource.key().map_or(0, |facts| labels(facts.labels));
+    8_000 + 300 * entities + 3 * caller.id().len() + groups + namespace + key
+}
+
+fn principal(caller: &Caller) -> Arc<Entity> {
+    let uid = Type::Principal(caller.kind()).uid(caller.id());
+    let groups = caller.groups().iter().map(|group| Type::Group.uid(group));
+    let attributes = match caller.kind() {
+        Kind::Token => vec![("name", caller.name().into())],
+        Kind::User | Kind::Service => {
+            let (issuer, subject) = caller.id().split_once('/').unwrap_or((caller.id(), ""));
+            vec![("issuer", issuer.into()), ("subject", subject.into())]
+        }
+    };
+    entity(uid, attributes, groups, &BTreeMap::new())
+}
+
+pub(crate) fn cluster() -> EntityUID {
+    Type::Resource(Level::Cluster).uid(CLUSTER_ID)
+}
+
+pub(crate) fn namespace_uid(facts: &NamespaceFacts<'_>) -> EntityUID {
+    Type::Resource(Level::Namespace).uid(facts.name)
+}
+
+fn namespace(facts: &NamespaceFacts<'_>) -> Arc<Entity> {
+    let attributes = [("name", facts.name.as_str().into()), ("frozen", facts.is_frozen.into())];
+    entity(namespace_uid(facts), attributes, [cluster()], facts.labels)
+}
+
+fn key(namespace: &NamespaceFacts<'_>, name: &KeyName, key: Option<&KeyFacts<'_>>) -> Arc<Entity> {
+    let id = key.map(|key| hex::encode(key.id.0)).unwrap_or_default();
+    let attributes = [
+        ("name", name.as_str().into()),
+        ("algorithm", key.map_or("", |key| key.algorithm.as_str()).into()),
+        ("purpose", key.map_or("", |key| key.purpose.as_str()).into()),
+        ("exportable", key.is_some_and(|key| key.is_exportable).into()),
+        ("protection", key.map_or("", |key| key.protection.as_str()).into()),
+        ("created_at", datetime(key.map_or(Time(0), |key| key.created_at))),
+    ];
+    let (ancestors, none) = ([namespace_uid(namespace), cluster()], BTreeMap::new());
+    let labels = key.map_or(&none, |key| key.labels);
+    entity(Type::Resource(Level::Key).uid(&id), attributes, ancestors, labels)
+}
+
+fn entity(
+    uid: EntityUID,
+    attributes: impl IntoIterator<Item = (&'static str, Value)>,
+    ancestors: impl IntoIterator<Item = EntityUID>,
+    labels: &BTreeMap<Label, Label>,
+) -> Arc<Entity> {
+    Arc::new(Entity::new_with_attr_partial_value(
+        uid,
+        attributes.into_iter().map(|(name, value)| (name.into(), value.into())),
+        HashSet::new(),
+        ancestors.into_iter().collect(),
+        labels.iter().map(|(name, value)| (name.as_str().into(), value.as_str().into())),
+    ))
+}

@@ -1,0 +1,92 @@
+//! What conditions read of a request.
+
+use std::ops::BitOr;
+
+/// A set of the attributes of the context, and of the principal.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub struct Mentions(u16);
+
+impl Mentions {
+    /// The conditions use `principal`.
+    pub const PRINCIPAL: Self = Self(1);
+    pub const METHOD: Self = Self(1 << 1);
+    pub const MFA: Self = Self(1 << 2);
+    pub const SOURCE: Self = Self(1 << 3);
+    pub const NOW: Self = Self(1 << 4);
+    pub const FORWARDED: Self = Self(1 << 5);
+    /// Any of `aad`, `aad_pairs` and `aad_sha256`.
+    pub const AAD: Self = Self(1 << 6);
+    pub const VERSION: Self = Self(1 << 7);
+    pub const SEALED: Self = Self(1 << 8);
+    pub const ALGORITHM: Self = Self(1 << 9);
+    pub const PURPOSE: Self = Self(1 << 10);
+    pub const EXPORT: Self = Self(1 << 11);
+    pub const ROLES: Self = Self(1 << 12);
+
+    // The three forms of the aad, so that only those that are read are computed. They do not leave
+    // the crate.
+    pub(crate) const AAD_TEXT: Self = Self(1 << 13);
+    pub(crate) const AAD_PAIRS: Self = Self(1 << 14);
+    pub(crate) const AAD_SHA256: Self = Self(1 << 15);
+    pub(crate) const WHOLE_CONTEXT: Self = Self(!Self::PRINCIPAL.0);
+
+    const NAMES: [(Self, &'static str); 12] = [
+        (Self::METHOD, "method"),
+        (Self::MFA, "mfa"),
+        (Self::SOURCE, "source"),
+        (Self::NOW, "now"),
+        (Self::FORWARDED, "forwarded"),
+        (Self::AAD, "aad"),
+        (Self::VERSION, "version"),
+        (Self::SEALED, "sealed"),
+        (Self::ALGORITHM, "algorithm"),
+        (Self::PURPOSE, "purpose"),
+        (Self::EXPORT, "export"),
+        (Self::ROLES, "roles"),
+    ];
+
+    /// Whether it has all of the other.
+    pub fn contains(self, other: Self) -> bool {
+        self.0 & other.0 == other.0
+    }
+
+    pub fn intersects(self, other: Self) -> bool {
+        self.0 & other.0 != 0
+    }
+
+    #[must_use]
+    pub fn without(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+
+    pub fn is_empty(self) -> bool {
+        self.0 == 0
+    }
+
+    /// The attributes of the context among them.
+    pub fn names(self) -> impl Iterator<Item = &'static str> {
+        Self::NAMES.into_iter().filter(move |(one, _)| self.contains(*one)).map(|(_, name)| name)
+    }
+
+    /// Empty for an attribute that is constant or that no context has.
+    pub(crate) fn of_attribute(name: &str) -> Self {
+        match name {
+            "aad" => Self::AAD | Self::AAD_TEXT,
+            "aad_pairs" => Self::AAD | Self::AAD_PAIRS,
+            "aad_sha256" => Self::AAD | Self::AAD_SHA256,
+            _ => Self::NAMES.iter().find(|one| one.1 == name).map_or(Self(0), |one| one.0),
+        }
+    }
+
+    pub(crate) fn public(self) -> Self {
+        self.without(Self::AAD_TEXT | Self::AAD_PAIRS | Self::AAD_SHA256)
+    }
+}
+
+impl BitOr for Mentions {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}

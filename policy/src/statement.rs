@@ -1,0 +1,170 @@
+//! One `permit` or `forbid`, with what is known of it without a request.
+
+use std::fmt;
+
+use cedar_policy_core::ast::{self, Expr, ExprKind, Literal, ValueKind, Var};
+use cedar_policy_core::evaluator::Evaluator;
+use terms::{Level, Right};
+
+use crate::caller::Caller;
+use crate::entities::{Type, parts};
+use crate::head::{self, Principals, Resources};
+use crate::mentions::Mentions;
+use crate::resource::Resource;
+use crate::rights::Rights;
+use crate::syntax::{Parsed, operands};
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Effect {
+    Permit,
+    Forbid,
+}
+
+pub struct Statement {
+    effect: Effect,
+    principals: Principals,
+    rights: Rights,
+    resources: Resources,
+    /// The principals and groups that its conditions have as literals.
+    literals: Vec<Principals>,
+    pub(crate) needs: Needs,
+    pub(crate) cedar: ast::Policy,
+}
+
+/// What it takes to evaluate some conditions.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Needs {
+    pub(crate) mentions: Mentions,
+    /// The actions that are literals.
+    pub(crate) actions: Rights,
+    /// Of the deepest tree; 0 without conditions.
+    pub(crate) depth: usize,
+}
+
+impl Needs {
+    pub(crate) fn union(self, other: Self) -> Self {
+        Self {
+            mentions: self.mentions | other.mentions,
+            actions: self.actions.union(other.actions),
+            depth: self.depth.max(other.depth),
+        }
+    }
+}
+
+impl Statement {
+    pub(crate) fn new(Parsed { cedar, depth }: Parsed) -> Self {
+        let mut needs = Needs { depth, ..Needs::default() };
+        let mut literals = Vec::new();
+        let mut open = Vec::from_iter(cedar.non_scope_constraints());
+        while let Some(expression) = open.pop() {
+            if let Some(mentions) = mention(expression) {
+                needs.mentions = needs.mentions | mentions;
+            } else if let ExprKind::Lit(Literal::EntityUID(uid)) = expression.expr_kind() {
+                match parts(uid) {
+                    (Some(Type::Principal(kind)), id) => {
+                        literals.push(Principals::One(kind, id.into()));
+                    }
+                    (Some(Type::Group), id) => literals.push(Principals::Group(None, id.into())),
+                    (Some(Type::Action), id) => {
+                        needs.actions = needs.actions.union(id.parse().into_iter().collect());
+                    }
+                    (Some(Type::Resource(_)) | None, _) => {}
+                }
+            } else {
+                open.extend(operands(expression));
+            }
+        }
+        Self {
+            effect: match cedar.effect() {
+                ast::Effect::Permit => Effect::Permit,
+                ast::Effect::Forbid => Effect::Forbid,
+            },
+            principals: Principals::new(cedar.principal_constraint().as_inner()),
+            rights: head::rights(cedar.action_constraint()),
+            resources: Resources::new(cedar.resource_constraint().as_inner()),
+            literals,
+            needs,
+            cedar,
+        }
+    }
+
+    pub fn effect(&self) -> Effect {
+        self.effect
+    }
+
+    pub fn principals(&self) -> &Principals {
+        &self.principals
+    }
+
+    /// Whether the action head matches.
+    pub fn has(&self, right: Right) -> bool {
+        self.rights.has(right)
+    }
+
+    pub fn rights(&self) -> impl Iterator<Item = Right> + use<> {
+        self.rights.iter()
+    }
+
+    /// Whether the principal head matches.
+    pub fn is_about(&self, caller: &Caller) -> bool {
+        self.principals.include(caller)
+    }
+
+    /// Whether the resource head matches.
+    pub fn is_on(&self, resource: &Resource<'_>) -> bool {
+        self.resources.include(resource)
+    }
+
+    pub fn is_conditional(&self) -> bool {
+        self.needs.depth > 0
+    }
+
+    pub fn mentions(&self) -> Mentions {
+        self.needs.mentions.public()
+    }
+
+    /// Whether its conditions have the caller, or one of his groups, as a literal.
+    pub fn names(&self, caller: &Caller) -> bool {
+        self.literals.iter().any(|literal| literal.include(caller))
+    }
+
+    /// Whether its heads match some right that is asked of a resource of this kind.
+    pub(crate) fn reaches(&self, level: Level) -> bool {
+        self.resources.reach(level) && self.rights().any(|right| right.levels().contains(&level))
+    }
+
+    /// Its conditions; `None` if they err.
+    pub(crate) fn evaluate(&self, evaluator: &Evaluator<'_>) -> Option<bool> {
+        let Some(conditions) = self.cedar.non_scope_constraints() else { return Some(true) };
+        let value = evaluator.interpret(conditions, self.cedar.env()).ok()?;
+        if let ValueKind::Lit(Literal::Bool(holds)) = value.value { Some(holds) } else { None }
+    }
+}
+
+/// What an expression mentions, if it is a variable of the request or an attribute of the context.
+fn mention(expression: &Expr) -> Option<Mentions> {
+    let is = |expression: &Expr, variable| matches!(expression.expr_kind(), ExprKind::Var(own) if *own == variable);
+    if let ExprKind::GetAttr { expr, attr } | ExprKind::HasAttr { expr, attr } =
+        expression.expr_kind()
+    {
+        is(expr, Var::Context).then(|| Mentions::of_attribute(attr))
+    } else if let ExprKind::ExtHasAttr { expr, attrs } = expression.expr_kind() {
+        is(expr, Var::Context).then(|| Mentions::of_attribute(attrs.first()))
+    } else if is(expression, Var::Context) {
+        Some(Mentions::WHOLE_CONTEXT)
+    } else {
+        is(expression, Var::Principal).then_some(Mentions::PRINCIPAL)
+    }
+}
+
+/// Without Cedar's tree, which is printed by recursion.
+impl fmt::Debug for Statement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Statement")
+            .field("effect", &self.effect)
+            .field("principals", &self.principals)
+            .field("resources", &self.resources)
+            .field("mentions", &self.mentions())
+            .finish_non_exhaustive()
+    }
+}

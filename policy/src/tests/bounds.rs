@@ -1,0 +1,128 @@
+//! No text overflows a stack or takes exponential time.
+
+use std::thread;
+use std::time::Instant;
+
+use terms::Level;
+use terms::limits::POLICY_TEXT_MAX;
+
+use super::case::{Case, policy, scope};
+use crate::{Verdicts, check};
+
+/// What stands before and after the middle once for each level, and how a refusal reads.
+const SHAPES: &[(&str, &str, &str, &str)] = &[
+    ("(", "true", ")", "brackets nest"),
+    ("[", "1", "]", "brackets nest"),
+    ("{a:", "1", "}", "brackets nest"),
+    ("ip(", "1", ")", "brackets nest"),
+    ("!!!!(", "context.mfa", ")", "brackets nest"),
+    ("[1].contains(", "1", ")", "brackets nest"),
+    (r#"("\")"=="//"||"#, "true", ")", "brackets nest"),
+    ("(//)\r", "true", ")", "brackets nest"),
+    ("(", "principal", " is User in principal)", "brackets nest"),
+    ("if context.mfa then ", "true", " else true", ""),
+    ("if ", "true", " then 1 else 1", "operators deep"),
+    ("", "0<1", "+1", "operators deep"),
+    ("", "0<1", "*1", "operators deep"),
+    ("", "context", ".a", "operators deep"),
+    ("", "context", r#"["a"]"#, "operators deep"),
+    ("", "context.now", ".toDate()", "operators deep"),
+    ("", "context.mfa", "&&1<2", "operators deep"),
+    ("", "context has a", ".a", ""),
+    ("", "true", "}when{1<2", "operators deep"),
+    // Cedar prints the tree in these errors.
+    ("", "context has 1", "+1", "invalid"),
+    ("", "context is 1", "+1", "is"),
+    ("!", "true", "", "too many"),
+];
+
+fn text((before, middle, after, _): (&str, &str, &str, &str), levels: usize) -> String {
+    let condition = [&before.repeat(levels), middle, &after.repeat(levels)].concat();
+    format!(r#"forbid(principal,action==Action::"encrypt",resource)when{{{condition}}};"#)
+}
+
+fn most_levels(shape: (&str, &str, &str, &str)) -> usize {
+    (POLICY_TEXT_MAX - text(shape, 0).len()) / (shape.0.len() + shape.2.len())
+}
+
+fn on_thread<T: Send>(stack_bytes: usize, work: impl FnOnce() -> T + Send) -> T {
+    thread::scope(|threads| {
+        let builder = thread::Builder::new().name("small stack".into()).stack_size(stack_bytes);
+        builder.spawn_scoped(threads, work).unwrap().join().unwrap()
+    })
+}
+
+#[test]
+fn the_deepest_texts_are_refused_on_a_small_stack() {
+    on_thread(256 << 10, || {
+        for shape in SHAPES.iter().filter(|shape| !shape.3.is_empty()) {
+            let text = text(*shape, most_levels(*shape));
+            let faults = check(&scope(Level::Key), &text).unwrap_err();
+            assert!(faults[0].message.contains(shape.3), "{shape:?}: {faults:?}");
+            assert!(faults[0].message.len() < 1_000);
+            assert!(!policy(Level::Key, 0, &text).is_readable());
+        }
+    });
+}
+
+#[test]
+fn the_deepest_readable_texts_are_decided_alike_on_every_stack() {
+    for shape in SHAPES {
+        let levels: Vec<_> = (1..=most_levels(*shape)).collect();
+        let is_readable =
+            |levels: &usize| policy(Level::Key, 0, &text(*shape, *levels)).is_readable();
+        let text = text(*shape, levels.partition_point(is_readable));
+        let [small, usual, large] = [256 << 10, 2 << 20, 256 << 20].map(|stack_bytes| {
+            on_thread(stack_bytes, || {
+                let mut case = Case::new();
+                case.put(Level::Key, &[&text]);
+                let kept = Verdicts::default().decide(&case.question());
+                (case.told(), format!("{kept:?} {:?}", case.question()))
+            })
+        });
+        assert!(small == large && usual == large, "{shape:?}: {} {}", small.0, large.0);
+        let start = Instant::now();
+        drop(on_thread(256 << 10, || check(&scope(Level::Key), &text)));
+        println!("{shape:?} is checked in {:?}", start.elapsed());
+    }
+}
+
+#[test]
+fn a_long_chain_is_taken_and_evaluated_to_its_end() {
+    let text = text(("", "context.version==1", "||context.version==0", ""), 120);
+    assert_eq!(check(&scope(Level::Key), &text), Ok(()));
+    assert_eq!(
+        on_thread(256 << 10, || Case::new().put(Level::Key, &[&text]).told()),
+        "deny -key/p0"
+    );
+}
+
+#[test]
+fn is_may_stand_side_by_side_but_not_deeply_within_itself() {
+    let within = ("(if ", "true", " then principal else principal) is User in principal", "");
+    assert_eq!(check(&scope(Level::Key), &text(within, 3)), Ok(()));
+    let faults = check(&scope(Level::Key), &text(within, 30)).unwrap_err();
+    assert!(faults[0].message.contains("`is` nests at most 3"), "{faults:?}");
+    let beside = ("(", "true", " || (principal is User) && principal is User)", "");
+    assert_eq!(check(&scope(Level::Key), &text(beside, 10)), Ok(()));
+}
+
+#[test]
+#[ignore = "a measurement, for a release build"]
+fn the_cost_of_a_check() {
+    let all = "permit(principal,action,resource);";
+    let set = |item: &str| {
+        let items = item.repeat((POLICY_TEXT_MAX - 100) / item.len());
+        format!("permit(principal,action,resource)when{{[{items}].isEmpty()}};")
+    };
+    for (name, text) in [
+        ("one_statement", all.to_owned()),
+        ("most_statements", all.repeat(POLICY_TEXT_MAX / all.len())),
+        ("most_operands", set("1,")),
+        ("most_errors", set("context.a,")),
+    ] {
+        let start = Instant::now();
+        assert_eq!(check(&scope(Level::Cluster), &text).is_ok(), name != "most_errors");
+        println!("FIGURE policy_check_{name}_ms = {}", start.elapsed().as_millis());
+    }
+}

@@ -1,0 +1,156 @@
+//! A question that owns its parts, so that tests can change them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use terms::{
+    Algorithm, AuthMethod, KeyId, KeyName, Label, Level, Name, Namespace, Protection, Purpose,
+    Revision, Right, Roles, Scope, Time, TokenRole,
+};
+
+use crate::{
+    Caller, Context, KeyFacts, Kind, Match, NamespaceFacts, Policy, Question, Resource, Rules,
+    Verdict, decide, whole,
+};
+
+pub(super) const TOKEN: &str = "0123456789abcdef0123456789abcdef";
+pub(super) const KEY: &str = "abababababababababababababababab";
+
+/// Alice of `corp/ops` encrypts with the key `pan` (`env=prod`) of `shop` (`tier=gold`).
+pub(super) struct Case {
+    pub(super) caller: Caller,
+    pub(super) held: [Roles; 2],
+    pub(super) is_recovery: bool,
+    pub(super) right: Right,
+    pub(super) level: Level,
+    pub(super) is_absent: bool,
+    pub(super) is_policy_only: bool,
+    pub(super) key_revision: Revision,
+    pub(super) key_labels: BTreeMap<Label, Label>,
+    pub(super) namespace_labels: BTreeMap<Label, Label>,
+    pub(super) rules: [Option<Rules>; 3],
+    pub(super) context: Context<'static>,
+    names: (Namespace, KeyName),
+}
+
+impl Case {
+    pub(super) fn new() -> Self {
+        Self {
+            caller: caller(Kind::User, "corp/alice", &["corp/ops"]),
+            held: Default::default(),
+            is_recovery: false,
+            right: Right::Encrypt,
+            level: Level::Key,
+            is_absent: false,
+            is_policy_only: false,
+            key_revision: Revision(0),
+            key_labels: labels("env", "prod"),
+            namespace_labels: labels("tier", "gold"),
+            rules: [None, Some(Rules::new(Revision(1), vec![], vec![])), None],
+            context: Context {
+                source: Some([10, 1, 2, 3].into()),
+                now: Time(1_800_000_000_750),
+                version: 1,
+                ..Context::default()
+            },
+            names: (Namespace::new("shop").unwrap(), KeyName::new("pan").unwrap()),
+        }
+    }
+
+    /// Replaces the policies of a scope by `p0`, `p1` and so on.
+    pub(super) fn put(&mut self, level: Level, texts: &[&str]) -> &mut Self {
+        let policies = texts.iter().enumerate().map(|(at, text)| policy(level, at, text));
+        self.rules[level as usize] = Some(Rules::new(Revision(1), policies.collect(), vec![]));
+        self
+    }
+
+    pub(super) fn question(&self) -> Question<'_> {
+        let (name, labels) = (&self.names.0, &self.namespace_labels);
+        let namespace = NamespaceFacts { name, is_frozen: false, labels };
+        let key = KeyFacts {
+            id: KeyId::parse(KEY).unwrap(),
+            name: &self.names.1,
+            algorithm: Algorithm::Aes256Gcm,
+            purpose: Purpose::EncryptDecrypt,
+            is_exportable: false,
+            protection: Protection::Software,
+            created_at: Time(1_700_000_000_123),
+            labels: &self.key_labels,
+            is_policy_only: self.is_policy_only,
+            revision: self.key_revision,
+        };
+        let resource = match self.level {
+            Level::Cluster => Resource::Cluster,
+            Level::Namespace => Resource::Namespace(namespace),
+            Level::Key if self.is_absent => Resource::AbsentKey(namespace, key.name),
+            Level::Key => Resource::Key(namespace, key),
+        };
+        Question {
+            caller: &self.caller,
+            held: self.held,
+            is_recovery: self.is_recovery,
+            right: self.right,
+            resource,
+            rules: self.rules.each_ref().map(Option::as_ref),
+            context: self.context,
+        }
+    }
+
+    /// Checked against the whole set.
+    #[track_caller]
+    pub(super) fn verdict(&self) -> Verdict {
+        let verdict = decide(&self.question());
+        assert!(whole::agrees(&self.question(), &verdict), "{verdict:?}");
+        verdict
+    }
+
+    /// As in `deny +p0 -cluster/p1 !key/p0`, where `!` is a forbid that erred.
+    #[track_caller]
+    pub(super) fn told(&self) -> String {
+        let verdict = self.verdict();
+        let name = |sign, one: &Match| {
+            format!(" {}{}", if one.erred { '!' } else { sign }, one.policy.recorded())
+        };
+        let mut text = String::from(if verdict.is_allowed { "allow" } else { "deny" });
+        text.extend(verdict.permits().map(|one| name('+', one)));
+        text.extend(verdict.forbids().map(|one| name('-', one)));
+        text
+    }
+
+    pub(super) fn holds(&self, condition: &str) -> Option<bool> {
+        policy(Level::Cluster, 0, &when("permit", condition)).statements()[0]
+            .holds(&self.question())
+    }
+}
+
+pub(super) fn scope(level: Level) -> Scope {
+    let namespace = Namespace::new("shop").unwrap();
+    match level {
+        Level::Cluster => Scope::Cluster,
+        Level::Namespace => Scope::Namespace(namespace),
+        Level::Key => Scope::Key(namespace, KeyName::new("pan").unwrap()),
+    }
+}
+
+pub(super) fn policy(level: Level, number: usize, text: &str) -> Arc<Policy> {
+    Arc::new(Policy::parse(scope(level), Name::new(format!("p{number}")).unwrap(), text))
+}
+
+/// A statement about everything, with one condition.
+pub(super) fn when(effect: &str, condition: &str) -> String {
+    format!("{effect}(principal, action, resource) when {{ {condition} }};")
+}
+
+pub(super) fn caller(kind: Kind, id: &str, groups: &[&str]) -> Caller {
+    let groups = groups.iter().map(ToString::to_string).collect();
+    let name = if kind == Kind::Token { "ci" } else { "" };
+    Caller::new(kind, id.into(), name.into(), groups, AuthMethod::Jwt, true)
+}
+
+pub(super) fn labels(name: &str, value: &str) -> BTreeMap<Label, Label> {
+    [(Label::name(name).unwrap(), Label::value(value).unwrap())].into()
+}
+
+pub(super) fn only(role: TokenRole) -> Roles {
+    Roles::from_iter([role])
+}

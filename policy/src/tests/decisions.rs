@@ -1,0 +1,227 @@
+//! Golden decisions. A new version of Cedar must not change one.
+
+use std::net::IpAddr;
+
+use terms::Level::{Cluster, Key, Namespace};
+use terms::{Algorithm, Export, Purpose, Revision, Right, Roles, Time, TokenRole};
+
+use super::case::{Case, KEY, TOKEN, caller, only, policy, when};
+use crate::{Kind, Mentions, Principals, Rules};
+
+const PERMIT: &str = "permit(principal, action, resource);";
+const FORBID: &str = "forbid(principal, action, resource);";
+const OVERFLOW: &str = "context.version + 9223372036854775807 > 0";
+
+fn user() -> Case {
+    let mut case = Case::new();
+    case.held[1] = only(TokenRole::User);
+    case
+}
+
+#[test]
+fn roles_of_a_namespace_do_not_reach_the_cluster() {
+    let mut case = Case::new();
+    let groups = vec![("corp/ops".into(), TokenRole::Admin), ("corp/dev".into(), TokenRole::User)];
+    case.rules[1] = Some(Rules::new(Revision(1), vec![], groups));
+    case.held[1] = only(TokenRole::Auditor);
+    assert_eq!(case.told(), "deny");
+    case.right = Right::ListPolicies;
+    assert_eq!(case.verdict().roles, only(TokenRole::Admin) | only(TokenRole::Auditor));
+    assert_eq!(case.told(), "allow");
+    case.put(Namespace, &[PERMIT]).level = Cluster;
+    assert_eq!((case.told().as_str(), case.verdict().roles), ("deny", Roles::default()));
+}
+
+#[test]
+fn a_forbid_wins_and_each_policy_is_named_once() {
+    let mut case = user();
+    case.put(Key, &[&PERMIT.repeat(2)]).put(Namespace, &[&when("forbid", "false"), PERMIT]);
+    assert_eq!(case.told(), "allow +p1 +key/p0");
+    case.put(Cluster, &[&[FORBID, PERMIT, FORBID].concat()]);
+    assert_eq!(case.told(), "deny +cluster/p0 +p1 +key/p0 -cluster/p0");
+}
+
+#[test]
+fn a_forbid_that_errs_forbids_and_a_permit_that_errs_permits_nothing() {
+    let mut case = user();
+    assert_eq!(case.put(Namespace, &[&when("forbid", OVERFLOW)]).told(), "deny !p0");
+    assert_eq!(case.put(Namespace, &[&when("forbid", "1")]).told(), "deny !p0");
+    assert_eq!(case.put(Namespace, &[&when("permit", OVERFLOW)]).told(), "allow");
+    case.held[1] = Roles::default();
+    assert_eq!((case.told().as_str(), case.verdict().erred), ("deny", 1));
+}
+
+#[test]
+fn a_forbid_of_a_group_of_actions_applies() {
+    for text in [
+        r#"forbid(principal, action in Action::"use_keys", resource);"#,
+        &when("forbid", r#"action in [Action::"sign", Action::"use_keys"]"#),
+    ] {
+        let mut case = user();
+        assert_eq!(case.put(Cluster, &[text]).told(), "deny -cluster/p0");
+        case.right = Right::ShowKey;
+        assert_eq!(case.told(), "allow");
+    }
+}
+
+#[test]
+fn only_its_own_policies_permit_the_use_of_a_key_that_is_policy_only() {
+    let mut case = user();
+    case.put(Cluster, &[PERMIT]).put(Namespace, &[PERMIT]).is_policy_only = true;
+    assert_eq!(case.told(), "deny");
+    assert_eq!(case.put(Key, &[PERMIT]).told(), "allow +key/p0");
+    assert_eq!(case.put(Cluster, &[FORBID]).told(), "deny +key/p0 -cluster/p0");
+    case.put(Cluster, &[]).put(Key, &[]).right = Right::DisableKey;
+    assert_eq!(case.told(), "allow +p0");
+}
+
+#[test]
+fn no_scope_locks_out_the_admins_of_a_wider_one() {
+    let (admin, none) = (only(TokenRole::Admin), Roles::default());
+    let mut case = Case::new();
+    case.put(Cluster, &[FORBID]).put(Namespace, &[FORBID]).put(Key, &[FORBID, "?"]);
+    for (held, is_recovery, right, expected) in [
+        ([none, admin], false, Right::WhoCan, "deny -cluster/p0 -p0"),
+        ([admin, none], false, Right::WhoCan, "deny -cluster/p0"),
+        ([admin, none], true, Right::WhoCan, "allow"),
+        ([none, none], true, Right::WhoCan, "deny"),
+        ([admin, admin], true, Right::Encrypt, "deny -cluster/p0 -p0 -key/p0 !key/p1"),
+    ] {
+        (case.held, case.is_recovery, case.right) = (held, is_recovery, right);
+        assert_eq!(case.told(), expected);
+    }
+    case.rules[0] =
+        Some(Rules::new(Revision(1), vec![], vec![("corp/ops".into(), TokenRole::Admin)]));
+    (case.held, case.is_recovery, case.right) = ([none; 2], false, Right::DeletePolicy);
+    assert_eq!(case.told(), "allow");
+}
+
+#[test]
+fn an_unreadable_policy_leaves_only_revoking_and_mending() {
+    let mending = [Right::PutPolicy, Right::DeletePolicy, Right::ListPolicies, Right::ShowPolicy];
+    for text in ["", "permit(", "permit(principal == ?principal, action, resource);"] {
+        let mut case = Case::new();
+        case.put(Namespace, &[PERMIT, text]);
+        for right in Right::ALL {
+            case.right = *right;
+            let goes_on = right.revokes() || mending.contains(right);
+            assert_eq!(case.told(), if goes_on { "allow +p0" } else { "deny +p0 !p1" }, "{right}");
+        }
+    }
+}
+
+#[test]
+fn conditions_see_the_caller_the_resource_and_the_context() {
+    let mut case = Case::new();
+    case.caller = caller(Kind::Service, "mesh/spiffe://td/a", &["mesh/b", "mesh/a"]);
+    for condition in [
+        r#"principal.issuer == "mesh" && principal.subject == "spiffe://td/a""#,
+        r#"principal in Group::"mesh/a" && !(principal in Group::"corp/a")"#,
+        &format!(r#"resource == Key::"{KEY}" && resource.name == "pan" && !resource.exportable"#),
+        r#"resource.algorithm == "aes-256-gcm" && resource.purpose == "encrypt_decrypt""#,
+        r#"resource.protection == "software" && resource.getTag("env") == "prod""#,
+        r#"resource.created_at == datetime("2023-11-14T22:13:20.123Z")"#,
+        r#"resource in Namespace::"shop" && resource in Cluster::"cluster""#,
+        r#"context.now == datetime("2027-01-15T08:00:00Z") && context.source == ip("10.1.2.3")"#,
+        r#"context.method == "jwt" && context.mfa && !context.forwarded && !context.break_glass"#,
+        r#"context.version == 1 && !context.sealed && !(context has roles) && context.aad == """#,
+        r#"context.aad_sha256 like "e3b0c44298fc1c14*7852b855""#,
+        r#"Action::"sign" in Action::"use_keys""#,
+    ] {
+        assert_eq!(case.holds(condition), Some(true), "{condition}");
+    }
+    case.is_absent = true;
+    let absent = r#"resource.name == "pan" && resource.algorithm == "" && !resource.hasTag("env")"#;
+    assert_eq!(case.holds(absent), Some(true));
+
+    (case.level, case.right, case.caller) =
+        (Namespace, Right::CreateKey, caller(Kind::Token, TOKEN, &[]));
+    case.context.making = Some((Algorithm::Ed25519, Purpose::SignVerify, Export::Sealed));
+    let making = r#"[context.algorithm, context.purpose] == ["ed25519", "sign_verify"]
+        && context.export == "sealed" && resource.getTag("tier") == "gold" && principal.name == "ci""#;
+    assert_eq!((case.holds(making), case.holds("context.version == 1")), (Some(true), None));
+
+    (case.right, case.context.giving) = (Right::CreateToken, only(TokenRole::Admin));
+    case.context.now = Time(u64::MAX);
+    let giving = r#"context.roles == ["admin"] && context.now > datetime("9999-01-01")"#;
+    assert_eq!(case.holds(giving), Some(true));
+}
+
+#[test]
+fn every_form_of_an_address_is_read() {
+    let mut case = Case::new();
+    for (source, seen) in [
+        ("", "0.0.0.0"),
+        ("::ffff:10.1.2.3", "10.1.2.3"),
+        ("::10.1.2.3", "::a01:203"),
+        ("ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff", "ffff:ffff:ffff:ffff:ffff:ffff:ffff:ffff"),
+    ] {
+        case.context.source = source.parse::<IpAddr>().ok();
+        assert_eq!(case.holds(&format!(r#"context.source == ip("{seen}")"#)), Some(true));
+    }
+}
+
+#[test]
+fn an_aad_is_a_text_and_pairs_only_within_the_bounds() {
+    let object = |members: usize| {
+        let members: Vec<_> = (0..members).map(|name| format!(r#""{name}":"v""#)).collect();
+        format!("{{{}}}", members.join(","))
+    };
+    let long = |bytes: usize| format!(r#"{{"k":"{}"}}"#, "v".repeat(bytes - 2));
+    let (some, none) = ("!context.aad_pairs.isEmpty()", "context.aad_pairs.isEmpty()");
+    let mut case = Case::new();
+    for (aad, condition) in [
+        (r#" {"a":"b", "\u0063":""} "#.into(), r#"context.aad_pairs == ["a=b", "c="]"#),
+        (r#"{"a":"b","\u0061":"c"}"#.into(), none),
+        (r#"{"a":"b","c":1}"#.into(), none),
+        (r#"{"a":"b"}{}"#.into(), none),
+        (r#"["a","b"]"#.into(), none),
+        (object(8), some),
+        (object(9), none),
+        (long(384), some),
+        (long(385), none),
+        ("a".repeat(1_024), "context has aad"),
+        ("a".repeat(1_025), "!(context has aad)"),
+    ] {
+        case.context.aad = String::leak(aad).as_bytes();
+        assert_eq!(case.holds(condition), Some(true), "{}", case.context.aad.escape_ascii());
+    }
+    case.context.aad = b"\xff";
+    assert_eq!(case.holds("context has aad"), Some(false));
+}
+
+#[test]
+fn a_statement_tells_its_principals_and_what_it_mentions() {
+    for (head, expected) in [
+        ("", Principals::Any),
+        ("is Token", Principals::All(Kind::Token)),
+        (r#"in User::"a/b""#, Principals::One(Kind::User, "a/b".into())),
+        (r#"is User in Group::"a/b""#, Principals::Group(Some(Kind::User), "a/b".into())),
+        (r#"is Service in User::"a/b""#, Principals::Nobody),
+        (r#"== Other::User::"a/b""#, Principals::Nobody),
+    ] {
+        let policy = policy(Cluster, 0, &format!("permit(principal {head}, action, resource);"));
+        assert_eq!(*policy.statements()[0].principals(), expected);
+    }
+    let alice = Case::new().caller;
+    for (condition, mentions, names, is_named) in [
+        ("resource.exportable && context.break_glass", Mentions::default(), "", false),
+        (
+            r#"context["aad_sha256"] == context.now"#,
+            Mentions::AAD | Mentions::NOW,
+            "now aad",
+            false,
+        ),
+        ("context has source.a.b", Mentions::SOURCE, "source", false),
+        (r#"principal in [Group::"corp/ops"]"#, Mentions::PRINCIPAL, "", true),
+        (r#"principal != User::"corp/alice""#, Mentions::PRINCIPAL, "", true),
+        (r#"principal == Service::"corp/alice""#, Mentions::PRINCIPAL, "", false),
+    ] {
+        let policy = policy(Cluster, 0, &when("permit", condition));
+        let statement = &policy.statements()[0];
+        assert_eq!((statement.mentions(), statement.names(&alice)), (mentions, is_named));
+        assert_eq!(mentions.names().collect::<Vec<_>>().join(" "), names);
+    }
+    let bare = policy(Cluster, 0, &when("permit", "{all: context}.all.mfa"));
+    assert_eq!(bare.statements()[0].mentions().names().count(), 12);
+}

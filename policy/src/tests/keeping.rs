@@ -1,0 +1,115 @@
+//! What is kept, for how long, and how a wrong verdict is found.
+
+use std::hint::black_box;
+use std::time::Instant;
+
+use terms::{Level, Revision, Span, TokenRole};
+
+use super::case::{Case, labels, only, when};
+use crate::Verdicts;
+
+const ON_LABEL: &str = r#"resource.hasTag("env") && resource.getTag("env") == "prod""#;
+
+#[test]
+fn only_what_the_slice_mentions_makes_a_miss() {
+    let (mut case, verdicts) = (Case::new(), Verdicts::default());
+    let other = r#"forbid(principal, action == Action::"sign", resource) when { context.sealed };"#;
+    case.put(
+        Level::Namespace,
+        &[&when("permit", r#"context.now > datetime("2020-01-01")"#), other],
+    );
+    let evaluated = |case: &Case| verdicts.decide(&case.question()).evaluated;
+    assert_eq!([evaluated(&case), evaluated(&case)], [1, 0]);
+    (case.context.source, case.context.is_sealed, case.context.aad) = (None, true, b"a");
+    (case.held[0], case.context.now) = (only(TokenRole::User), case.context.now.plus(Span(249)));
+    assert_eq!(evaluated(&case), 0);
+    case.context.now = case.context.now.plus(Span(1));
+    assert_eq!([evaluated(&case), evaluated(&case)], [1, 0]);
+    case.is_absent = true;
+    assert_eq!([evaluated(&case), evaluated(&case)], [1, 1]);
+}
+
+#[test]
+fn only_the_statements_on_the_aad_are_evaluated_again() {
+    let (mut case, verdicts) = (Case::new(), Verdicts::default());
+    case.put(Level::Key, &[&when("permit", ON_LABEL), &when("forbid", r#"context.aad == "b""#)]);
+    for (aad, expected) in [(b"a", (true, 2)), (b"b", (false, 1)), (b"a", (true, 1))] {
+        case.context.aad = aad;
+        let verdict = verdicts.decide(&case.question());
+        assert_eq!((verdict.is_allowed, verdict.evaluated), expected);
+    }
+}
+
+#[test]
+fn a_replaced_policy_is_neither_applied_nor_held_in_memory() {
+    let (mut case, verdicts) = (Case::new(), Verdicts::default());
+    case.put(Level::Key, &[&when("permit", ON_LABEL)]);
+    assert!(verdicts.decide(&case.question()).is_allowed);
+    let former = std::sync::Arc::downgrade(&case.rules[2].as_ref().unwrap().policies()[0]);
+    // Even at the same revision.
+    case.put(Level::Key, &[&when("forbid", ON_LABEL)]);
+    assert!(!verdicts.decide(&case.question()).is_allowed);
+    assert_eq!(former.strong_count(), 0);
+}
+
+#[test]
+fn the_labels_of_a_namespace_without_rules_are_read_each_time() {
+    let (mut case, verdicts) = (Case::new(), Verdicts::default());
+    case.put(Level::Cluster, &[&when("permit", r#"resource.getTag("tier") == "gold""#)]);
+    (case.level, case.rules[1]) = (Level::Namespace, None);
+    assert!(verdicts.decide(&case.question()).is_allowed);
+    case.namespace_labels = labels("tier", "lead");
+    assert!(!verdicts.decide(&case.question()).is_allowed);
+}
+
+#[test]
+fn a_stale_verdict_is_found_by_the_shadow_and_ends_all_keeping() {
+    let (mut case, verdicts) = (Case::new(), Verdicts::default());
+    case.put(Level::Namespace, &[&when("permit", ON_LABEL)]);
+    let allowed = |case: &Case, times| {
+        (0..times).filter(|_| verdicts.decide(&case.question()).is_allowed).count()
+    };
+    // One miss, and hits up to the first shadow, which agrees.
+    assert_eq!(allowed(&case, 1_025), 1_025);
+    // The mistake: the revision stays. No shadow is due for 10 s.
+    case.key_labels = labels("env", "test");
+    case.context.now = case.context.now.plus(Span(9_999));
+    assert_eq!(allowed(&case, 1_024), 1_024);
+    case.context.now = case.context.now.plus(Span(1));
+    assert_eq!(allowed(&case, 1_023), 1_023);
+    let found = verdicts.decide(&case.question());
+    assert!(found.is_mismatch && !found.is_allowed);
+
+    (case.key_labels, case.key_revision) = (labels("env", "prod"), Revision(9));
+    for _ in 0..2 {
+        let verdict = verdicts.decide(&case.question());
+        assert_eq!((verdict.is_allowed, verdict.is_mismatch, verdict.evaluated), (true, false, 1));
+    }
+}
+
+#[test]
+#[ignore = "a measurement, for a release build"]
+fn the_cost_of_a_decision() {
+    let on_source =
+        |net| format!(r#"context.source.isInRange(ip("10.{net}.0.0/16")) && {ON_LABEL}"#);
+    let mut texts: Vec<_> = (0..100).map(|net| when("permit", &on_source(net))).collect();
+    texts.push(when("forbid", r#"!context.aad_pairs.contains("tenant=a")"#));
+    let texts: Vec<_> = texts.iter().map(String::as_str).collect();
+    for (name, policies, is_kept, times) in [
+        ("roles", 0, true, 200_000),
+        ("hit", 100, true, 200_000),
+        ("aad", 101, true, 20_000),
+        ("miss", 100, false, 200),
+    ] {
+        let (mut case, verdicts) = (Case::new(), Verdicts::default());
+        case.put(Level::Namespace, &texts[..policies]).held[1] = only(TokenRole::User);
+        case.context.aad = br#"{"tenant":"a"}"#;
+        let (question, start) = (case.question(), Instant::now());
+        for _ in 0..times {
+            let question = black_box(&question);
+            let verdict = if is_kept { verdicts.decide(question) } else { crate::decide(question) };
+            assert!(verdict.is_allowed);
+        }
+        println!("FIGURE policy_{name}_ns = {}", start.elapsed().as_nanos() / times);
+    }
+}

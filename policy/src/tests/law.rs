@@ -1,0 +1,320 @@
+//! Slices and kept verdicts against Cedar's authorizer, while everything changes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use terms::{
+    Algorithm, AuthMethod, Export, KeyId, KeyName, Label, Level, Namespace, Protection, Purpose,
+    Revision, Right, Roles, Time, TokenRole,
+};
+
+use super::case::{labels, only, policy};
+use crate::{
+    Caller, Context, KeyFacts, Kind, NamespaceFacts, Policy, Question, Resource, Rules, Verdicts,
+    decide, whole,
+};
+
+/// Decisions before all is made anew.
+const ROUND: u64 = 100;
+
+const GROUPS: &[&str] = &["i/a", "i/b", "j/a"];
+const RIGHTS: &[Right] = &[
+    Right::Encrypt,
+    Right::Encrypt,
+    Right::Decrypt,
+    Right::ExportKey,
+    Right::DrawRandom,
+    Right::CreateKey,
+    Right::DisableKey,
+    Right::RevokeGrant,
+    Right::PutPolicy,
+    Right::WhoCan,
+    Right::ShowCluster,
+];
+const PRINCIPALS: &[&str] = &[
+    r#"== User::"i/a""#,
+    r#"in Service::"i/a""#,
+    r#"in Group::"i/a""#,
+    r#"in Group::"j/a""#,
+    r#"== Group::"i/a""#,
+    "is User",
+    "is Token",
+    r#"is User in Group::"i/b""#,
+    r#"is User in User::"i/b""#,
+    r#"is Token in User::"i/a""#,
+    r#"== X::User::"i/a""#,
+];
+const ACTIONS: &[&str] = &[
+    r#"== Action::"encrypt""#,
+    r#"in Action::"decrypt""#,
+    r#"in Action::"use_keys""#,
+    r#"== Action::"use_keys""#,
+    r#"in [Action::"manage_keys", Action::"revoke_access", Action::"encrypt"]"#,
+    r#"in [Action::"manage_access", Action::"read_access", Action::"export_keys"]"#,
+    r#"in X::Action::"use_keys""#,
+    "in []",
+];
+const RESOURCES: &[&str] = &[
+    r#"in Cluster::"cluster""#,
+    r#"== Cluster::"cluster""#,
+    r#"in Cluster::"other""#,
+    r#"in Namespace::"n0""#,
+    r#"== Namespace::"n1""#,
+    "is Key",
+    "is Namespace",
+    r#"is Key in Namespace::"n1""#,
+    r#"is Cluster in Namespace::"n0""#,
+    r#"== Key::"a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0a0""#,
+    r#"in Key::"a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1a1""#,
+    r#"== Key::"A0A0A0A0A0A0A0A0A0A0A0A0A0A0A0A0""#,
+    r#"== Key::"""#,
+    r#"in Group::"i/a""#,
+];
+const CONDITIONS: &[&str] = &[
+    "context.mfa",
+    r#"context.method == "jwt""#,
+    "context.forwarded",
+    "!context.break_glass",
+    r#"context.source.isInRange(ip("10.0.0.0/8"))"#,
+    r#"context.now > datetime("1970-01-01T00:00:01Z")"#,
+    "context has aad",
+    r#"context has aad && context.aad like "a*""#,
+    r#"context has aad_pairs && context.aad_pairs.contains("k=v")"#,
+    r#"context has aad_sha256 && context.aad_sha256 like "e3*""#,
+    "context has version && context.version + 9223372036854775806 > 0",
+    "context has sealed && context.sealed",
+    r#"context has algorithm && context.algorithm == "ed25519""#,
+    r#"context has purpose && context.purpose == "mac""#,
+    r#"context has export && context.export == "none""#,
+    r#"context has roles && context.roles.contains("user")"#,
+    "{all: context}.all.forwarded",
+    r#"resource.hasTag("env") && resource.getTag("env") == "prod""#,
+    r#"resource.hasTag("env") && resource.getTag("env") == "test""#,
+    "resource has frozen && resource.frozen",
+    "resource has exportable && resource.exportable",
+    r#"resource.name like "*0""#,
+    r#"Namespace::"n0".hasTag("env")"#,
+    r#"principal in Group::"i/b""#,
+    r#"principal has name && principal.name == "a""#,
+    r#"action in Action::"use_keys""#,
+    r#"Action::"sign" in Action::"use_keys""#,
+];
+
+#[test]
+fn slices_and_kept_verdicts_agree_with_the_whole_set() {
+    let number = |name, or| std::env::var(name).map_or(or, |text| text.parse().expect(name));
+    let (rounds, first) =
+        (number("POLICY_DECISIONS", 3_000_u64).div_ceil(ROUND), number("POLICY_SEED", 0));
+    let (mut allowed, mut hits, mut erred, mut permitted, mut forbidden) = (0, 0, 0, 0, 0);
+    for seed in first..first + rounds {
+        let mut dice = Dice(seed);
+        let (mut state, verdicts) = (State::new(&mut dice), Verdicts::default());
+        let mut choices = [0; 17].map(|_| dice.below(1 << 16));
+        for _ in 0..ROUND {
+            // Questions that differ in one thing show whether that thing is in the key.
+            choices[dice.below(choices.len())] = dice.below(1 << 16);
+            if dice.below(6) == 0 {
+                state.change(&mut dice, choices[0] % 2, choices[0] % 4);
+            }
+            let caller = caller(&choices);
+            let question = state.question(&caller, &choices);
+            let (sliced, kept) = (decide(&question), verdicts.decide(&question));
+            for verdict in [&sliced, &kept] {
+                assert!(
+                    whole::agrees(&question, verdict),
+                    "POLICY_SEED={seed}: {verdict:?} for {question:#?}"
+                );
+            }
+            assert_eq!((kept.erred, kept.mentions), (sliced.erred, sliced.mentions), "{seed}");
+            allowed += u64::from(kept.is_allowed);
+            hits += u64::from(kept.evaluated < sliced.evaluated);
+            erred += u64::from(kept.erred > 0);
+            permitted += u64::from(kept.permits().next().is_some());
+            forbidden += u64::from(kept.forbids().next().is_some());
+        }
+    }
+    let decisions = rounds * ROUND;
+    println!("FIGURE policy_decisions = {decisions}");
+    for (name, count, one_in) in [
+        ("allowed", allowed, 4),
+        ("denied", decisions - allowed, 4),
+        ("hits", hits, 4),
+        ("permitted", permitted, 4),
+        ("forbidden", forbidden, 8),
+        ("erred", erred, 50),
+    ] {
+        println!("FIGURE policy_{name} = {count}");
+        assert!(count * one_in >= decisions, "too few are {name} for the law to mean much");
+    }
+}
+
+fn caller(choices: &[usize; 17]) -> Caller {
+    let groups = GROUPS.iter().enumerate().filter(|(bit, _)| choices[3] >> bit & 1 == 1);
+    Caller::new(
+        [Kind::User, Kind::Service, Kind::Token][choices[4] % 3],
+        ["i/a", "i/b"][choices[4] / 3 % 2].into(),
+        ["a", "b"][choices[5] % 2].into(),
+        groups.map(|(_, group)| (*group).into()).collect(),
+        [AuthMethod::Jwt, AuthMethod::Token][choices[5] / 2 % 2],
+        choices[5] & 4 == 0,
+    )
+}
+
+/// The cluster, two namespaces and four keys; the key `n` is in the namespace `n % 2`.
+struct State {
+    scopes: [Scope; 7],
+    namespaces: [Namespace; 2],
+    keys: [KeyName; 2],
+    revision: u64,
+}
+
+struct Scope {
+    level: Level,
+    rules: Rules,
+    labels: BTreeMap<Label, Label>,
+    /// Frozen, or exportable.
+    flag: bool,
+    is_policy_only: bool,
+    revision: Revision,
+}
+
+impl State {
+    fn new(dice: &mut Dice) -> Self {
+        use Level::{Cluster, Key};
+        let levels = [Cluster, Level::Namespace, Level::Namespace, Key, Key, Key, Key];
+        let scopes = levels.map(|level| {
+            let policies = (0..dice.below(6)).map(|_| dice.policy(level)).collect();
+            let (rules, labels) = (Rules::new(Revision(0), policies, dice.groups()), dice.labels());
+            Scope {
+                level,
+                rules,
+                labels,
+                flag: false,
+                is_policy_only: false,
+                revision: Revision(0),
+            }
+        });
+        let namespaces = ["n0", "n1"].map(|name| Namespace::new(name).unwrap());
+        let keys = ["k0", "k1"].map(|name| KeyName::new(name).unwrap());
+        Self { scopes, namespaces, keys, revision: 0 }
+    }
+
+    /// Changes one of the three scopes of a key.
+    fn change(&mut self, dice: &mut Dice, namespace: usize, key: usize) {
+        self.revision += 1;
+        let scope = &mut self.scopes[dice.pick(&[0, 1 + namespace, 3 + key, 3 + key])];
+        let mut policies = scope.rules.policies().to_vec();
+        scope.revision = Revision(self.revision);
+        match dice.below(5) {
+            0 => policies.insert(dice.below(policies.len() + 1), dice.policy(scope.level)),
+            1 if !policies.is_empty() => drop(policies.remove(dice.below(policies.len()))),
+            _ => {
+                scope.labels = dice.labels();
+                (scope.flag, scope.is_policy_only) = (dice.below(4) == 0, dice.below(4) == 0);
+                if scope.level == Level::Key {
+                    return;
+                }
+            }
+        }
+        scope.rules = Rules::new(scope.revision, policies, dice.groups());
+    }
+
+    fn question<'a>(&'a self, caller: &'a Caller, choices: &[usize; 17]) -> Question<'a> {
+        let (at, right) = (choices[0] % 4, RIGHTS[choices[1] % RIGHTS.len()]);
+        let [cluster, space, own] = [0, 1 + at % 2, 3 + at].map(|at| &self.scopes[at]);
+        let name = &self.namespaces[at % 2];
+        let namespace = NamespaceFacts { name, is_frozen: space.flag, labels: &space.labels };
+        let key = KeyFacts {
+            id: KeyId([0xa0 + u8::try_from(at).unwrap(); 16]),
+            name: &self.keys[at / 2],
+            algorithm: Algorithm::Aes256Gcm,
+            purpose: Purpose::EncryptDecrypt,
+            is_exportable: own.flag,
+            protection: Protection::Software,
+            created_at: Time(0),
+            labels: &own.labels,
+            is_policy_only: own.is_policy_only,
+            revision: own.revision,
+        };
+        let resource = match right.levels()[choices[2] % right.levels().len()] {
+            Level::Cluster => Resource::Cluster,
+            Level::Namespace => Resource::Namespace(namespace),
+            Level::Key if choices[2] % 10 == 9 => Resource::AbsentKey(namespace, key.name),
+            Level::Key => Resource::Key(namespace, key),
+        };
+        let role = |choice: usize| TokenRole::ALL.get(choice % 12).copied().into_iter().collect();
+        let source =
+            ["", "10.0.0.1", "::ffff:10.0.0.2", "192.0.2.1", "2001:db8::1"][choices[8] % 5];
+        let aads: [&[u8]; 4] = [b"", b"a", b"\xff", br#"{"k":"v"}"#];
+        let making = (
+            [Algorithm::Ed25519, Algorithm::HmacSha256][choices[14] % 2],
+            [Purpose::SignVerify, Purpose::Mac][choices[14] / 2 % 2],
+            [Export::None, Export::Sealed][choices[15] % 2],
+        );
+        Question {
+            caller,
+            held: [role(choices[6]), role(choices[6] / 12)],
+            is_recovery: choices[7] % 8 == 7,
+            right,
+            resource,
+            rules: [cluster, space, own].map(|scope| Some(&scope.rules)),
+            context: Context {
+                source: source.parse().ok(),
+                now: Time(choices[9] as u64 % 4_000),
+                is_forwarded: choices[10] % 2 == 1,
+                aad: aads[choices[11] % 4],
+                version: [1, 1, 2][choices[12] % 3],
+                is_sealed: choices[13] % 2 == 1,
+                making: (!choices[15].is_multiple_of(5)).then_some(making),
+                giving: [Roles::default(), only(TokenRole::User)][choices[16] % 2],
+            },
+        }
+    }
+}
+
+/// `SplitMix64`.
+struct Dice(u64);
+
+impl Dice {
+    fn below(&mut self, bound: usize) -> usize {
+        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
+        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+        usize::try_from((mixed ^ (mixed >> 31)) % bound as u64).unwrap()
+    }
+
+    fn pick<T: Copy>(&mut self, all: &[T]) -> T {
+        all[self.below(all.len())]
+    }
+
+    fn policy(&mut self, level: Level) -> Arc<Policy> {
+        if self.below(100) == 0 {
+            return policy(level, 0, "unreadable");
+        }
+        let text: String = (0..=self.below(3)).map(|_| self.statement()).collect();
+        let policy = policy(level, self.below(1_000), &text);
+        assert!(policy.is_readable(), "{text}");
+        policy
+    }
+
+    fn statement(&mut self) -> String {
+        let effect = self.pick(&["permit", "permit", "permit", "forbid"]);
+        let [principal, action, resource] = [PRINCIPALS, ACTIONS, RESOURCES]
+            .map(|heads| if self.below(5) < 3 { "" } else { self.pick(heads) });
+        let mut text =
+            format!("{effect}(principal {principal}, action {action}, resource {resource})");
+        for _ in 0..self.pick(&[0, 1, 1, 1, 2, 2]) {
+            text.extend([self.pick(&["when {", "when {", "unless {"]), self.pick(CONDITIONS), "}"]);
+        }
+        text + ";"
+    }
+
+    fn groups(&mut self) -> Vec<(String, TokenRole)> {
+        (0..self.below(3)).map(|_| (self.pick(GROUPS).into(), self.pick(TokenRole::ALL))).collect()
+    }
+
+    fn labels(&mut self) -> BTreeMap<Label, Label> {
+        let (name, value) = self.pick(&[("env", "prod"), ("env", "test"), ("tier", "gold")]);
+        labels(name, value)
+    }
+}

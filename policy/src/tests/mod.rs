@@ -1,0 +1,9 @@
+//! Tests through the interface of the crate.
+
+mod bounds;
+mod case;
+mod checks;
+mod decisions;
+mod keeping;
+mod law;
+mod tables;

@@ -1,0 +1,74 @@
+//! The schema and the templates say what the tables of `terms` say.
+
+use std::collections::BTreeSet;
+
+use cedar_policy_core::ast::{EntityUID, RequestSchema};
+use cedar_policy_core::entities::Dereference;
+use cedar_policy_core::extensions::Extensions;
+use cedar_policy_core::validator::ValidatorActionId;
+use terms::{Level, Right, RightGroup, TokenRole};
+
+use super::case::{Case, only};
+use crate::check::VALIDATOR;
+use crate::entities::{Type, parts};
+use crate::statement::Needs;
+use crate::{Caller, Mentions, Policy, Question, Rules, Verdict, Verdicts};
+
+fn ids<'a>(uids: impl Iterator<Item = &'a EntityUID>) -> BTreeSet<&'a str> {
+    uids.map(|uid| parts(uid).1).collect()
+}
+
+#[test]
+fn the_schema_has_exactly_the_rights_with_their_groups_and_levels() {
+    let schema = VALIDATOR.schema();
+    let rights = Right::ALL.iter().map(|right| right.as_str());
+    let words = rights.chain(RightGroup::ALL.iter().map(|group| group.as_str()));
+    assert_eq!(ids(schema.action_ids().map(ValidatorActionId::name)), words.collect());
+
+    let actions = schema.action_entities().unwrap();
+    for right in Right::ALL {
+        let uid = Type::Action.uid(right.as_str());
+        let Dereference::Data(action) = actions.entity(&uid) else { panic!("{right}") };
+        let groups = right.groups().iter().map(|group| group.as_str());
+        assert_eq!(ids(action.ancestors()), groups.collect(), "{right}");
+
+        let action = schema.get_action_id(&uid).unwrap();
+        let resources: Vec<_> = action.resources().map(Type::of).collect();
+        let is_there = |level: &Level| resources.contains(&Some(Type::Resource(*level)));
+        assert!(right.levels().iter().all(is_there), "{right}");
+        assert_eq!((resources.len(), action.principals().count()), (right.levels().len(), 3));
+    }
+}
+
+#[test]
+fn the_request_of_every_right_fits_the_schema() {
+    let mut case = Case::new();
+    for right in Right::ALL {
+        for level in right.levels() {
+            (case.right, case.level) = (*right, *level);
+            let question = case.question();
+            let world = question.world(Needs::default());
+            let request = question.request(&world, Mentions::WHOLE_CONTEXT);
+            let fits = VALIDATOR.schema().validate_request(&request, Extensions::all_available());
+            assert!(fits.is_ok(), "{right}: {fits:?}");
+        }
+    }
+}
+
+#[test]
+fn the_templates_give_what_the_roles_have() {
+    let mut case = Case::new();
+    for role in TokenRole::ALL {
+        for right in Right::ALL {
+            (case.held[0], case.right, case.level) = (only(*role), *right, right.levels()[0]);
+            // `verdict` has Cedar evaluate the linked template.
+            assert_eq!(case.verdict().is_allowed, role.has(*right), "{role} {right}");
+        }
+    }
+}
+
+#[test]
+fn all_of_it_can_be_shared_between_threads() {
+    fn shared<T: Send + Sync>() {}
+    shared::<(Policy, Rules, Caller, Question<'_>, Verdict, Verdicts)>();
+}

@@ -1,0 +1,200 @@
+//! Decisions that are kept.
+//!
+//! Nothing is ever invalidated: a key holds every input of what is kept under it, or a revision that
+//! moves with that input. Roles are not kept. Neither are the results of statements that mention the aad,
+//! which differs from request to request: those alone are evaluated each time.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+
+use terms::Time;
+
+use crate::context::Context;
+use crate::entities::World;
+use crate::generations::Generations;
+use crate::mentions::Mentions;
+use crate::question::Question;
+use crate::resource::{LEVELS, Resource};
+use crate::slice::{self, Slice, settled};
+use crate::statement::{Needs, Statement};
+use crate::verdict::{Found, Outcome, Verdict};
+use crate::whole;
+
+/// One hit of so many is decided again on the whole set, but at most one in the interval.
+const SHADOW_HITS: u64 = 1_024;
+const SHADOW_INTERVAL_MS: u64 = 10_000;
+/// Enough for the longest names.
+const KEY_BYTES: usize = 384;
+
+/// Takes about 20 MiB at most. The three maps are apart so that a flood of sources or times, which makes
+/// outcomes only, does not push out the others.
+#[derive(Debug, Default)]
+pub struct Verdicts {
+    /// By caller, right, resource and rules.
+    plans: Generations<Plan, { 3 << 20 }>,
+    /// By the same.
+    worlds: Generations<World, { 3 << 20 }>,
+    /// By the same, and by the attributes of the context that the plan projects.
+    outcomes: Generations<Outcome, { 4 << 20 }>,
+    hits: AtomicU64,
+    /// The time of the last shadow evaluation plus 1, or 0.
+    shadowed_at: AtomicU64,
+    is_off: AtomicBool,
+}
+
+/// What is known of a slice without the context.
+#[derive(Debug)]
+struct Plan {
+    /// Of the whole slice.
+    needs: Needs,
+    /// What the statements whose results are kept mention.
+    projected: Mentions,
+    /// The statements that mention the aad.
+    fresh: Slice,
+}
+
+impl Verdicts {
+    /// Without a policy in the three scopes it takes no lock and allocates nothing.
+    pub fn decide(&self, question: &Question<'_>) -> Verdict {
+        if !question.has_policies() {
+            return Verdict::by_roles(question);
+        }
+        let mut key = Key { bytes: [0; KEY_BYTES], length: 0 };
+        if self.is_off.load(Relaxed) || key.identify(question).is_none() {
+            return slice::decide(question);
+        }
+        let (plan_length, is_fresh) =
+            (key.length, |one: &Statement| one.mentions().contains(Mentions::AAD));
+        let plan = self.plans.get(key.as_bytes()).unwrap_or_else(|| {
+            let kept = Slice::new(question, |one| !is_fresh(one)).needs;
+            let fresh = Slice::new(question, is_fresh);
+            let bytes = fresh.heap_bytes();
+            let plan = Plan { needs: kept.union(fresh.needs), projected: kept.mentions, fresh };
+            self.plans.insert(key.as_bytes(), plan, bytes)
+        });
+        if key.project(&question.context, plan.projected).is_none() {
+            return slice::decide(question);
+        }
+        let world = || self.world(&key.bytes[..plan_length], question, plan.needs);
+
+        let mut evaluated = plan.fresh.len();
+        let kept = self.outcomes.get(key.as_bytes());
+        let is_hit = kept.is_some();
+        let mut outcome = kept.unwrap_or_else(|| {
+            let slice = Slice::new(question, |one| !is_fresh(one));
+            evaluated += slice.len();
+            let mut outcome = slice.evaluate(question, &settled(question), world);
+            outcome.found.shrink_to_fit();
+            let bytes = outcome.found.len() * size_of::<Found>();
+            self.outcomes.insert(key.as_bytes(), outcome, bytes)
+        });
+        if plan.fresh.len() > 0 {
+            outcome = Arc::new(plan.fresh.evaluate(question, &outcome, world));
+        }
+
+        let mut verdict = Verdict::new(question, Some(outcome), plan.needs.mentions, evaluated);
+        if is_hit && self.is_shadowed(question.context.now) && !whole::agrees(question, &verdict) {
+            self.is_off.store(true, Relaxed);
+            verdict.is_allowed = false;
+            verdict.is_mismatch = true;
+        }
+        verdict
+    }
+
+    fn world(&self, key: &[u8], question: &Question<'_>, needs: Needs) -> Arc<World> {
+        self.worlds.get(key).unwrap_or_else(|| {
+            let world = question.world(needs);
+            let bytes = world.bytes;
+            self.worlds.insert(key, world, bytes)
+        })
+    }
+
+    /// Counts a hit. A clock that was set back does not suspend the checks.
+    fn is_shadowed(&self, now: Time) -> bool {
+        let now = now.0.saturating_add(1);
+        let claim =
+            |last: u64| (last == 0 || last.abs_diff(now) >= SHADOW_INTERVAL_MS).then_some(now);
+        self.hits.fetch_add(1, Relaxed) % SHADOW_HITS == SHADOW_HITS - 1
+            && self.shadowed_at.try_update(Relaxed, Relaxed, claim).is_ok()
+    }
+}
+
+/// On the stack, so that a hit allocates nothing. No key of a plan is the start of another one.
+struct Key {
+    bytes: [u8; KEY_BYTES],
+    length: usize,
+}
+
+impl Key {
+    /// `None` for a question of which nothing may be kept.
+    fn identify(&mut self, question: &Question<'_>) -> Option<()> {
+        if let Resource::AbsentKey(..) = question.resource {
+            return None;
+        }
+        self.push(question.caller.digest())?;
+        self.push(&(question.right as u16).to_le_bytes())?;
+        self.push(&[question.resource.level() as u8])?;
+        for level in LEVELS {
+            self.push_counted(question.rules_at(level).map_or(&[], |rules| &rules.stamp))?;
+        }
+        if let Some(namespace) = question.resource.namespace() {
+            // Without rules there is no revision that moves with the labels.
+            if question.rules[1].is_none() && !namespace.labels.is_empty() {
+                return None;
+            }
+            self.push_counted(namespace.name.as_bytes())?;
+            self.push(&[namespace.is_frozen.into()])?;
+        }
+        if let Some(key) = question.resource.key() {
+            // All but the labels is cheap to add, and so need not rest on the revision.
+            self.push(&key.id.0)?;
+            self.push(&key.revision.0.to_le_bytes())?;
+            self.push(&key.created_at.0.to_le_bytes())?;
+            self.push(&[key.algorithm as u8, key.purpose as u8, key.protection as u8])?;
+            self.push(&[key.is_exportable.into()])?;
+            self.push_counted(key.name.as_bytes())?;
+        }
+        Some(())
+    }
+
+    /// The method and `mfa` are in the caller's digest.
+    fn project(&mut self, context: &Context<'_>, mentions: Mentions) -> Option<()> {
+        if mentions.contains(Mentions::SOURCE) {
+            match context.address() {
+                IpAddr::V4(address) => self.push_counted(&address.octets())?,
+                IpAddr::V6(address) => self.push_counted(&address.octets())?,
+            }
+        }
+        let making = context.making.map_or([0; 3], |(algorithm, purpose, export)| {
+            [algorithm as u8 + 1, purpose as u8 + 1, export as u8 + 1]
+        });
+        let values: [(Mentions, &[u8]); 8] = [
+            (Mentions::NOW, &context.second().0.to_le_bytes()),
+            (Mentions::FORWARDED, &[context.is_forwarded.into()]),
+            (Mentions::VERSION, &context.version.to_le_bytes()),
+            (Mentions::SEALED, &[context.is_sealed.into()]),
+            (Mentions::ALGORITHM, &making[..1]),
+            (Mentions::PURPOSE, &making[1..2]),
+            (Mentions::EXPORT, &making[2..]),
+            (Mentions::ROLES, &[context.giving.bits()]),
+        ];
+        values.iter().filter(|one| mentions.contains(one.0)).try_for_each(|one| self.push(one.1))
+    }
+
+    fn push_counted(&mut self, bytes: &[u8]) -> Option<()> {
+        self.push(&[bytes.len().try_into().ok()?])?;
+        self.push(bytes)
+    }
+
+    fn push(&mut self, bytes: &[u8]) -> Option<()> {
+        self.bytes.get_mut(self.length..self.length + bytes.len())?.copy_from_slice(bytes);
+        self.length += bytes.len();
+        Some(())
+    }
+
+    fn as_bytes(&self) -> &[u8] {
+        &self.bytes[..self.length]
+    }
+}
