@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 const FORMAT: u8 = 1;
 
 /// The bits of [`LeafOf::roles`], from the lowest.
-pub const ROLES: [&str; 4] = ["officer", "user", "auditor", "operator"];
+pub const ROLES: [&str; 5] = ["officer", "user", "auditor", "operator", "admin"];
 
 /// A leaf with more keys names them by id alone.
 const NAMED_MAX: usize = 64;

@@ -121,6 +121,9 @@ pub struct Key {
     pub remains: Option<crate::Remains>,
     /// Increases with every change. The `ETag` is derived from it.
     pub revision: u64,
+    /// Only its own policies permit using and changing it. Roles still permit reading and revoking.
+    #[serde(default)]
+    pub policy_only: bool,
 }
 
 fn software() -> Word<Protection> {
@@ -283,6 +286,10 @@ pub struct UpdateKey {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
     pub destruction_unused_for: Patch<Span>,
+    /// From then on only its own policies permit using and changing it, this field too.
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
+    pub policy_only: Patch<bool>,
 }
 
 /// When a key or a version is to be destroyed.

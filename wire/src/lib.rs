@@ -11,7 +11,9 @@
 mod agreement;
 mod audit_entry;
 mod audit_log;
+mod auth;
 mod backup;
+mod binding;
 pub mod body;
 mod bytes;
 mod ca;
@@ -19,20 +21,25 @@ mod certificate;
 mod cluster;
 mod distinct;
 mod either;
+mod explain;
 mod exposure;
 mod format;
 mod installation;
+mod issuer;
 mod join;
 mod join_token;
 mod kek;
 mod key;
 mod kit;
 mod lifecycle;
+mod machine;
+mod namespace;
 mod node;
 mod operation;
 mod operators;
 mod page;
 mod patch;
+mod policy;
 mod problem;
 pub mod recipient;
 mod remains;
@@ -50,14 +57,18 @@ mod word;
 pub use agreement::*;
 pub use audit_entry::*;
 pub use audit_log::*;
+pub use auth::*;
 pub use backup::{BackupStatus, MakeBackup, Tombstone, TombstoneState, Tombstones};
+pub use binding::*;
 pub use bytes::{Bytes64, NotBase64, SecretBase64};
 pub use ca::{ClusterCa, RotateCa};
 pub use certificate::*;
 pub use cluster::{ClusterStatus, KeyToRotate, Snapshot, Survives, TransferLeader};
+pub use explain::*;
 pub use exposure::{ExposedVersion, ExposedVersions, Exposure};
 pub use format::{FormatSwitch, FormatWait, FormatWaitReason};
 pub use installation::{Installation, InstallationGrant};
+pub use issuer::*;
 pub use join::{Approve, Join, Joins};
 pub use join_token::{CreateJoinToken, GrantJoins, JoinToken, JoinTokenStatus, JoinTokens};
 pub use kek::{Kek, KekState, OutgoingEpoch};
@@ -67,6 +78,8 @@ pub use key::{
 };
 pub use kit::{Escrow, PinRecoveryKit, RecoveryKit, RecoveryKitStatus, RecoveryKits};
 pub use lifecycle::*;
+pub use machine::*;
+pub use namespace::*;
 pub use node::{NodeHsm, NodeLeaving, NodeRecovery, NodeStatus, RecoveryPath, StateDigest};
 pub use operation::{
     Answer, Ciphertext, DataKey, DataKeyRequest, Decrypt, DryRun, Encrypt, Input, Items, Outcome,
@@ -75,6 +88,7 @@ pub use operation::{
 pub use operators::{ClusterOperators, RotateOperators};
 pub use page::{Consistency, ListKeys, PAGE_SIZE_DEFAULT, Page};
 pub use patch::Patch;
+pub use policy::*;
 pub use problem::{Code, Problem};
 pub use remains::{LastDestruction, Remains};
 pub use settings::{Settings, SettingsPatch};
@@ -84,15 +98,16 @@ pub use succession::{Succession, SuccessionCause};
 pub use system::{
     Health, HsmKind, HsmSlot, HsmState, Live, Phase, Ready, Role, Settled, Storage, StorageState,
 };
+pub use terms::issuer::{IssuerKind, JwtAlgorithm, SubjectSource, SubjectType};
 pub use terms::limits::{
     AAD_MAX, BATCH_MAX, BODY_MAX, CIPHERTEXTS_BODY_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, RANDOM_MAX,
 };
 pub use terms::{
-    Algorithm, Encoding, Export, HashAlgorithm, KeyFormat, KeyOrder, MemberRole, Origin,
-    Protection, Purpose, Scheme, TokenRole, UnknownWord,
+    Algorithm, AuthMethod, Encoding, Export, HashAlgorithm, KeyFormat, KeyOrder, MemberRole,
+    Minting, Origin, Protection, Purpose, Scheme, TokenRole, UnknownWord,
 };
 pub use time::{Span, SpanError, Time, TimeError};
-pub use token::{CreateToken, CreatedToken, Token, Tokens};
+pub use token::*;
 pub use transfer::*;
 pub use witness::*;
 pub use word::Word;

@@ -29,6 +29,9 @@ pub struct Problem {
     /// With `wrong_state`, where a destruction needs `force`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used_at: Option<crate::Time>,
+    /// With `invalid_policy`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub errors: Vec<crate::PolicyError>,
 }
 
 impl Problem {
@@ -42,6 +45,7 @@ impl Problem {
             request_id: None,
             id: None,
             last_used_at: None,
+            errors: Vec::new(),
         }
     }
 
@@ -94,6 +98,9 @@ words! {
         AuditDegraded = "audit_degraded",
         ShuttingDown = "shutting_down",
         OutcomeUnknown = "outcome_unknown",
+        Frozen = "frozen",
+        InvalidPolicy = "invalid_policy",
+        QuotaExceeded = "quota_exceeded",
         ..Unknown
     }
 }
@@ -141,6 +148,9 @@ impl Code {
             Self::AuditDegraded => (503, "The audit log cannot be written"),
             Self::ShuttingDown => (503, "The node is shutting down"),
             Self::OutcomeUnknown => (504, "The outcome is unknown: repeat the request with the same Idempotency-Key"),
+            Self::Frozen => (403, "The namespace is frozen"),
+            Self::InvalidPolicy => (422, "The policy is not valid"),
+            Self::QuotaExceeded => (422, "A quota is used up"),
             Self::Unknown => (500, "This version does not know the problem"),
         }
     }

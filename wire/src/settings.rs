@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{AuditSettings, AuditSettingsPatch, Bytes64, Patch, Span};
+use crate::{AuditSettings, AuditSettingsPatch, Bytes64, Minting, Patch, Span};
 
 /// The settings that all members share.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -38,6 +38,8 @@ pub struct Settings {
     /// Whether algorithms that follow a draft (`x-wing`) are allowed for new keys and as recipients.
     #[serde(default)]
     pub draft_algorithms: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub minting: Option<Minting>,
 }
 
 impl Settings {
@@ -68,6 +70,7 @@ impl Default for Settings {
             min_rotation_period: None,
             destruction_unused_for: None,
             draft_algorithms: false,
+            minting: None,
         }
     }
 }
@@ -113,6 +116,10 @@ pub struct SettingsPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
     pub draft_algorithms: Patch<bool>,
+    /// To change it takes `statement` and `signatures`.
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<Minting>))]
+    pub minting: Patch<Minting>,
     /// What the operators signed; `strongroom cluster settings` makes it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub statement: Option<Bytes64>,

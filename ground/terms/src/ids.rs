@@ -66,6 +66,14 @@ id16!(
 );
 
 id16!(
+    /// A role that somebody holds somewhere.
+    BindingId
+);
+id16!(
+    /// A machine, for ever; its name may be given to another one.
+    MachineId
+);
+id16!(
     /// A recovery kit.
     KitId
 );

@@ -9,14 +9,19 @@ mod action;
 mod algorithm;
 pub mod host;
 mod ids;
+pub mod issuer;
 mod key;
 mod label;
 mod lifecycle;
 pub mod limits;
 mod names;
+mod needs;
+mod network;
 mod retention;
+mod right;
 mod roles;
 mod scheme;
+mod scope;
 mod sealing;
 #[cfg(test)]
 mod tables;
@@ -27,15 +32,19 @@ mod words;
 pub use action::Action;
 pub use algorithm::{Algorithm, Family, Material, Protection, Purpose};
 pub use ids::{
-    ClusterId, Epoch, KekId, KeyId, KitId, Lineage, NodeId, OperationId, Revision, TokenId, Version,
+    BindingId, ClusterId, Epoch, KekId, KeyId, KitId, Lineage, MachineId, NodeId, OperationId,
+    Revision, TokenId, Version,
 };
 pub use key::{Export, KeyOrder, Origin};
 pub use label::{Label, LabelError};
 pub use lifecycle::{KeyUse, Operation, Rule, State};
-pub use names::{KeyName, KeyNameError, Namespace, NodeName, NodeNameError};
+pub use names::{KeyName, KeyNameError, Name, NameError, Namespace, NodeName, NodeNameError};
+pub use network::{Network, NetworkError};
 pub use retention::Retention;
-pub use roles::{MemberRole, TokenRole};
+pub use right::{Level, Right, RightGroup};
+pub use roles::{AuthMethod, MemberRole, Minting, Roles, TokenRole};
 pub use scheme::{Encoding, HashAlgorithm, KeyFormat, Scheme};
+pub use scope::Scope;
 pub use sealing::sealing_info;
 pub use time::{Span, Time};
 pub use words::UnknownWord;

@@ -59,3 +59,42 @@ pub const SINK_TEXT_MAX: usize = 1_024;
 pub const ROTATE_BYTES_MIN: u64 = 1_024;
 /// Rotated files of one sink.
 pub const KEEP_MAX: u32 = 1_000;
+
+/// Bytes of the text of a policy.
+pub const POLICY_TEXT_MAX: usize = 3_500;
+/// Bytes of the description of a policy.
+pub const POLICY_DESCRIPTION_MAX: usize = 256;
+/// Policies of the cluster, of one namespace, and of one key.
+pub const CLUSTER_POLICIES_MAX: u32 = 64;
+pub const NAMESPACE_POLICIES_MAX: u32 = 256;
+pub const KEY_POLICIES_MAX: u32 = 8;
+/// Bindings of the cluster or of one namespace, besides those that came with tokens; and of groups among them.
+pub const BINDINGS_MAX: u32 = 16_384;
+pub const GROUP_BINDINGS_MAX: u32 = 1_024;
+/// Bindings of one principal or group.
+pub const SUBJECT_BINDINGS_MAX: usize = 1_024;
+pub const NAMESPACES_MAX: u32 = 10_000;
+pub const ISSUERS_MAX: usize = 32;
+/// Keys of one issuer of JWTs, and roots of one issuer of certificates.
+pub const ISSUER_KEYS_MAX: usize = 16;
+/// Bytes of all that is kept of one issuer.
+pub const ISSUER_BYTES_MAX: usize = 64 * 1024;
+/// Bytes of a JWT.
+pub const JWT_MAX: usize = 8 * 1024;
+/// Certificates that a client shows, and their bytes.
+pub const CLIENT_CHAIN_MAX: usize = 4;
+pub const CLIENT_CHAIN_BYTES_MAX: usize = 16 * 1024;
+/// Bytes of the subject that an issuer names, and of the name of a group.
+pub const SUBJECT_NAME_MAX: usize = 255;
+/// Groups of one credential, and the bytes of all their names.
+pub const GROUPS_MAX: usize = 64;
+pub const GROUPS_BYTES_MAX: usize = 2_560;
+/// Networks from which a token, a machine or a secret may be used.
+pub const SOURCES_MAX: usize = 16;
+/// Secrets of one machine.
+pub const MACHINE_SECRETS_MAX: usize = 1_000;
+/// Sessions of one principal, and of all.
+pub const PRINCIPAL_SESSIONS_MAX: u32 = 1_000;
+pub const SESSIONS_MAX: u32 = 100_000;
+/// Recorded calls that one test of policies decides again.
+pub const TESTED_CALLS_MAX: u32 = 10_000;

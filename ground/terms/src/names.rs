@@ -141,7 +141,31 @@ impl NodeName {
 }
 
 name!(
-    /// A namespace of keys. `default` is served to callers; `_system` holds the cluster's own keys.
+    /// The name of an issuer, a policy or a machine: `[a-z0-9][a-z0-9-]{0,62}`.
+    Name
+);
+
+/// A text that is no such name, and none of a namespace.
+#[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
+#[error("must be 1 to {} small letters, digits and `-`, and not begin with `-`", Name::MAX)]
+pub struct NameError;
+
+impl Name {
+    /// The longest name, in bytes.
+    pub const MAX: usize = 63;
+    /// The rule as a regular expression.
+    pub const PATTERN: &'static str = "^[a-z0-9][a-z0-9-]{0,62}$";
+
+    pub fn new(text: impl Into<String>) -> Result<Self, NameError> {
+        let text = text.into();
+        let plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || byte == b'-';
+        let fits = (1..=Self::MAX).contains(&text.len()) && text.bytes().all(plain);
+        if fits && !text.starts_with('-') { Ok(Self(text)) } else { Err(NameError) }
+    }
+}
+
+name!(
+    /// A tenant, named like a [`Name`]. `default` is always there; `_system` holds the cluster's own keys.
     Namespace
 );
 
@@ -149,13 +173,18 @@ impl Namespace {
     pub const DEFAULT: &'static str = "default";
     pub const SYSTEM: &'static str = "_system";
 
+    /// One that callers can name.
+    pub fn new(text: impl Into<String>) -> Result<Self, NameError> {
+        Name::new(text).map(|name| Self(name.0))
+    }
+
     pub fn system() -> Self {
         Self(Self::SYSTEM.into())
     }
 
-    /// One of the namespaces that there are.
+    /// One that the state can have.
     pub fn named(text: &str) -> Option<Self> {
-        matches!(text, Self::DEFAULT | Self::SYSTEM).then(|| Self(text.into()))
+        if text == Self::SYSTEM { Some(Self::system()) } else { Self::new(text).ok() }
     }
 }
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, Lineage, Retention, Span, Time};
+use terms::{ClusterId, Lineage, Minting, Retention, Span, Time};
 
 /// Allows a change that takes away the time in which people can stop a destruction, or evidence of what
 /// was done.
@@ -33,6 +33,12 @@ pub enum Loosening {
     Prune {
         before: u64,
         archived: Option<[u8; 32]>,
+    },
+    /// Either way: no admin decides what binds admins.
+    Minting(Minting),
+    /// A token with every role is made. It counts the recoveries of a cluster, so a statement serves once.
+    RecoverAccess {
+        number: u32,
     },
 }
 

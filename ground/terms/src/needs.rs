@@ -1,0 +1,73 @@
+//! The right that each action needs.
+
+use crate::{Action, Right};
+
+macro_rules! needs {
+    (none: $($free:ident)+; same: $($same:ident)+; $($right:ident: $($action:ident)+;)+) => {
+        impl Action {
+            /// `None` where it needs none: it is for everybody, or for everybody who is known.
+            pub const fn right(self) -> Option<Right> {
+                match self {
+                    $(Self::$free)|+ => None,
+                    $(Self::$same => Some(Right::$same),)+
+                    $($(Self::$action)|+ => Some(Right::$right),)+
+                }
+            }
+        }
+    };
+}
+
+needs! {
+    none:
+        Live Ready Settled Health Openapi ShowJwks Authenticate Record ShowSelf Login Logout
+        ListLoginIssuers ShowPolicySchema RecoverAccess CatchUp;
+    same:
+        ShowCluster CreateJoinToken ListJoinTokens RevokeJoinToken GrantJoins ListJoins ApproveJoin
+        RemoveNode ListExposedVersions CordonNode UncordonNode TransferLeader RotateKek ShowCa
+        RotateCa DropFormerCa ShowOperators RotateOperators MakeSnapshot MakeBackup ListTombstones
+        ShowSettings UpdateSettings ListRecoveryKits PinRecoveryKit DropRecoveryKit CreateToken
+        ListTokens RevokeToken CreateKey ListKeys ShowKey UpdateKey RotateKey DisableKey EnableKey
+        ScheduleKeyDestruction CancelKeyDestruction ListVersions DisableVersion EnableVersion
+        ScheduleVersionDestruction CancelVersionDestruction Encrypt Decrypt MakeDataKey DrawRandom
+        TagText PruneAudit ActivateKey SuspendKey DeactivateKey CompromiseKey ActivateVersion
+        SuspendVersion DeactivateVersion CompromiseVersion SetPrimary ShowPublicKey Sign Verify Mac
+        VerifyMac Agree Encapsulate Decapsulate Derive MakeDataKeyPair Wrap Unwrap Hash MakeCsr
+        SignCertificate StoreCertificate ListCertificates ImportKey ExportKey BackUpKey RestoreKey
+        ShowBackupRecipient CreateBinding ListBindings DeleteBinding PutPolicy ListPolicies
+        ShowPolicy DeletePolicy TestPolicy Explain WhoCan CreateNamespace ListNamespaces
+        ShowNamespace UpdateNamespace DeleteNamespace FreezeNamespace ThawNamespace PutIssuer
+        ListIssuers DeleteIssuer RefreshIssuer RevokePrincipal RefuseCredential CreateMachine
+        ListMachines RevokeMachine CreateMachineSecret;
+    Decrypt: DecryptAny;
+    ReencryptFrom: Reencrypt;
+    ImportParameters: MakeImportParameters;
+    ListTokens: ListSeenTokens;
+    CreateToken: RenewToken;
+    ListIssuers: ShowIssuer;
+    ListMachines: ShowMachine;
+    RevokeMachine: RevokeMachineSecret;
+    ReadAudit: ShowAudit SearchAudit ShowAuditEntry TailAudit;
+    ExportAudit: ProveAuditEntry ShowCheckpoint ShowTile ProveConsistency ShowAuditSigners;
+    PutAuditSink: CreateSink UpdateSink;
+    DeleteAuditSink: DeleteSink;
+    ListAuditSinks: ListSinks ShowSink;
+    ListAuditWitnesses: ListWitnesses;
+    UpdateAuditWitnesses: UpdateWitnesses;
+}
+
+impl Action {
+    /// Whether nobody has to show who he is.
+    pub const fn is_public(self) -> bool {
+        matches!(
+            self,
+            Self::Live
+                | Self::Ready
+                | Self::Settled
+                | Self::Health
+                | Self::Openapi
+                | Self::ShowJwks
+                | Self::Login
+                | Self::ListLoginIssuers
+        )
+    }
+}

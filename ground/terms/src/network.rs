@@ -1,0 +1,86 @@
+//! Ranges of addresses.
+
+use std::fmt;
+use std::net::IpAddr;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+/// An address and the length of its prefix: `10.0.0.0/8`. A bare address stands for itself.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Network {
+    address: IpAddr,
+    prefix: u8,
+}
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
+#[error("must be an IP address, or a network such as 10.0.0.0/8")]
+pub struct NetworkError;
+
+impl Network {
+    /// An IPv4 address that came over an IPv6 socket counts as IPv4.
+    pub fn contains(self, address: IpAddr) -> bool {
+        let (own, other) = (self.address, address.to_canonical());
+        let differing = (bits(own) ^ bits(other)).leading_zeros();
+        own.is_ipv4() == other.is_ipv4() && differing >= u32::from(self.prefix)
+    }
+}
+
+/// From the highest bit on.
+fn bits(address: IpAddr) -> u128 {
+    match address {
+        IpAddr::V4(address) => u128::from(address.to_bits()) << 96,
+        IpAddr::V6(address) => address.to_bits(),
+    }
+}
+
+impl FromStr for Network {
+    type Err = NetworkError;
+
+    fn from_str(text: &str) -> Result<Self, NetworkError> {
+        let (address, prefix) = text.split_once('/').map_or((text, None), |(a, p)| (a, Some(p)));
+        let address: IpAddr = address.parse().map_err(|_| NetworkError)?;
+        let whole = if address.is_ipv4() { 32 } else { 128 };
+        let is_digits = |text: &&str| text.bytes().all(|byte| byte.is_ascii_digit());
+        let prefix = prefix.map_or(Some(whole), |it| Some(it).filter(is_digits)?.parse().ok());
+        // A range of mapped addresses would contain nothing.
+        let prefix = prefix.filter(|it| *it <= whole && address == address.to_canonical());
+        Ok(Self { address, prefix: prefix.ok_or(NetworkError)? })
+    }
+}
+
+impl fmt::Display for Network {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.address, self.prefix)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Network;
+
+    #[test]
+    fn a_network_contains_the_addresses_with_its_prefix() {
+        for (network, address, contains) in [
+            ("10.0.0.0/8", "10.255.0.1", true),
+            ("10.0.0.0/8", "11.0.0.1", false),
+            ("10.0.0.0/8", "::ffff:10.0.0.1", true),
+            ("10.1.2.3", "10.1.2.3", true),
+            ("10.1.2.3", "10.1.2.2", false),
+            ("0.0.0.0/0", "192.0.2.1", true),
+            ("0.0.0.0/0", "2001:db8::1", false),
+            ("2001:db8::/32", "2001:db8:1::1", true),
+            ("2001:db8::/33", "2001:db8:8000::1", false),
+        ] {
+            let found = network.parse::<Network>().unwrap().contains(address.parse().unwrap());
+            assert_eq!(found, contains, "{network} and {address}");
+        }
+    }
+
+    #[test]
+    fn what_is_no_network_is_refused() {
+        for text in ["", "10.0.0.0/33", "10.0.0.0/", "10.0.0.0/+8", "host", "::ffff:10.0.0.0/104"] {
+            assert!(text.parse::<Network>().is_err(), "{text}");
+        }
+    }
+}

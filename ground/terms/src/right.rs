@@ -1,0 +1,217 @@
+//! Rights: the actions of policies, their groups, and the roles that have them.
+//!
+//! A right has the name of the route that needs it. `policy` holds the same table as a Cedar schema, and a test
+//! there compares the two.
+
+use crate::{TokenRole, words};
+
+words! {
+    /// Rights that go together.
+    RightGroup {
+        UseKeys = "use_keys",
+        DelegateKeys = "delegate_keys",
+        ExportKeys = "export_keys",
+        ManageKeys = "manage_keys",
+        RevokeKeys = "revoke_keys",
+        ReadKeys = "read_keys",
+        ManageAccess = "manage_access",
+        RevokeAccess = "revoke_access",
+        ReadAccess = "read_access",
+        ApproveChanges = "approve_changes",
+        RunCluster = "run_cluster",
+        ReadCluster = "read_cluster",
+        ReadAuditLog = "read_audit_log",
+        ManageAudit = "manage_audit",
+    }
+}
+
+/// The kinds of resources, from the widest.
+#[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
+pub enum Level {
+    Cluster,
+    Namespace,
+    Key,
+}
+
+macro_rules! rights {
+    ($($($group:ident)&+ on $($level:ident)|+: $($right:ident = $word:literal),+;)+) => {
+        words! {
+            /// One thing that a role or a policy permits.
+            Right { $($($right = $word,)+)+ }
+        }
+
+        impl Right {
+            pub const fn groups(self) -> &'static [RightGroup] {
+                match self {
+                    $($(Self::$right)|+ => &[$(RightGroup::$group),+],)+
+                }
+            }
+
+            /// The kinds of resources that it is asked of.
+            pub const fn levels(self) -> &'static [Level] {
+                match self {
+                    $($(Self::$right)|+ => &[$(Level::$level),+],)+
+                }
+            }
+        }
+    };
+}
+
+rights! {
+    UseKeys on Key:
+        Encrypt = "encrypt", Decrypt = "decrypt", ReencryptFrom = "reencrypt_from",
+        ReencryptTo = "reencrypt_to", MakeDataKey = "make_data_key",
+        MakeDataKeyPair = "make_data_key_pair", Sign = "sign", Verify = "verify", Mac = "mac",
+        VerifyMac = "verify_mac", Agree = "agree", Encapsulate = "encapsulate",
+        Decapsulate = "decapsulate", Derive = "derive", Wrap = "wrap", Unwrap = "unwrap",
+        MakeCsr = "make_csr", SignCertificate = "sign_certificate";
+    UseKeys on Namespace:
+        Hash = "hash";
+    UseKeys & ManageKeys on Namespace:
+        DrawRandom = "draw_random";
+    DelegateKeys on Key:
+        CreateGrant = "create_grant";
+    ExportKeys on Key:
+        ExportKey = "export_key", BackUpKey = "back_up_key";
+    ManageKeys on Key:
+        ImportKey = "import_key", ImportParameters = "import_parameters", UpdateKey = "update_key",
+        RotateKey = "rotate_key", EnableKey = "enable_key",
+        ScheduleKeyDestruction = "schedule_key_destruction", EnableVersion = "enable_version",
+        ScheduleVersionDestruction = "schedule_version_destruction", ActivateKey = "activate_key",
+        ActivateVersion = "activate_version", SetPrimary = "set_primary",
+        StoreCertificate = "store_certificate";
+    ManageKeys on Namespace:
+        CreateKey = "create_key", RestoreKey = "restore_key";
+    RevokeKeys on Key:
+        DisableKey = "disable_key", CancelKeyDestruction = "cancel_key_destruction",
+        DisableVersion = "disable_version", CancelVersionDestruction = "cancel_version_destruction",
+        SuspendKey = "suspend_key", SuspendVersion = "suspend_version",
+        DeactivateKey = "deactivate_key", DeactivateVersion = "deactivate_version",
+        CompromiseKey = "compromise_key", CompromiseVersion = "compromise_version";
+    RevokeKeys & RevokeAccess on Key:
+        RevokeGrant = "revoke_grant";
+    ReadKeys on Key:
+        ShowKey = "show_key", ListVersions = "list_versions", ShowPublicKey = "show_public_key",
+        ListCertificates = "list_certificates", ListGrants = "list_grants";
+    ReadKeys on Namespace:
+        ListKeys = "list_keys", ShowBackupRecipient = "show_backup_recipient";
+    ManageAccess on Cluster | Namespace | Key:
+        CreateToken = "create_token", CreateBinding = "create_binding",
+        CreateMachine = "create_machine", CreateMachineSecret = "create_machine_secret",
+        PutPolicy = "put_policy", UpdateNamespace = "update_namespace",
+        ThawNamespace = "thaw_namespace", PutApprovalRule = "put_approval_rule",
+        DeleteApprovalRule = "delete_approval_rule", DeletePolicy = "delete_policy";
+    ManageAccess on Cluster:
+        CreateNamespace = "create_namespace", DeleteNamespace = "delete_namespace",
+        PutIssuer = "put_issuer", DeleteIssuer = "delete_issuer", RefreshIssuer = "refresh_issuer";
+    RevokeAccess on Cluster | Namespace:
+        RevokeToken = "revoke_token", DeleteBinding = "delete_binding",
+        RevokeMachine = "revoke_machine", RevokePrincipal = "revoke_principal",
+        FreezeNamespace = "freeze_namespace";
+    RevokeAccess on Cluster:
+        RefuseCredential = "refuse_credential";
+    ReadAccess on Cluster | Namespace | Key:
+        ListTokens = "list_tokens", ListBindings = "list_bindings", ListMachines = "list_machines",
+        ListPolicies = "list_policies", ShowPolicy = "show_policy", TestPolicy = "test_policy",
+        Explain = "explain", WhoCan = "who_can", ShowNamespace = "show_namespace",
+        ListNamespaces = "list_namespaces", ListApprovalRules = "list_approval_rules",
+        ListIssuers = "list_issuers";
+    ApproveChanges on Cluster | Namespace:
+        Approve = "approve", Reject = "reject", ListApprovals = "list_approvals",
+        ShowApproval = "show_approval", CancelApproval = "cancel_approval";
+    ReadCluster on Cluster:
+        ShowCluster = "show_cluster", ListJoins = "list_joins", ListJoinTokens = "list_join_tokens",
+        ListExposedVersions = "list_exposed_versions", ShowCa = "show_ca",
+        ShowOperators = "show_operators", ListTombstones = "list_tombstones",
+        ShowSettings = "show_settings";
+    RunCluster on Cluster:
+        CreateJoinToken = "create_join_token", RevokeJoinToken = "revoke_join_token",
+        GrantJoins = "grant_joins", ApproveJoin = "approve_join", RemoveNode = "remove_node",
+        CordonNode = "cordon_node", UncordonNode = "uncordon_node",
+        TransferLeader = "transfer_leader", RotateKek = "rotate_kek", RotateCa = "rotate_ca",
+        DropFormerCa = "drop_former_ca", RotateOperators = "rotate_operators",
+        MakeSnapshot = "make_snapshot", MakeBackup = "make_backup",
+        UpdateSettings = "update_settings", PinRecoveryKit = "pin_recovery_kit",
+        ListRecoveryKits = "list_recovery_kits", DropRecoveryKit = "drop_recovery_kit";
+    ReadAuditLog on Cluster | Namespace:
+        ReadAudit = "read_audit", ExportAudit = "export_audit", MakeReport = "make_report";
+    ReadAuditLog on Cluster:
+        TagText = "tag_text";
+    ManageAudit on Cluster:
+        PutAuditSink = "put_audit_sink", DeleteAuditSink = "delete_audit_sink",
+        ListAuditSinks = "list_audit_sinks", ListAuditWitnesses = "list_audit_witnesses",
+        UpdateAuditWitnesses = "update_audit_witnesses", PruneAudit = "prune_audit";
+}
+
+impl Right {
+    pub fn is_in(self, groups: &[RightGroup]) -> bool {
+        self.groups().iter().any(|group| groups.contains(group))
+    }
+
+    /// Whether it is about who may do what.
+    pub fn is_about_access(self) -> bool {
+        self.is_in(&[RightGroup::ManageAccess, RightGroup::RevokeAccess, RightGroup::ReadAccess])
+    }
+
+    pub fn revokes(self) -> bool {
+        self.is_in(&[RightGroup::RevokeKeys, RightGroup::RevokeAccess])
+    }
+
+    pub fn reads(self) -> bool {
+        use RightGroup::{ReadAccess, ReadAuditLog, ReadCluster, ReadKeys};
+        self.is_in(&[ReadKeys, ReadAccess, ReadCluster, ReadAuditLog])
+    }
+
+    /// Whether roles and wider policies still permit it on a key that is `policy_only`.
+    pub fn outlasts_policy_only(self) -> bool {
+        self.is_about_access() || self.is_in(&[RightGroup::RevokeKeys, RightGroup::ReadKeys])
+    }
+
+    /// Whether it is permitted in a frozen namespace.
+    pub fn outlasts_freeze(self) -> bool {
+        self.reads() || self.revokes() || matches!(self, Self::ThawNamespace | Self::DeletePolicy)
+    }
+
+    /// Whether its routes ask the cluster for it, whatever namespace they name.
+    pub fn is_of_cluster(self) -> bool {
+        self.levels() == [Level::Cluster]
+            // A tenant must not undo a freeze, nor see or end what all share.
+            || matches!(self, Self::ThawNamespace | Self::RevokePrincipal | Self::ListIssuers | Self::ExportAudit)
+    }
+
+    /// The built-in roles that have it.
+    pub fn roles(self) -> impl Iterator<Item = TokenRole> {
+        TokenRole::ALL.iter().copied().filter(move |role| role.has(self))
+    }
+}
+
+impl TokenRole {
+    pub fn has(self, right: Right) -> bool {
+        use RightGroup as Group;
+        let (groups, besides): (&[Group], &[Right]) = match self {
+            Self::Officer => (
+                &[Group::ManageKeys, Group::RevokeKeys, Group::ReadKeys, Group::ApproveChanges],
+                &[],
+            ),
+            Self::User => (&[Group::UseKeys, Group::DelegateKeys, Group::ReadKeys], &[]),
+            Self::Auditor => (
+                &[Group::ReadKeys, Group::ReadAccess, Group::ReadCluster, Group::ReadAuditLog],
+                &[Right::ListApprovals, Right::ShowApproval],
+            ),
+            Self::Operator => (
+                &[Group::RunCluster, Group::ReadCluster, Group::ManageAudit, Group::ApproveChanges],
+                &[Right::CreateToken, Right::RevokeToken, Right::ListTokens],
+            ),
+            Self::Admin => (
+                &[
+                    Group::ManageAccess,
+                    Group::RevokeAccess,
+                    Group::ReadAccess,
+                    Group::ApproveChanges,
+                ],
+                &[],
+            ),
+        };
+        right.is_in(groups) || besides.contains(&right)
+    }
+}

@@ -1,0 +1,52 @@
+//! Where a binding or a policy stands, and what a right is asked of.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{KeyName, Level, Namespace};
+
+/// The places of its variants are stored.
+#[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
+pub enum Scope {
+    Cluster,
+    Namespace(Namespace),
+    Key(Namespace, KeyName),
+}
+
+impl Scope {
+    pub fn level(&self) -> Level {
+        match self {
+            Self::Cluster => Level::Cluster,
+            Self::Namespace(_) => Level::Namespace,
+            Self::Key(..) => Level::Key,
+        }
+    }
+
+    pub fn namespace(&self) -> Option<&Namespace> {
+        match self {
+            Self::Cluster => None,
+            Self::Namespace(namespace) | Self::Key(namespace, _) => Some(namespace),
+        }
+    }
+
+    /// Whether the other one is this one, or lies in it.
+    pub fn contains(&self, other: &Self) -> bool {
+        match self {
+            Self::Cluster => true,
+            Self::Namespace(namespace) => other.namespace() == Some(namespace),
+            Self::Key(..) => self == other,
+        }
+    }
+}
+
+/// As answers and the audit log have it.
+impl fmt::Display for Scope {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Cluster => f.write_str("cluster"),
+            Self::Namespace(namespace) => write!(f, "namespace:{namespace}"),
+            Self::Key(namespace, name) => write!(f, "key:{namespace}/{name}"),
+        }
+    }
+}
