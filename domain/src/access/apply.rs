@@ -13,6 +13,19 @@ impl<R: Records> Applying<'_, R> {
             AccessChange::RecordFounding(it) => self.record_founding(it.first_token),
             AccessChange::ReplaceFirstToken(it) => self.replace_first_token(it.id, &it.digest),
             AccessChange::ClaimFirstToken(_) => self.claim_first_token(),
+            AccessChange::BeginAccess(it) => self.begin_access(it.minting),
+            AccessChange::IssueToken(it) => self.issue_token(it),
+            AccessChange::RenewToken(it) => self.renew_token(it),
+            AccessChange::RecoverAccess(it) => self.recover_access(it),
+            AccessChange::CreateBinding(it) => self.create_binding(it),
+            AccessChange::DeleteBinding(it) => self.delete_binding(it),
+            AccessChange::RevokePrincipal(it) => self.revoke_principal(it),
+            AccessChange::RefuseCredential(it) => self.refuse_credential(it),
+            AccessChange::NoteGroups(it) => self.note_groups(it),
+            AccessChange::CreateMachine(it) => self.create_machine(it),
+            AccessChange::RevokeMachine(it) => self.revoke_machine(it),
+            AccessChange::CreateSecret(it) => self.create_secret(it),
+            AccessChange::RevokeSecret(it) => self.revoke_secret(it),
         }
     }
 }

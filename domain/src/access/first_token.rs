@@ -34,7 +34,7 @@ impl<R: Records> Applying<'_, R> {
             return Err(Reject::WrongState(why.into()).into());
         }
         self.revoke_token(founding.first_token)?;
-        let roles = TokenRole::ALL.iter().copied().collect::<BTreeSet<_>>();
+        let roles = TokenRole::FIRST_FOUR.iter().copied().collect::<BTreeSet<_>>();
         let made = self.create_token(id, "bootstrap", digest, &roles, None)?;
         self.draft.put(at::founding(), &Founding { first_token: id, used: false });
         Ok(made)

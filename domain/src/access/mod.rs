@@ -1,14 +1,19 @@
-//! Bearer tokens, and who may still do what was decided for them.
+//! Those who may call: tokens, sessions and machines, and the roles that they and others hold.
 
 mod apply;
+mod begin;
+mod bindings;
 mod change;
+mod describe;
 mod first_token;
+mod issue;
+mod lapse;
+mod machines;
 pub(crate) mod place;
+mod principals;
 mod state;
 mod tokens;
 pub(crate) mod view;
 
-pub use change::{
-    AccessChange, ClaimFirstToken, CreateToken, RecordFounding, ReplaceFirstToken, RevokeToken,
-};
-pub use state::{FOUNDING_FORMAT, Founding, Token};
+pub use change::*;
+pub use state::*;

@@ -1,15 +1,96 @@
-//! The keys of records about bearer tokens.
+//! The keys of records about who may call.
 
-use terms::TokenId;
+use terms::{BindingId, MachineId, Name, Namespace, Scope, TokenId, TokenRole};
 
-use crate::machine::tables::{self, key_of};
+use crate::machine::tables::{self, key_of, scope_part};
+use crate::machine::{Holder, Principal};
 
 pub(crate) fn token(id: TokenId) -> Vec<u8> {
     key_of(tables::TOKEN, &[&id.0])
 }
+
 pub(crate) fn token_digest(digest: &[u8; 32]) -> Vec<u8> {
     key_of(tables::TOKEN_DIGEST, &[digest])
 }
+
 pub(crate) fn founding() -> Vec<u8> {
     vec![tables::FOUNDING]
+}
+
+pub(crate) fn access() -> Vec<u8> {
+    vec![tables::ACCESS]
+}
+
+pub(crate) fn token_details(id: TokenId) -> Vec<u8> {
+    key_of(tables::TOKEN_DETAILS, &[&id.0])
+}
+
+/// A name, a NUL and an id follow.
+pub(crate) fn token_names(namespace: &Namespace, are_sessions: bool) -> Vec<u8> {
+    key_of(tables::TOKEN_NAME, &[namespace.as_bytes(), &[0, are_sessions.into()]])
+}
+
+/// The sessions of a principal, or all that descends from a token. Their ids follow.
+pub(crate) fn offspring(of: &Principal) -> Vec<u8> {
+    key_of(tables::OFFSPRING, &[of.to_string().as_bytes(), &[0]])
+}
+
+/// Ids stand as bytes: every request reads one of these.
+pub(crate) fn account(principal: &Principal) -> Vec<u8> {
+    if let Principal::Token(id) = principal {
+        return key_of(tables::ACCOUNT, &[&[0], &id.0]);
+    }
+    key_of(tables::ACCOUNT, &[principal.to_string().as_bytes()])
+}
+
+pub(crate) fn bindings(scope: &Scope) -> Vec<u8> {
+    key_of(tables::BINDING, &[&scope_part(scope)])
+}
+
+pub(crate) fn binding(scope: &Scope, id: BindingId) -> Vec<u8> {
+    [&bindings(scope)[..], &id.0].concat()
+}
+
+pub(crate) fn group_bindings(scope: &Scope) -> Vec<u8> {
+    key_of(tables::GROUP_BINDING, &[&scope_part(scope)])
+}
+
+pub(crate) fn bindings_of(holder: &Holder) -> Vec<u8> {
+    key_of(tables::BINDING_OF, &[holder.to_string().as_bytes(), &[0]])
+}
+
+pub(crate) fn binding_of(holder: &Holder, scope: &Scope, role: TokenRole) -> Vec<u8> {
+    [bindings_of(holder), scope_part(scope), vec![role as u8]].concat()
+}
+
+pub(crate) fn machine(id: MachineId) -> Vec<u8> {
+    key_of(tables::MACHINE, &[&id.0])
+}
+
+pub(crate) fn machine_names(namespace: &Namespace) -> Vec<u8> {
+    key_of(tables::MACHINE_NAME, &[namespace.as_bytes(), &[0]])
+}
+
+pub(crate) fn machine_name(namespace: &Namespace, name: &Name) -> Vec<u8> {
+    [&machine_names(namespace), name.as_bytes()].concat()
+}
+
+pub(crate) fn secrets(machine: MachineId) -> Vec<u8> {
+    key_of(tables::SECRET, &[&machine.0])
+}
+
+pub(crate) fn secret(machine: MachineId, id: TokenId) -> Vec<u8> {
+    key_of(tables::SECRET, &[&machine.0, &id.0])
+}
+
+pub(crate) fn secret_digest(digest: &[u8; 32]) -> Vec<u8> {
+    key_of(tables::SECRET_DIGEST, &[digest])
+}
+
+pub(crate) fn refused(digest: &[u8; 32]) -> Vec<u8> {
+    key_of(tables::REFUSED, &[digest])
+}
+
+pub(crate) fn sighting(principal: &Principal) -> Vec<u8> {
+    key_of(tables::SIGHTING, &[principal.to_string().as_bytes()])
 }

@@ -2,13 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use terms::{Span, TokenId, TokenRole};
+use terms::limits::PRINCIPAL_SESSIONS_MAX;
+use terms::{BindingId, Scope, Span, TokenId, TokenRole};
 
 use super::place as at;
-use super::state::Token;
+use super::state::{BindingOrigin, Token, TokenDetails};
+use super::view;
 use crate::cluster::Cluster;
-use crate::machine::records::read;
-use crate::machine::{Applying, Principal, Receipt, Records, Reject, Stop};
+use crate::machine::records::{range, read};
+use crate::machine::{Applying, Holder, Principal, Receipt, Records, Reject, Stop};
+use crate::namespaces::Countable;
 
 /// From this format on, only those who are known ask for anything.
 const KNOWN_CALLERS_FORMAT: u16 = 4;
@@ -22,13 +25,24 @@ impl<R: Records> Applying<'_, R> {
                 Some(token) if token.expires_at.is_none_or(|expires| expires > self.now) => Ok(()),
                 Some(_) | None => Err(Reject::Revoked.into()),
             },
+            // What their credentials rest on comes with the command.
+            Principal::User(..) | Principal::Service(..) | Principal::Machine(_)
+                if view::access(&self.draft)?.is_some() =>
+            {
+                Ok(())
+            }
             // Logs of earlier formats are applied as they were.
-            Principal::Recorded(_) => match read::<Cluster>(&self.draft, &crate::at::cluster())? {
-                Some(cluster) if cluster.format >= KNOWN_CALLERS_FORMAT => {
-                    Err(Reject::Revoked.into())
+            Principal::User(..)
+            | Principal::Service(..)
+            | Principal::Machine(_)
+            | Principal::Recorded(_) => {
+                match read::<Cluster>(&self.draft, &crate::at::cluster())? {
+                    Some(cluster) if cluster.format >= KNOWN_CALLERS_FORMAT => {
+                        Err(Reject::Revoked.into())
+                    }
+                    Some(_) | None => Ok(()),
                 }
-                Some(_) | None => Ok(()),
-            },
+            }
         }
     }
 
@@ -40,12 +54,6 @@ impl<R: Records> Applying<'_, R> {
         roles: &BTreeSet<TokenRole>,
         ttl: Option<Span>,
     ) -> Result<Receipt, Stop> {
-        self.cluster()?;
-        if self.draft.get(&at::token(id))?.is_some()
-            || self.draft.get(&at::token_digest(digest))?.is_some()
-        {
-            return Err(Reject::AlreadyExists(format!("the token {id}")).into());
-        }
         let token = Token {
             id,
             name: name.into(),
@@ -54,8 +62,20 @@ impl<R: Records> Applying<'_, R> {
             created_at: self.now,
             expires_at: ttl.map(|ttl| self.now.plus(ttl)),
         };
-        self.put_token(&token);
+        self.add_token(&token)?;
+        self.adopt(&token)?;
         Ok(Receipt::Token(Box::new(token)))
+    }
+
+    pub(super) fn add_token(&mut self, token: &Token) -> Result<(), Stop> {
+        self.cluster()?;
+        if self.draft.get(&at::token(token.id))?.is_some()
+            || self.draft.get(&at::token_digest(&token.digest))?.is_some()
+        {
+            return Err(Reject::AlreadyExists(format!("the token {}", token.id)).into());
+        }
+        self.put_token(token);
+        Ok(())
     }
 
     pub(crate) fn put_token(&mut self, token: &Token) {
@@ -63,14 +83,99 @@ impl<R: Records> Applying<'_, R> {
         self.draft.put(at::token_digest(&token.digest), &token.id);
     }
 
+    /// Gives a token of the earlier kind its details and bindings, if there are such things.
+    pub(crate) fn adopt(&mut self, token: &Token) -> Result<(), Stop> {
+        if view::access(&self.draft)?.is_none() {
+            return Ok(());
+        }
+        let ttl = token.expires_at.map(|end| Span(end.0.saturating_sub(token.created_at.0)));
+        let details = TokenDetails { ttl, ..TokenDetails::default() };
+        self.equip(token, &details, token.first_bindings())
+    }
+
+    pub(super) fn equip(
+        &mut self,
+        token: &Token,
+        details: &TokenDetails,
+        roles: Vec<(Scope, TokenRole, BindingOrigin)>,
+    ) -> Result<(), Stop> {
+        let (scope, counted) = counted(details);
+        self.count(&scope, counted, 1)?;
+        self.draft.put(at::token_details(token.id), details);
+        for record in indexes(token, details) {
+            self.draft.put(record, &token.id);
+        }
+        for (scope, role, origin) in roles {
+            // A token is made with each role once at most, so its id serves for all.
+            let mut id = token.id.0;
+            id[15] ^= 1 + role as u8;
+            let holder = Holder::Principal(Principal::Token(token.id));
+            self.bind(BindingId(id), (holder, role, scope), origin)?;
+        }
+        Ok(())
+    }
+
     pub(crate) fn revoke_token(&mut self, id: TokenId) -> Result<Receipt, Stop> {
         let token = read::<Token>(&self.draft, &at::token(id))?
             .ok_or_else(|| Reject::NotFound(format!("the token {id}")))?;
-        self.draft.remove(at::token(id));
-        if self.head.is_some() {
-            self.draft.remove(crate::at::token_use(id));
+        if let Some(details) = view::token_details(&self.draft, id)? {
+            let first = Principal::Token(details.parents.first().copied().unwrap_or(id));
+            for (child, _) in self.offspring(&first)?.iter().filter(|it| it.1.parents.contains(&id))
+            {
+                self.remove_token(child)?;
+            }
         }
-        self.draft.remove(at::token_digest(&token.digest));
+        self.remove_token(&token)?;
         Ok(Receipt::Done)
     }
+
+    pub(super) fn remove_token(&mut self, token: &Token) -> Result<(), Stop> {
+        self.draft.remove(at::token(token.id));
+        if self.head.is_some() {
+            self.draft.remove(crate::at::token_use(token.id));
+        }
+        self.draft.remove(at::token_digest(&token.digest));
+        let Some(details) = view::token_details(&self.draft, token.id)? else { return Ok(()) };
+        self.draft.remove(at::token_details(token.id));
+        for record in indexes(token, &details) {
+            self.draft.remove(record);
+        }
+        let (scope, counted) = counted(&details);
+        self.count(&scope, counted, -1)?;
+        self.forget_principal(Principal::Token(token.id))
+    }
+
+    pub(super) fn offspring_ids(&self, of: &Principal) -> Result<Vec<TokenId>, Stop> {
+        Ok(range(&self.draft, &at::offspring(of), None, PRINCIPAL_SESSIONS_MAX as usize)?)
+    }
+
+    pub(super) fn offspring(&self, of: &Principal) -> Result<Vec<(Token, TokenDetails)>, Stop> {
+        let mut all = Vec::new();
+        for id in self.offspring_ids(of)? {
+            all.extend(view::token(&self.draft, id)?.zip(view::token_details(&self.draft, id)?));
+        }
+        Ok(all)
+    }
+}
+
+impl TokenDetails {
+    /// Among whose offspring it is kept.
+    pub(super) fn progenitor(&self) -> Option<Principal> {
+        let of_session = self.session.as_ref().map(|session| session.principal.clone());
+        of_session.or(self.parents.first().copied().map(Principal::Token))
+    }
+}
+
+fn counted(details: &TokenDetails) -> (Scope, Countable) {
+    match details.session {
+        Some(_) => (Scope::Cluster, Countable::Sessions),
+        None => (Scope::Namespace(details.namespace.clone()), Countable::Tokens),
+    }
+}
+
+/// The records that lead to a token.
+fn indexes(token: &Token, details: &TokenDetails) -> impl Iterator<Item = Vec<u8>> + use<> {
+    let names = at::token_names(&details.namespace, details.session.is_some());
+    let among = details.progenitor().map(|of| [&at::offspring(&of)[..], &token.id.0].concat());
+    [[names, token.place().into_bytes()].concat()].into_iter().chain(among)
 }

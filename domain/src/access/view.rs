@@ -1,11 +1,15 @@
-//! Questions about bearer tokens, asked of one view.
+//! Questions about who may call, asked of one view.
 
-use terms::TokenId;
+use terms::limits::{GROUP_BINDINGS_MAX, MACHINE_SECRETS_MAX, SUBJECT_BINDINGS_MAX};
+use terms::{BindingId, MachineId, Minting, Name, Namespace, Scope, TokenId};
 
 use super::place as at;
-use super::state::{Founding, Token};
-use crate::machine::records::{read, table};
-use crate::machine::{Broken, Records, tables};
+use super::state::{
+    Access, Account, Binding, Founding, Machine, MachineSecret, RefusedCredential, Sighting, Token,
+    TokenDetails,
+};
+use crate::machine::records::{range, read, table};
+use crate::machine::{Broken, Holder, Principal, Records, tables};
 
 pub fn token(records: &impl Records, id: TokenId) -> Result<Option<Token>, Broken> {
     read(records, &at::token(id))
@@ -22,7 +26,123 @@ pub fn tokens(records: &impl Records) -> Result<Vec<Token>, Broken> {
     table(records, tables::TOKEN)
 }
 
+/// However many there are, a page at a time.
+pub fn tokens_after(records: &impl Records, after: Option<TokenId>) -> Result<Vec<Token>, Broken> {
+    range(records, &[tables::TOKEN], after.as_ref().map(|id| &id.0[..]), 10_000)
+}
+
 /// `None` where a person founded the cluster.
 pub fn founding(records: &impl Records) -> Result<Option<Founding>, Broken> {
     read(records, &at::founding())
+}
+
+/// `None` until the first leader in [`super::ACCESS_FORMAT`] has written it.
+pub fn access(records: &impl Records) -> Result<Option<Access>, Broken> {
+    read(records, &at::access())
+}
+
+/// A cluster that is older than the choice is open.
+pub fn minting(records: &impl Records) -> Result<Minting, Broken> {
+    Ok(access(records)?.map_or(Minting::Open, |access| access.minting))
+}
+
+pub fn token_details(records: &impl Records, id: TokenId) -> Result<Option<TokenDetails>, Broken> {
+    read(records, &at::token_details(id))
+}
+
+/// By name, then by id, from the one after [`Token::place`] on.
+pub fn token_ids(
+    records: &impl Records,
+    (namespace, are_sessions): (&Namespace, bool),
+    after: Option<&str>,
+    limit: usize,
+) -> Result<Vec<TokenId>, Broken> {
+    range(records, &at::token_names(namespace, are_sessions), after.map(str::as_bytes), limit)
+}
+
+pub fn account(records: &impl Records, principal: &Principal) -> Result<Account, Broken> {
+    Ok(read(records, &at::account(principal))?.unwrap_or_default())
+}
+
+pub fn binding(
+    records: &impl Records,
+    scope: &Scope,
+    id: BindingId,
+) -> Result<Option<Binding>, Broken> {
+    read(records, &at::binding(scope, id))
+}
+
+/// In the order of their ids.
+pub fn bindings(
+    records: &impl Records,
+    scope: &Scope,
+    after: Option<BindingId>,
+    limit: usize,
+) -> Result<Vec<Binding>, Broken> {
+    range(records, &at::bindings(scope), after.as_ref().map(|id| &id.0[..]), limit)
+}
+
+/// They change only with the revision of the scope.
+pub fn group_bindings(records: &impl Records, scope: &Scope) -> Result<Vec<Binding>, Broken> {
+    range(records, &at::group_bindings(scope), None, GROUP_BINDINGS_MAX as usize)
+}
+
+/// Those of a principal change only with the revision of its [`Account`].
+pub fn bindings_of(records: &impl Records, holder: &Holder) -> Result<Vec<Binding>, Broken> {
+    range(records, &at::bindings_of(holder), None, SUBJECT_BINDINGS_MAX)
+}
+
+pub fn machine(records: &impl Records, id: MachineId) -> Result<Option<Machine>, Broken> {
+    read(records, &at::machine(id))
+}
+
+pub fn machine_named(
+    records: &impl Records,
+    namespace: &Namespace,
+    name: &Name,
+) -> Result<Option<Machine>, Broken> {
+    read(records, &at::machine_name(namespace, name))?.map_or(Ok(None), |id| machine(records, id))
+}
+
+/// In the order of their names.
+pub fn machines(
+    records: &impl Records,
+    namespace: &Namespace,
+    after: Option<&str>,
+    limit: usize,
+) -> Result<Vec<Machine>, Broken> {
+    let ids = range(records, &at::machine_names(namespace), after.map(str::as_bytes), limit)?;
+    ids.into_iter().filter_map(|id| machine(records, id).transpose()).collect()
+}
+
+pub fn secrets(records: &impl Records, machine: MachineId) -> Result<Vec<MachineSecret>, Broken> {
+    range(records, &at::secrets(machine), None, MACHINE_SECRETS_MAX)
+}
+
+pub fn secret_by_digest(
+    records: &impl Records,
+    digest: &[u8; 32],
+) -> Result<Option<MachineSecret>, Broken> {
+    let found = read(records, &at::secret_digest(digest))?;
+    found.map_or(Ok(None), |(machine, id)| read(records, &at::secret(machine, id)))
+}
+
+pub fn refused(
+    records: &impl Records,
+    digest: &[u8; 32],
+) -> Result<Option<RefusedCredential>, Broken> {
+    read(records, &at::refused(digest))
+}
+
+pub fn sighting(records: &impl Records, principal: &Principal) -> Result<Option<Sighting>, Broken> {
+    read(records, &at::sighting(principal))
+}
+
+pub fn sightings(
+    records: &impl Records,
+    after: Option<&Principal>,
+    limit: usize,
+) -> Result<Vec<Sighting>, Broken> {
+    let after = after.map(Principal::to_string);
+    range(records, &[tables::SIGHTING], after.as_deref().map(str::as_bytes), limit)
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use terms::{NodeId, Span};
 
-use super::change::{ClusterChange, Initialise, PatchAuditSettings};
+use super::change::{ClusterChange, Initialise, PatchAuditSettings, PatchKeySettings};
 use super::settings::{
     KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, SafeguardsPatch, Settings, SettingsPatch,
 };
@@ -29,21 +29,27 @@ impl<R: Records> Applying<'_, R> {
                 self.draft.put(at::certificate_names(), names.as_ref().unwrap_or(&first.0));
                 Ok(Receipt::Done)
             }
-            ClusterChange::PatchKeySettings(it) => {
-                if let Some(period) = it.keys.min_rotation_period.value() {
-                    let least = KeySettings::ROTATION_PERIOD_LEAST;
-                    bounded("min_rotation_period", period, least, Span::from_hours(24 * 365))?;
-                }
-                let settings = crate::view::key_settings(&self.draft)?.patched(&it.keys);
-                self.draft.put(crate::at::key_settings(), &settings);
-                self.patch_up_to_audit(&it.others)
+            ClusterChange::PatchMinting(it) => {
+                self.set_minting(it.minting)?;
+                self.patch_up_to_keys(&it.others)
             }
+            ClusterChange::PatchKeySettings(it) => self.patch_up_to_keys(it),
             ClusterChange::PatchAuditSettings(it) => self.patch_up_to_audit(it),
             ClusterChange::PatchSafeguards(it) => {
                 self.patch_safeguards(&it.safeguards)?;
                 self.patch_kek_policy(&it.settings, &it.kek)
             }
         }
+    }
+
+    fn patch_up_to_keys(&mut self, it: &PatchKeySettings) -> Result<Receipt, Stop> {
+        if let Some(period) = it.keys.min_rotation_period.value() {
+            let least = KeySettings::ROTATION_PERIOD_LEAST;
+            bounded("min_rotation_period", period, least, Span::from_hours(24 * 365))?;
+        }
+        let settings = crate::view::key_settings(&self.draft)?.patched(&it.keys);
+        self.draft.put(crate::at::key_settings(), &settings);
+        self.patch_up_to_audit(&it.others)
     }
 
     fn patch_up_to_audit(&mut self, it: &PatchAuditSettings) -> Result<Receipt, Stop> {

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, Lineage, NodeId, Revision, Time};
+use terms::{ClusterId, Lineage, Minting, NodeId, Revision, Time};
 use trust::Operators;
 
 use super::settings::{
     CertificateNames, KekPolicy, KekPolicyPatch, SAFEGUARDS_FORMAT, SafeguardsPatch, Settings,
     SettingsPatch,
 };
-use crate::access::Token;
+use crate::access::{ACCESS_FORMAT, Token};
 use crate::authority::Authority;
 use crate::kek::NewEpoch;
 use crate::keys::{CreateKey, KeySettingsPatch, LIFE_FORMAT};
@@ -30,6 +30,7 @@ changes! {
         PatchSafeguards -> (Settings, KekPolicy, Revision),
         PatchAuditSettings -> (Settings, KekPolicy, Revision),
         PatchKeySettings -> (Settings, KekPolicy, Revision),
+        PatchMinting -> (Settings, KekPolicy, Revision),
     }
 }
 
@@ -45,6 +46,7 @@ impl ClusterChange {
             Self::BeginCertificateNames(_) | Self::PatchSafeguards(_) => SAFEGUARDS_FORMAT,
             Self::PatchAuditSettings(_) => AUDIT_FORMAT,
             Self::PatchKeySettings(_) => LIFE_FORMAT,
+            Self::PatchMinting(_) => ACCESS_FORMAT,
         }
     }
 
@@ -58,6 +60,7 @@ impl ClusterChange {
             | Self::Tick(_)
             | Self::BeginCertificateNames(_) => true,
             Self::PatchKeySettings(_)
+            | Self::PatchMinting(_)
             | Self::PatchSafeguards(_)
             | Self::PatchSettings(_)
             | Self::PatchKekPolicy(_) => false,
@@ -73,9 +76,10 @@ impl ClusterChange {
             | Self::PatchKekPolicy(_)
             | Self::BeginCertificateNames(_)
             | Self::SwitchFormat(_) => false,
-            Self::PatchSafeguards(_) | Self::PatchAuditSettings(_) | Self::PatchKeySettings(_) => {
-                true
-            }
+            Self::PatchSafeguards(_)
+            | Self::PatchAuditSettings(_)
+            | Self::PatchKeySettings(_)
+            | Self::PatchMinting(_) => true,
         }
     }
 }
@@ -130,6 +134,13 @@ pub struct PatchAuditSettings {
 pub struct PatchKeySettings {
     pub others: PatchAuditSettings,
     pub keys: KeySettingsPatch,
+}
+
+/// As `PatchKeySettings`, with `minting` besides.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct PatchMinting {
+    pub others: PatchKeySettings,
+    pub minting: Minting,
 }
 
 /// Writes down the first names, unless there are some.

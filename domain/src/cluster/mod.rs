@@ -9,7 +9,7 @@ pub(crate) mod view;
 
 pub use change::{
     BeginCertificateNames, ClusterChange, Initialise, PatchAuditSettings, PatchKekPolicy,
-    PatchKeySettings, PatchSafeguards, PatchSettings, SwitchFormat, Tick,
+    PatchKeySettings, PatchMinting, PatchSafeguards, PatchSettings, SwitchFormat, Tick,
 };
 pub use settings::{
     CertificateNames, KEK_POLICY_FORMAT, KekPolicy, KekPolicyPatch, SAFEGUARDS_FORMAT,

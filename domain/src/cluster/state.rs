@@ -13,7 +13,8 @@ use trust::Operators;
 /// 3. Wraps counted by epoch, the policy of the KEK, lost slots and what they expose; enrolments:
 ///    challenges, replacements, grants; rotation of the CA and of the operators.
 /// 4. The first token of a cluster that founded itself; callers that are not known are refused; safeguards;
-///    the audit log; every algorithm, and the whole life of a key.
+///    the audit log; every algorithm, and the whole life of a key; bindings, policies, namespaces, issuers
+///    and machines.
 pub const FORMAT: u16 = 4;
 
 /// The oldest format that this program reads, and the one in which every log begins:

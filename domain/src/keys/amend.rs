@@ -15,6 +15,7 @@ impl<R: Records> Applying<'_, R> {
         life: &LifePatch,
     ) -> Result<Receipt, Stop> {
         let mut key = self.target_for(target, Operation::Update)?;
+        let known = (key.labels.clone(), key.life.rules);
         if let Some(description) = &patch.description {
             key.description.clone_from(description);
         }
@@ -43,6 +44,9 @@ impl<R: Records> Applying<'_, R> {
             key.deletion_protection = protection;
         }
         self.amend(&mut key, life)?;
+        if (&key.labels, key.life.rules) != (&known.0, known.1) && self.knows_life()? {
+            key.life.rules.revision = self.revision;
+        }
         self.changed(key.at(self.now))
     }
 
@@ -61,6 +65,9 @@ impl<R: Records> Applying<'_, R> {
                 return Err(Reject::Invalid(why).into());
             }
             edit.apply_to(field);
+        }
+        if !patch.policy_only.is_keep() {
+            key.life.rules.is_policy_only = patch.policy_only.value().unwrap_or(false);
         }
         patch.uses_max.apply_to(&mut key.life.limits.uses);
         patch.bytes_max.apply_to(&mut key.life.limits.bytes);

@@ -103,6 +103,8 @@ impl<R: Records> Applying<'_, R> {
         allowed(&key, Operation::Maintain)?;
         self.take_name(&key)?;
         key.life.owner = Some(self.by.clone());
+        // Its policies stayed behind.
+        (key.life.rules.revision, key.life.rules.has_policies) = (self.revision, false);
         self.restore_usage(key.id, WHOLE, &it.usage);
         Ok(key)
     }

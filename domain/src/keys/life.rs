@@ -28,6 +28,22 @@ pub struct Life {
     pub destruction_unused_for: Option<Span>,
     /// The primary version has encrypted so many messages that it is replaced.
     pub is_worn: bool,
+    pub rules: KeyRules,
+}
+
+/// The key as a scope.
+#[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+pub struct KeyRules {
+    /// Moves with all that policies know of the key, and with its own policies.
+    pub revision: Revision,
+    pub has_policies: bool,
+    pub is_policy_only: bool,
+}
+
+impl KeyRules {
+    pub fn are_none(self) -> bool {
+        !self.has_policies && !self.is_policy_only
+    }
 }
 
 /// It only goes forward. Disabling and suspending hide it for a while, and `enable` comes back to it.
@@ -130,6 +146,7 @@ pub struct LifePatch {
     pub uses_max: Edit<u64>,
     pub bytes_max: Edit<u64>,
     pub destruction_unused_for: Edit<Span>,
+    pub policy_only: Edit<bool>,
 }
 
 impl LifePatch {

@@ -35,7 +35,8 @@ pub use change::{
 #[cfg(test)]
 pub(crate) use life::Sweep;
 pub use life::{
-    Compromise, Edit, Imported, LIFE_FORMAT, Life, LifePatch, Limits, Phase, Retirement, Transition,
+    Compromise, Edit, Imported, KeyRules, LIFE_FORMAT, Life, LifePatch, Limits, Phase, Retirement,
+    Transition,
 };
 pub use progress::Progress;
 pub use remains::{Deletion, Remains};

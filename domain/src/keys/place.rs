@@ -32,9 +32,14 @@ pub(crate) fn versions(id: KeyId) -> Vec<u8> {
 pub(crate) fn transitions(id: KeyId) -> Vec<u8> {
     key_of(tables::TRANSITIONS, &[&id.0])
 }
-pub(crate) fn published(id: KeyId) -> Vec<u8> {
-    key_of(tables::PUBLISHED, &[&id.0])
+pub(crate) fn all_published(namespace: &Namespace) -> Vec<u8> {
+    key_of(tables::PUBLISHED, &[namespace.as_bytes(), &[0]])
 }
+
+pub(crate) fn published(namespace: &Namespace, id: KeyId) -> Vec<u8> {
+    [&all_published(namespace)[..], &id.0].concat()
+}
+
 /// The number of a part follows.
 pub(crate) fn chain(id: KeyId, version: Version) -> Vec<u8> {
     key_of(tables::CHAIN, &[&id.0, &version.0.to_be_bytes()])

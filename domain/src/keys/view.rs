@@ -8,7 +8,7 @@ use super::place::{self as at, Due};
 use super::remains::Deletion;
 use super::settings::KeySettings;
 use super::state::{Key, KeyState, KeyVersion};
-use crate::machine::records::{parse, read};
+use crate::machine::records::{parse, range, read};
 use crate::machine::{Broken, Records, tables};
 
 pub fn key(records: &impl Records, ns: &Namespace, name: &str) -> Result<Option<Key>, Broken> {
@@ -111,11 +111,10 @@ pub fn key_settings(records: &impl Records) -> Result<KeySettings, Broken> {
     Ok(read(records, &at::key_settings())?.unwrap_or_default())
 }
 
-/// The keys of the JWKS.
-pub fn published(records: &impl Records) -> Result<Vec<Key>, Broken> {
-    let found = records.scan(&[tables::PUBLISHED], None, PUBLISHED_KEYS_MAX)?;
-    let key = |record: &[u8]| key_by_id(records, at::parse_key_name(record)?);
-    found.iter().filter_map(|(record, _)| key(record).transpose()).collect()
+/// The keys of a namespace's JWKS.
+pub fn published(records: &impl Records, namespace: &Namespace) -> Result<Vec<Key>, Broken> {
+    let ids = range(records, &at::all_published(namespace), None, PUBLISHED_KEYS_MAX)?;
+    ids.into_iter().filter_map(|id| key_by_id(records, id).transpose()).collect()
 }
 
 /// Keys that a restore or a lost HSM left to their owners to rotate.

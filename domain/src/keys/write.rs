@@ -10,7 +10,7 @@ use super::state::{Key, KeyVersion, Wrapped};
 use super::view;
 use crate::kek::{Counting, Wraps};
 use crate::machine::records::read;
-use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop, tables};
+use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop};
 
 const TRANSITIONS_MAX: usize = 16;
 
@@ -151,9 +151,10 @@ impl<R: Records> Applying<'_, R> {
         for (kind, when) in queues {
             self.requeue(kind, (key.id, WHOLE), before.as_ref().and_then(when), when(key));
         }
+        self.count_key(before.as_ref(), key)?;
         match (before.as_ref().is_some_and(Key::is_published), key.is_published()) {
-            (false, true) => self.publish(key.id)?,
-            (true, false) => self.draft.remove(at::published(key.id)),
+            (false, true) => self.publish(key)?,
+            (true, false) => self.draft.remove(at::published(&key.namespace, key.id)),
             (false, false) | (true, true) => {}
         }
         if let Some(before) = before.filter(|before| before.state.word() != key.state.word()) {
@@ -177,14 +178,16 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn publish(&mut self, id: KeyId) -> Result<(), Stop> {
-        if self.draft.scan(&[tables::PUBLISHED], None, PUBLISHED_KEYS_MAX)?.len()
+    fn publish(&mut self, key: &Key) -> Result<(), Stop> {
+        if self.draft.scan(&at::all_published(&key.namespace), None, PUBLISHED_KEYS_MAX)?.len()
             == PUBLISHED_KEYS_MAX
         {
-            let why = format!("at most {PUBLISHED_KEYS_MAX} keys may have the label jwks=true");
+            let why = format!(
+                "at most {PUBLISHED_KEYS_MAX} keys of a namespace may have the label jwks=true"
+            );
             return Err(Reject::Invalid(why).into());
         }
-        self.draft.put(at::published(id), &());
+        self.draft.put(at::published(&key.namespace, key.id), &key.id);
         Ok(())
     }
 

@@ -84,6 +84,11 @@ impl<R: Records> Applying<'_, R> {
         self.advance(command)?;
         self.append_owed();
         self.vouch(&command.by)?;
+        if let Some(basis) = command.basis()
+            && let Some(what) = basis.moved(&self.draft, self.now)?
+        {
+            return Err(Reject::Superseded(what.into()).into());
+        }
         // Before room is asked for: what is over takes none.
         self.expire(command)?;
         self.make_room(command)?;
@@ -136,6 +141,9 @@ impl<R: Records> Applying<'_, R> {
             Change::Use(change) => self.change_uses(change),
             Change::Sink(change) => self.change_sinks(change),
             Change::Witness(change) => self.change_witnesses(change),
+            Change::Namespace(change) => self.change_namespaces(change),
+            Change::Policy(change) => self.change_policies(change),
+            Change::Issuer(change) => self.change_issuers(change),
         }
     }
 

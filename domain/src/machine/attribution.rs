@@ -1,11 +1,12 @@
 //! What the audit log says of a request besides its caller and its outcome.
 
-use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use audit::{LeafOf, Text};
 use serde::{Deserialize, Serialize};
-use terms::{Action, NodeId, TokenRole};
+use terms::{Action, NodeId};
+
+use crate::uses::Basis;
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Attribution {
@@ -17,6 +18,8 @@ pub struct Attribution {
     pub source: Option<IpAddr>,
     /// Tags, mostly: making them takes a key, which `apply` does not have.
     pub details: Vec<(String, String)>,
+    /// Of a change. Uses share theirs in a batch.
+    pub basis: Option<Box<Basis>>,
 }
 
 impl Attribution {
@@ -28,9 +31,4 @@ impl Attribution {
             self.details.iter().map(|(name, value)| (name.as_str().into(), value.as_str().into())),
         );
     }
-}
-
-pub(crate) fn role_bits(roles: &BTreeSet<TokenRole>) -> u8 {
-    let bit = |role: &TokenRole| audit::ROLES.iter().position(|name| *name == role.as_str());
-    roles.iter().filter_map(bit).map(|bit| 1 << bit).sum()
 }

@@ -1,5 +1,7 @@
 //! All changes there are: one line for each noun.
 
+use terms::Scope;
+
 use super::asks::Asks;
 use super::receipt::Receipt;
 use super::reject::Reject;
@@ -67,17 +69,28 @@ impl Change {
             Self::Cluster(crate::ClusterChange::Tick(_))
                 | Self::Kek(crate::KekChange::Rewrap(_))
                 | Self::Use(_)
+                | Self::Access(crate::AccessChange::NoteGroups(_))
+                | Self::Namespace(crate::NamespaceChange::CountKeys(_))
                 | Self::Sink(crate::SinkChange::MoveSinks(_))
                 | Self::Witness(crate::WitnessChange::KeepCosignature(_))
                 | Self::Audit(
                     AuditChange::SealHead(_) | AuditChange::Cosign(_) | AuditChange::Tally(_)
                 )
-        )
+        ) || matches!(self, Self::Issuer(crate::IssuerChange::NoteKeys(it)) if it.keys.is_none())
     }
 
     /// Whether it only records requests.
     pub fn is_record(&self) -> bool {
         matches!(self, Self::Use(_) | Self::Audit(AuditChange::Tally(_)))
+    }
+
+    /// The namespace, key or cluster whose permit it takes, where the change itself names one.
+    pub fn scope(&self) -> Option<Scope> {
+        if let Self::Key(change) = self {
+            let (namespace, name, _) = change.about();
+            return Some(Scope::Key(namespace.clone(), name.clone()));
+        }
+        if let Self::Policy(change) = self { Some(change.about().0.clone()) } else { None }
     }
 
     /// The format that is in force once this is applied.
@@ -109,4 +122,7 @@ nouns! {
     Use(UseChange),
     Sink(SinkChange),
     Witness(WitnessChange),
+    Namespace(NamespaceChange),
+    Policy(PolicyChange),
+    Issuer(IssuerChange),
 }

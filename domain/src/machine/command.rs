@@ -9,6 +9,7 @@ use super::change::Change;
 use super::principal::Principal;
 use super::receipt::Receipt;
 use super::reject::Reject;
+use crate::uses::Basis;
 
 /// One entry of the log: a change, who asked for it and when.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
@@ -27,6 +28,11 @@ pub struct Command {
 }
 
 impl Command {
+    /// What its decision rested on.
+    pub fn basis(&self) -> Option<&Basis> {
+        self.attribution.as_ref()?.basis.as_deref()
+    }
+
     /// The bytes that stand in the log.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = encode(self);

@@ -44,7 +44,12 @@ pub(crate) enum Memory {
 #[derive(Deserialize, Serialize)]
 pub(crate) enum Expiring {
     Operation(OperationId),
-    Answered { by: Principal, idempotency: Idempotency },
+    Answered {
+        by: Principal,
+        idempotency: Idempotency,
+    },
+    /// The key of a record that has a time of its own.
+    Record(Vec<u8>),
 }
 
 impl Memory {
@@ -52,7 +57,12 @@ impl Memory {
         match receipt {
             Receipt::Token(token) => Self::Secret(token.id),
             Receipt::JoinToken(token) => Self::Secret(token.id),
+            Receipt::Secret(id) => Self::Secret(*id),
             Receipt::Done
+            | Receipt::Binding(_)
+            | Receipt::Machine(_)
+            | Receipt::Namespace(_)
+            | Receipt::Put(_)
             | Receipt::Key(_)
             | Receipt::Version { .. }
             | Receipt::Join(_)
@@ -150,6 +160,14 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
+    /// Has a record looked at again when its time is over.
+    pub(crate) fn lapse_at(&mut self, end: Option<Time>, record: Vec<u8>) {
+        if let Some(end) = end {
+            let place = key_of(tables::EXPIRY, &[&end.0.to_be_bytes(), &record]);
+            self.draft.put(place, &Expiring::Record(record));
+        }
+    }
+
     /// Forgets a few of the memories whose time is over.
     pub(super) fn expire(&mut self, command: &Command) -> Result<(), Stop> {
         // They add none, and are too many for a scan each.
@@ -164,6 +182,7 @@ impl<R: Records> Applying<'_, R> {
             }
             match parse::<Expiring>(&record, &value)? {
                 Expiring::Operation(operation) => self.draft.remove(at::done(operation)),
+                Expiring::Record(lapsed) => self.lapse(lapsed)?,
                 Expiring::Answered { by, idempotency } => {
                     let count = at::answered_count(&by);
                     let live = read::<u64>(&self.draft, &count)?.unwrap_or(1);

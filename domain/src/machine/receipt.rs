@@ -1,15 +1,16 @@
 //! What a command did. Receipts are remembered, so they hold no wrapped bytes and no secret.
 
 use serde::{Deserialize, Serialize};
-use terms::{KeyId, Revision};
+use terms::{KeyId, Revision, TokenId};
 
-use crate::access::Token;
+use crate::access::{Binding, Machine, Put, Token};
 use crate::cluster::{KekPolicy, Settings};
 use crate::joins::{Join, JoinToken};
 use crate::kek::KekEpoch;
 use crate::keys::{Key, KeyVersion};
 use crate::kits::Kit;
 use crate::members::Member;
+use crate::namespaces::NamespaceRecord;
 use crate::sinks::Sink;
 use crate::uses::Verdicts;
 
@@ -37,6 +38,12 @@ pub enum Receipt {
     Verdicts(Verdicts),
     /// Without its secret.
     Sink(Box<Sink>),
+    Binding(Box<Binding>),
+    Machine(Box<Machine>),
+    /// Of a machine.
+    Secret(TokenId),
+    Namespace(Box<NamespaceRecord>),
+    Put(Put),
 }
 
 /// What one kind of change is answered, out of any receipt.
@@ -81,6 +88,11 @@ receipts! {
     Receipt::Verdicts(verdicts) => Verdicts: verdicts,
     Receipt::Sink(sink) => Sink: *sink,
     Receipt::Kit(kit) => Kit: *kit,
+    Receipt::Binding(binding) => Binding: *binding,
+    Receipt::Machine(machine) => Machine: *machine,
+    Receipt::Secret(id) => TokenId: id,
+    Receipt::Namespace(namespace) => NamespaceRecord: *namespace,
+    Receipt::Put(put) => Put: put,
     Receipt::KekPolicy(settings, policy, revision) =>
         (Settings, KekPolicy, Revision): (*settings, *policy, revision),
 }

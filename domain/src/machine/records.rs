@@ -79,5 +79,17 @@ pub(crate) fn table<T: DeserializeOwned>(
         .collect()
 }
 
+/// The records under a prefix, from the one after `prefix` and `after` on.
+pub(crate) fn range<T: DeserializeOwned>(
+    records: &impl Records,
+    prefix: &[u8],
+    after: Option<&[u8]>,
+    limit: usize,
+) -> Result<Vec<T>, Broken> {
+    let after = after.map(|after| [prefix, after].concat());
+    let found = records.scan(prefix, after.as_deref(), limit)?;
+    found.iter().map(|(record, bytes)| parse(record, bytes)).collect()
+}
+
 /// More than any table read whole holds.
 pub(crate) const WHOLE: usize = 100_000;

@@ -52,11 +52,33 @@ pub enum Reject {
     OtherMaterial,
     #[error("{0}")]
     UnsupportedForKey(String),
+    /// Something of this kind, on which its decision rested, has changed: decide afresh.
+    #[error("its {0} changed at the same time")]
+    Superseded(String),
+    #[error("{0}")]
+    QuotaExceeded(String),
 }
 
 impl Reject {
     pub fn no_audit_log() -> Self {
         Self::NotFound("the audit log, which begins with format 4,".into())
+    }
+
+    pub fn no_access() -> Self {
+        Self::NotFound("this part of access control, which begins with format 4,".into())
+    }
+
+    /// What is not there has the revision 0.
+    pub(crate) fn unless_expected(
+        expected: Option<Revision>,
+        current: Option<Revision>,
+    ) -> Result<(), Self> {
+        let current = current.unwrap_or_default();
+        if expected.is_none_or(|it| it == current) {
+            Ok(())
+        } else {
+            Err(Self::RevisionMismatch { current })
+        }
     }
 
     pub fn not_rotated() -> Self {
@@ -66,7 +88,8 @@ impl Reject {
 
     /// The outcome in its leaf. What lost a race is made anew by its proposer.
     pub(crate) fn outcome(&self) -> audit::Outcome {
-        if matches!(self, Self::StaleVersion { .. } | Self::StaleEpoch { .. }) {
+        if matches!(self, Self::StaleVersion { .. } | Self::StaleEpoch { .. } | Self::Superseded(_))
+        {
             audit::Outcome::Superseded
         } else if matches!(self, Self::AlreadyDone { .. }) {
             audit::Outcome::Replayed
@@ -76,7 +99,7 @@ impl Reject {
     }
 
     /// The reason in its leaf.
-    pub(crate) fn code(&self) -> &'static str {
+    pub(crate) fn code(&self) -> &str {
         match self {
             Self::AlreadyExists(_) => "already_exists",
             Self::NotFound(_) => "not_found",
@@ -95,6 +118,8 @@ impl Reject {
             Self::TooManyIdempotencyKeys => "rate_limited",
             Self::JoinRefused => "forbidden",
             Self::Revoked => "unauthenticated",
+            Self::Superseded(what) => what,
+            Self::QuotaExceeded(_) => "quota_exceeded",
             Self::OtherMaterial => "cryptographic_failure",
             Self::UnsupportedForKey(_) => "unsupported_for_key",
         }

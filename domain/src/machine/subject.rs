@@ -19,10 +19,28 @@ impl Change {
             Self::Access(change) => match change {
                 AccessChange::CreateToken(it) => Some(format!("{} ({})", it.id, it.name)),
                 AccessChange::RevokeToken(it) => Some(it.id.to_string()),
+                AccessChange::IssueToken(it) => Some(format!("{} ({})", it.id, it.name)),
+                AccessChange::RenewToken(it) => Some(it.id.to_string()),
+                AccessChange::RecoverAccess(it) => Some(it.id.to_string()),
+                AccessChange::CreateBinding(it) => {
+                    Some(format!("{} for {} in {}", it.role, it.holder, it.scope))
+                }
+                AccessChange::DeleteBinding(it) => Some(it.id.to_string()),
+                AccessChange::RevokePrincipal(it) => Some(it.principal.to_string()),
+                AccessChange::CreateMachine(it) => Some(format!("{}/{}", it.namespace, it.name)),
+                AccessChange::RevokeMachine(it) => Some(format!("{}/{}", it.namespace, it.name)),
+                AccessChange::CreateSecret(it) => Some(it.id.to_string()),
+                AccessChange::RevokeSecret(it) => Some(it.id.to_string()),
                 AccessChange::RecordFounding(_)
                 | AccessChange::ReplaceFirstToken(_)
-                | AccessChange::ClaimFirstToken(_) => None,
+                | AccessChange::ClaimFirstToken(_)
+                | AccessChange::BeginAccess(_)
+                | AccessChange::RefuseCredential(_)
+                | AccessChange::NoteGroups(_) => None,
             },
+            Self::Namespace(change) => change.name().map(ToString::to_string),
+            Self::Policy(change) => Some(format!("{} of {}", change.about().1, change.about().0)),
+            Self::Issuer(change) => Some(change.name().to_string()),
             Self::Member(change) => match change {
                 MemberChange::SetStanding(it) => {
                     Some(format!("node {}, {:?}", it.node, it.standing))
@@ -55,6 +73,7 @@ impl Change {
                 }
                 ClusterChange::PatchAuditSettings(it) => Some(format!("{it:?}")),
                 ClusterChange::PatchKeySettings(it) => Some(format!("{it:?}")),
+                ClusterChange::PatchMinting(it) => Some(format!("{it:?}")),
                 ClusterChange::SwitchFormat(it) => Some(it.to.to_string()),
                 ClusterChange::Initialise(_) | ClusterChange::Tick(_) => None,
             },

@@ -3,7 +3,7 @@
 //! The numbers are stored: none is ever used for something else. The byte 0 is left to whoever stores
 //! the records, for notes of its own.
 
-use terms::{KeyId, Time, Version};
+use terms::{KeyId, Scope, Time, Version};
 
 use super::records::Broken;
 
@@ -63,6 +63,28 @@ pub(crate) const KEY_SETTINGS: u8 = 53;
 pub(crate) const SWEEP: u8 = 54;
 pub(crate) const LEFT_OUT: u8 = 55;
 pub(crate) const DELETION: u8 = 56;
+pub(crate) const ACCESS: u8 = 57;
+pub(crate) const NAMESPACE: u8 = 58;
+pub(crate) const COUNTS: u8 = 59;
+pub(crate) const ACCOUNT: u8 = 60;
+pub(crate) const TOKEN_DETAILS: u8 = 61;
+pub(crate) const TOKEN_NAME: u8 = 62;
+pub(crate) const OFFSPRING: u8 = 63;
+pub(crate) const BINDING: u8 = 64;
+pub(crate) const BINDING_OF: u8 = 65;
+pub(crate) const GROUP_BINDING: u8 = 66;
+pub(crate) const POLICY: u8 = 67;
+pub(crate) const NAMING: u8 = 68;
+pub(crate) const ISSUER: u8 = 69;
+pub(crate) const ISSUER_PART: u8 = 70;
+pub(crate) const ISSUER_FETCH: u8 = 71;
+pub(crate) const MACHINE: u8 = 72;
+pub(crate) const MACHINE_NAME: u8 = 73;
+pub(crate) const SECRET: u8 = 74;
+pub(crate) const SECRET_DIGEST: u8 = 75;
+pub(crate) const REFUSED: u8 = 76;
+pub(crate) const SIGHTING: u8 = 77;
+pub(crate) const KEY_COUNT: u8 = 78;
 
 /// The key of a record: its table, then parts of fixed length, or text that ends it.
 pub(crate) fn key_of(table: u8, parts: &[&[u8]]) -> Vec<u8> {
@@ -71,6 +93,15 @@ pub(crate) fn key_of(table: u8, parts: &[&[u8]]) -> Vec<u8> {
         key.extend_from_slice(part);
     }
     key
+}
+
+/// A scope as a part of a record's key. None is the beginning of another.
+pub(crate) fn scope_part(scope: &Scope) -> Vec<u8> {
+    match scope {
+        Scope::Cluster => vec![0],
+        Scope::Namespace(namespace) => [namespace.as_bytes(), &[0, 0]].concat(),
+        Scope::Key(namespace, name) => [namespace.as_bytes(), &[0], name.as_bytes(), &[0]].concat(),
+    }
 }
 
 /// A key and a version that stand in a record's key from this byte on.

@@ -114,6 +114,7 @@ impl<R: Records> Applying<'_, R> {
 
     fn replace_callers(&mut self, records: &R, callers: &Callers) -> Result<(), Stop> {
         let Callers::Dropped { bootstrap } = callers else { return Ok(()) };
+        self.drop_credentials()?;
         let memory = [tables::DONE, tables::ANSWERED, tables::EXPIRY, tables::ANSWERED_COUNT];
         for table in
             [tables::TOKEN, tables::TOKEN_DIGEST, tables::TOKEN_USE].into_iter().chain(memory)
@@ -121,6 +122,8 @@ impl<R: Records> Applying<'_, R> {
             self.drop_table(records, table)?;
         }
         self.put_token(bootstrap);
+        self.adopt(bootstrap)?;
+        self.lapse_again(records)?;
         if access::view::founding(records)?.is_some() {
             let founding = Founding { first_token: bootstrap.id, used: false };
             self.draft.put(crate::at::founding(), &founding);

@@ -4,22 +4,22 @@
 //! message for people, and a golden file holds the leaves of a whole life.
 
 use audit::{KeyUseOf, Leaf, Outcome, Text};
-use terms::{Label, Namespace, Retention, Span, Version};
+use terms::{Label, Namespace, Retention, Roles, Version};
 
 use super::change::AuditChange;
 use crate::access::{self, AccessChange};
 use crate::cluster::{
-    ClusterChange, KekPolicyPatch, PatchAuditSettings, PatchSafeguards, SettingsPatch,
+    ClusterChange, KekPolicyPatch, PatchAuditSettings, PatchKeySettings, PatchSafeguards,
+    SettingsPatch,
 };
 use crate::joins::JoinChange;
 use crate::keys::{self, CreateKey, Edit, KeyChange, KeyPatch, LifePatch, Step};
 use crate::kits::KitChange;
-use crate::machine::{Applying, Broken, Change, Command, Principal, Receipt, Records, role_bits};
+use crate::machine::details::{Details, list, listed, span, text};
+use crate::machine::{Applying, Broken, Change, Command, Principal, Receipt, Records};
 use crate::members::Standing;
 use crate::sinks::{PutSink, SinkChange};
 use crate::witnesses::WitnessChange;
-
-type Details = Vec<(&'static str, Option<String>)>;
 
 impl<R: Records> Applying<'_, R> {
     pub(crate) fn append_change(
@@ -45,9 +45,13 @@ impl<R: Records> Applying<'_, R> {
         if let Some(attribution) = &command.attribution {
             attribution.fill(&mut leaf);
         }
-        if let Principal::Token(id) = command.by {
-            leaf.roles =
-                access::view::token(&self.draft, id)?.map_or(0, |token| role_bits(&token.roles));
+        if let Some(basis) = command.basis() {
+            leaf.roles = basis.roles.bits();
+            leaf.namespace = basis.namespace.as_deref().unwrap_or_default().to_owned();
+            leaf.policies.clone_from(&basis.policies);
+        } else if let Principal::Token(id) = command.by {
+            let token = access::view::token(&self.draft, id)?;
+            leaf.roles = token.into_iter().flat_map(|it| it.roles).collect::<Roles>().bits();
         }
         if let Change::Key(change) = &command.change {
             let (namespace, name, version) = change.about();
@@ -99,6 +103,10 @@ impl Change {
             texts.push(("reason".into(), reason));
         } else if let Self::Access(AccessChange::CreateToken(it)) = self {
             texts.push(("name".into(), &it.name));
+        } else if let Self::Access(AccessChange::IssueToken(it)) = self
+            && it.details.session.is_none()
+        {
+            texts.push(("name".into(), &it.name));
         }
         texts.retain(|(_, text)| !text.is_empty());
         texts
@@ -136,10 +144,10 @@ fn of_change(change: &Change) -> Details {
         Change::Key(KeyChange::RestoreKey(it)) => vec![("of_lineage", text(it.is_of_lineage))],
         Change::Key(KeyChange::ScheduleKeyDestruction(it)) => vec![("after", span(it.after))],
         Change::Key(KeyChange::ScheduleVersionDestruction(it)) => vec![("after", span(it.after))],
-        Change::Access(AccessChange::RevokeToken(it)) => vec![("token", text(it.id))],
-        Change::Access(AccessChange::CreateToken(it)) => {
-            vec![("roles", list(&it.roles)), ("ttl", span(it.ttl))]
-        }
+        Change::Access(change) => change.details(),
+        Change::Namespace(change) => change.details(),
+        Change::Policy(change) => change.details(),
+        Change::Issuer(change) => change.details(),
         Change::Join(JoinChange::RevokeJoinToken(it)) => vec![("join_token", text(it.id))],
         Change::Join(JoinChange::GrantJoins(it)) => vec![("join_token", text(it.token))],
         Change::Kit(KitChange::DropKit(it)) => vec![("kit", text(it.id))],
@@ -186,6 +194,7 @@ fn of_life(life: &LifePatch) -> Details {
         ("limits.uses", edit(life.uses_max, text)),
         ("limits.bytes", edit(life.bytes_max, text)),
         ("destruction_unused_for", edit(life.destruction_unused_for, length)),
+        ("policy_only", edit(life.policy_only, text)),
     ]
 }
 
@@ -199,16 +208,15 @@ fn edit<T>(edit: Edit<T>, write: impl Fn(T) -> Option<String>) -> Option<String>
 
 fn of_sink(put: &PutSink) -> Details {
     let (kind, place) = put.destination.recorded();
-    let only = |words: &[String]| list(words).filter(|_| !words.is_empty());
     vec![
         ("sink", text(&put.id)),
         (kind, text(place)),
         ("position", put.position.and_then(text)),
         ("secret", put.key.as_ref().and(text("new"))),
-        ("filter.key", only(&put.filter.keys)),
-        ("filter.principal", only(&put.filter.principals)),
-        ("filter.action", only(&put.filter.actions)),
-        ("filter.outcome", only(&put.filter.outcomes)),
+        ("filter.key", listed(&put.filter.keys)),
+        ("filter.principal", listed(&put.filter.principals)),
+        ("filter.action", listed(&put.filter.actions)),
+        ("filter.outcome", listed(&put.filter.outcomes)),
     ]
 }
 
@@ -246,6 +254,15 @@ fn of_cluster(change: &ClusterChange) -> Details {
         ];
         [safeguards(&it.others), audit].concat()
     };
+    let keys = |it: &PatchKeySettings| {
+        let length = |it| span(Some(it));
+        let keys = vec![
+            ("min_rotation_period", edit(it.keys.min_rotation_period, length)),
+            ("destruction_unused_for", edit(it.keys.destruction_unused_for, length)),
+            ("draft_algorithms", it.keys.draft_algorithms.and_then(text)),
+        ];
+        [audit(&it.others), keys].concat()
+    };
     match change {
         ClusterChange::Initialise(_) | ClusterChange::Tick(_) => Vec::new(),
         ClusterChange::SwitchFormat(it) => vec![("format", text(it.to))],
@@ -254,14 +271,9 @@ fn of_cluster(change: &ClusterChange) -> Details {
         ClusterChange::PatchKekPolicy(it) => settings(&it.settings, &it.kek),
         ClusterChange::PatchSafeguards(it) => safeguards(it),
         ClusterChange::PatchAuditSettings(it) => audit(it),
-        ClusterChange::PatchKeySettings(it) => {
-            let length = |it| span(Some(it));
-            let keys = vec![
-                ("min_rotation_period", edit(it.keys.min_rotation_period, length)),
-                ("destruction_unused_for", edit(it.keys.destruction_unused_for, length)),
-                ("draft_algorithms", it.keys.draft_algorithms.and_then(text)),
-            ];
-            [audit(&it.others), keys].concat()
+        ClusterChange::PatchKeySettings(it) => keys(it),
+        ClusterChange::PatchMinting(it) => {
+            [keys(&it.others), vec![("minting", text(it.minting))]].concat()
         }
     }
 }
@@ -290,21 +302,6 @@ fn of_receipt(receipt: &Receipt) -> Details {
         }
         _ => Vec::new(),
     }
-}
-
-#[expect(clippy::unnecessary_wraps, reason = "it stands among details that may be absent")]
-fn text(value: impl std::fmt::Display) -> Option<String> {
-    Some(format!("{value}"))
-}
-
-fn span(span: Option<Span>) -> Option<String> {
-    span.map(
-        |Span(ms)| if ms % 1_000 == 0 { format!("{}s", ms / 1_000) } else { format!("{ms}ms") },
-    )
-}
-
-fn list(items: impl IntoIterator<Item: ToString>) -> Option<String> {
-    text(items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(","))
 }
 
 fn snake_case(name: &str) -> String {

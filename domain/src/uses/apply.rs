@@ -6,9 +6,10 @@ use audit::{KeyUseOf, Leaf, LeafOf, Outcome, Stamp};
 use terms::{KeyId, Span, Version};
 
 use super::anchor::Anchor;
-use super::change::{Basis, Intent, Use, UseChange, Uses, Verdict, Verdicts};
+use super::basis::Basis;
+use super::change::{Intent, Use, UseChange, Uses, Verdict, Verdicts};
 use super::count::Counts;
-use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop, role_bits};
+use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop};
 
 /// What depends on the time of a decision is off by this much at most.
 const AGE_MAX: Span = Span(5_000);
@@ -16,7 +17,6 @@ const AGE_MAX: Span = Span(5_000);
 /// A basis, compared with the state.
 struct Judged<'a> {
     basis: &'a Basis,
-    roles: u8,
     /// The kind of what has changed since.
     moved: Option<&'static str>,
     keys: BTreeMap<KeyId, (&'a str, u64)>,
@@ -83,26 +83,22 @@ impl<R: Records> Applying<'_, R> {
     }
 
     fn judge<'b>(&self, basis: &'b Basis) -> Result<Judged<'b>, Broken> {
-        let moved = basis.valid_until.is_some_and(|end| end <= self.now).then_some("expired");
-        let mut judged = Judged {
-            basis,
-            roles: role_bits(&basis.roles),
-            moved,
-            keys: BTreeMap::new(),
-            versions: BTreeMap::new(),
-        };
+        let moved = basis.moved(&self.draft, self.now)?;
+        let mut judged = Judged { basis, moved, keys: BTreeMap::new(), versions: BTreeMap::new() };
         for anchor in &basis.anchors {
-            if judged.moved.is_none() && !anchor.holds(&self.draft)? {
-                judged.moved = Some(anchor.what());
-            }
             match anchor {
+                // A ciphertext may name a key of another namespace, which this one's auditors must not see.
+                Anchor::Key { namespace, .. } if basis.namespace.as_ref() != Some(namespace) => {}
                 Anchor::Key { id, name, revision, .. } => {
                     judged.keys.extend([(*id, (name.as_str(), revision.0))]);
                 }
                 Anchor::Version { key, version, revision } => {
                     judged.versions.extend([((*key, *version), revision.0)]);
                 }
-                Anchor::Token(_) | Anchor::Absent(_) => {}
+                Anchor::Token(_)
+                | Anchor::Absent(_)
+                | Anchor::Revised { .. }
+                | Anchor::KeyRules { .. } => {}
             }
         }
         Ok(judged)
@@ -120,8 +116,9 @@ impl<R: Records> Applying<'_, R> {
             stamp: Stamp { operation: one.operation.0, outcome, ..Stamp::default() },
             reason,
             who: basis.by.who(),
-            roles: judged.roles,
-            namespace: basis.namespace.as_str(),
+            roles: basis.roles.bits(),
+            namespace: basis.namespace.as_deref().unwrap_or_default(),
+            policies: basis.policies.iter().map(String::as_str).collect(),
             keys: judged.keys_of(one, outcome),
             rests_on: basis.anchors.iter().filter_map(Anchor::listed).collect(),
             aad: one.aad,
@@ -129,8 +126,8 @@ impl<R: Records> Applying<'_, R> {
             again: one.again,
             ..LeafOf::default()
         };
-        if let Some(name) = basis.key.as_ref().filter(|_| leaf.keys.is_empty()) {
-            leaf.keys.push(self.key_named(&basis.namespace, name, Some(Version(0)))?);
+        if let (Some(namespace), Some(name), []) = (&basis.namespace, &basis.key, &leaf.keys[..]) {
+            leaf.keys.push(self.key_named(namespace, name, Some(Version(0)))?);
         }
         one.attribution.fill(&mut leaf);
         Ok(leaf)

@@ -1,13 +1,11 @@
 //! A batch of uses, and what `apply` says to each.
 
-use std::collections::BTreeSet;
-
 use audit::Tag;
 use serde::{Deserialize, Serialize};
-use terms::{KeyId, KeyName, Namespace, NodeId, OperationId, Time, TokenRole, Version};
+use terms::{KeyId, NodeId, OperationId, Time, Version};
 
-use super::anchor::Anchor;
-use crate::machine::{Attribution, Principal, changes};
+use super::basis::Basis;
+use crate::machine::{Attribution, changes};
 use crate::trail::AUDIT_FORMAT;
 
 changes! {
@@ -44,18 +42,6 @@ pub struct Uses {
     pub lost: Vec<u64>,
     pub bases: Vec<Basis>,
     pub uses: Vec<Use>,
-}
-
-/// Who asked, and all that the decision rested on. Uses that have it in common share it.
-#[derive(Clone, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
-pub struct Basis {
-    /// The key that the request names, whether or not the decision came to look at it.
-    pub key: Option<KeyName>,
-    pub by: Principal,
-    pub roles: BTreeSet<TokenRole>,
-    pub namespace: Namespace,
-    pub anchors: Vec<Anchor>,
-    pub valid_until: Option<Time>,
 }
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]

@@ -5,10 +5,12 @@
 
 mod anchor;
 mod apply;
+mod basis;
 mod change;
 mod count;
 pub(crate) mod view;
 
 pub use anchor::{Anchor, Anchored};
-pub use change::{Basis, Intent, Use, UseChange, Uses, Verdict, Verdicts, VersionUse};
+pub use basis::Basis;
+pub use change::{Intent, Use, UseChange, Uses, Verdict, Verdicts, VersionUse};
 pub use view::{Count, Usage};

@@ -1,0 +1,49 @@
+//! The beginning of bindings and namespaces, and the end of all credentials at a restore.
+
+use terms::Minting;
+
+use super::state::Access;
+use super::{place as at, view};
+use crate::machine::records::table;
+use crate::machine::{Applying, Receipt, Records, Stop, tables};
+
+impl<R: Records> Applying<'_, R> {
+    pub(super) fn begin_access(&mut self, minting: Minting) -> Result<Receipt, Stop> {
+        if view::access(&self.draft)?.is_some() {
+            return Ok(Receipt::Done);
+        }
+        self.draft.put(at::access(), &Access { revision: self.revision, minting, recoveries: 0 });
+        self.begin_default_namespace()?;
+        let mut after = None;
+        loop {
+            let page = view::tokens_after(&self.draft, after)?;
+            let Some(last) = page.last() else { return Ok(Receipt::Done) };
+            after = Some(last.id);
+            page.iter().try_for_each(|token| self.adopt(token))?;
+        }
+    }
+
+    pub(crate) fn set_minting(&mut self, minting: Minting) -> Result<(), Stop> {
+        let access = Access { revision: self.revision, minting, ..self.access()? };
+        self.draft.put(at::access(), &access);
+        Ok(())
+    }
+
+    /// A backup may hold what was revoked since. Bindings and policies stay, and let nobody in by themselves.
+    pub(crate) fn drop_credentials(&mut self) -> Result<(), Stop> {
+        if view::access(&self.draft)?.is_none() {
+            return Ok(());
+        }
+        let mut after = None;
+        loop {
+            let page = view::tokens_after(&self.draft, after)?;
+            let Some(last) = page.last() else { break };
+            after = Some(last.id);
+            page.iter().try_for_each(|token| self.remove_token(token))?;
+        }
+        for secret in table(&self.draft, tables::SECRET)? {
+            self.remove_secret(&secret);
+        }
+        self.drop_issuers()
+    }
+}

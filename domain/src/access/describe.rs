@@ -1,0 +1,71 @@
+//! What the leaves of these changes say: enough to tell afterwards who could do what.
+
+use super::change::AccessChange;
+use crate::machine::details::{Details, list, listed, span, text};
+
+impl AccessChange {
+    pub(crate) fn details(&self) -> Details {
+        match self {
+            Self::CreateToken(it) => vec![("roles", list(&it.roles)), ("ttl", span(it.ttl))],
+            Self::RevokeToken(it) => vec![("token", text(it.id))],
+            Self::RecordFounding(_)
+            | Self::ReplaceFirstToken(_)
+            | Self::ClaimFirstToken(_)
+            | Self::NoteGroups(_) => Vec::new(),
+            Self::BeginAccess(it) => vec![("minting", text(it.minting))],
+            Self::IssueToken(it) => {
+                let session = it.details.session.as_ref();
+                let roles = it
+                    .roles
+                    .iter()
+                    .map(|(_, role)| role)
+                    .collect::<std::collections::BTreeSet<_>>();
+                vec![
+                    ("roles", list(roles).filter(|_| session.is_none())),
+                    ("ttl", span(it.details.ttl)),
+                    ("bindings", listed(it.roles.iter().map(|(at, role)| format!("{role}@{at}")))),
+                    ("source", listed(&it.details.source)),
+                    ("parent", it.details.parents.last().and_then(text)),
+                    ("method", session.and_then(|it| text(it.method))),
+                    ("groups", session.and_then(|it| listed(&it.groups))),
+                    ("secret_id", session.and_then(|it| it.secret).and_then(text)),
+                ]
+            }
+            Self::RenewToken(it) => vec![("token", text(it.id)), ("ttl", span(Some(it.ttl)))],
+            Self::RecoverAccess(it) => {
+                vec![("number", text(it.number)), ("ttl", span(Some(it.ttl)))]
+            }
+            Self::CreateBinding(it) => vec![
+                ("binding", text(it.id)),
+                ("subject", text(&it.holder)),
+                ("role", text(it.role)),
+                ("scope", text(&it.scope)),
+            ],
+            Self::DeleteBinding(it) => vec![("binding", text(it.id)), ("scope", text(&it.scope))],
+            Self::RevokePrincipal(it) => vec![
+                ("subject", text(&it.principal)),
+                ("not_before", it.not_before.and_then(|at| text(at.0))),
+            ],
+            Self::RefuseCredential(it) => {
+                vec![("sha256", text(hex::encode(it.digest))), ("until", text(it.until.0))]
+            }
+            Self::CreateMachine(it) => vec![
+                ("machine", text(it.id)),
+                ("name", text(&it.name)),
+                ("session_ttl", span(Some(it.session_ttl))),
+                ("source", listed(&it.source)),
+            ],
+            Self::RevokeMachine(it) => vec![("name", text(&it.name))],
+            Self::CreateSecret(it) => vec![
+                ("machine", text(it.machine)),
+                ("secret_id", text(it.id)),
+                ("ttl", span(Some(it.ttl))),
+                ("uses", it.uses.and_then(text)),
+                ("source", listed(&it.source)),
+            ],
+            Self::RevokeSecret(it) => {
+                vec![("machine", text(it.machine)), ("secret_id", text(it.id))]
+            }
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! New tokens, children and sessions.
+
+use terms::limits::PRINCIPAL_SESSIONS_MAX;
+use terms::{Scope, TokenRole};
+
+use super::change::{IssueToken, RecoverAccess, RenewToken};
+use super::state::{Access, BindingOrigin, Session, Token, TokenDetails};
+use super::{place as at, view};
+use crate::machine::{Applying, Principal, Receipt, Records, Reject, Stop};
+
+impl<R: Records> Applying<'_, R> {
+    pub(super) fn issue_token(&mut self, new: &IssueToken) -> Result<Receipt, Stop> {
+        self.access()?;
+        let IssueToken { id, name, digest, details, until, roles } = new.clone();
+        let expires_at = details.ttl.map(|ttl| self.now.plus(ttl)).into_iter().chain(until).min();
+        let older = roles.iter().map(|(_, role)| *role).filter(|role| *role != TokenRole::Admin);
+        let token =
+            Token { id, name, digest, roles: older.collect(), created_at: self.now, expires_at };
+        if let Some(of) = details.progenitor() {
+            if self.offspring_ids(&of)?.len() >= PRINCIPAL_SESSIONS_MAX as usize {
+                let why = format!("{of} has {PRINCIPAL_SESSIONS_MAX} sessions or children");
+                return Err(Reject::QuotaExceeded(why).into());
+            }
+            // They come in numbers, so they go as soon as they end.
+            self.lapse_at(expires_at, at::token(id));
+        }
+        if let Some(Session {
+            principal: Principal::Machine(machine), secret: Some(secret), ..
+        }) = details.session
+        {
+            self.use_secret(machine, secret)?;
+        }
+        self.add_token(&token)?;
+        let roles = roles.into_iter().map(|(scope, role)| (scope, role, BindingOrigin::WithToken));
+        self.equip(&token, &details, roles.collect())?;
+        Ok(Receipt::Token(Box::new(token)))
+    }
+
+    /// Its end only moves away, so what was decided before still holds.
+    pub(super) fn renew_token(&mut self, it: &RenewToken) -> Result<Receipt, Stop> {
+        let missing = || Reject::NotFound(format!("the token {}", it.id));
+        let mut token = view::token(&self.draft, it.id)?.ok_or_else(missing)?;
+        let details = view::token_details(&self.draft, it.id)?.ok_or_else(missing)?;
+        if token.expires_at.is_some_and(|end| end <= self.now) {
+            return Err(Reject::WrongState("the token has expired: make another".into()).into());
+        }
+        let parent = details.parents.last().map(|id| view::token(&self.draft, *id)).transpose()?;
+        let wanted = self.now.plus(it.ttl);
+        let wanted = parent.flatten().and_then(|it| it.expires_at).unwrap_or(wanted).min(wanted);
+        token.expires_at = token.expires_at.map(|end| end.max(wanted));
+        self.put_token(&token);
+        Ok(Receipt::Done)
+    }
+
+    pub(super) fn recover_access(&mut self, it: &RecoverAccess) -> Result<Receipt, Stop> {
+        let access = self.access()?;
+        if access.recoveries.checked_add(1) != Some(it.number) {
+            return Err(Reject::WrongState("the statement was used: sign anew".into()).into());
+        }
+        self.draft.put(at::access(), &Access { recoveries: it.number, ..access });
+        self.issue_token(&IssueToken {
+            id: it.id,
+            name: "recovery".into(),
+            digest: it.digest,
+            details: TokenDetails { ttl: Some(it.ttl), is_recovery: true, ..Default::default() },
+            until: None,
+            roles: TokenRole::ALL.iter().map(|role| (Scope::Cluster, *role)).collect(),
+        })
+    }
+}

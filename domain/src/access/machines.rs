@@ -1,0 +1,114 @@
+//! Machines and their secrets.
+
+use terms::limits::MACHINE_SECRETS_MAX;
+use terms::{MachineId, Scope, TokenId};
+
+use super::change::{CreateMachine, CreateSecret, RevokeMachine, RevokeSecret};
+use super::state::{Machine, MachineSecret};
+use super::{place as at, view};
+use crate::machine::records::read;
+use crate::machine::{Applying, Principal, Receipt, Records, Reject, Stop};
+use crate::namespaces::Countable;
+
+impl<R: Records> Applying<'_, R> {
+    pub(super) fn create_machine(&mut self, new: &CreateMachine) -> Result<Receipt, Stop> {
+        self.access()?;
+        let CreateMachine { id, namespace, name, session_ttl, source, persons } = new.clone();
+        let named = at::machine_name(&namespace, &name);
+        if self.draft.get(&named)?.is_some() {
+            return Err(Reject::AlreadyExists(format!("the machine {name}")).into());
+        }
+        self.count(&Scope::Namespace(namespace.clone()), Countable::Machines, 1)?;
+        let (revision, owner, created_at) = (self.revision, self.by.clone(), self.now);
+        let machine = Machine {
+            revision,
+            id,
+            namespace,
+            name,
+            session_ttl,
+            source,
+            owner,
+            persons,
+            created_at,
+        };
+        self.draft.put(named, &id);
+        self.draft.put(at::machine(id), &machine);
+        Ok(Receipt::Machine(Box::new(machine)))
+    }
+
+    pub(super) fn revoke_machine(&mut self, it: &RevokeMachine) -> Result<Receipt, Stop> {
+        let machine = view::machine_named(&self.draft, &it.namespace, &it.name)?
+            .ok_or_else(|| Reject::NotFound(format!("the machine {}", it.name)))?;
+        Reject::unless_expected(it.expected, Some(machine.revision))?;
+        for secret in view::secrets(&self.draft, machine.id)? {
+            self.remove_secret(&secret);
+        }
+        for session in self.offspring_ids(&Principal::Machine(machine.id))? {
+            self.revoke_token(session)?;
+        }
+        self.forget_principal(Principal::Machine(machine.id))?;
+        self.draft.remove(at::machine_name(&it.namespace, &it.name));
+        self.draft.remove(at::machine(machine.id));
+        self.count(&Scope::Namespace(machine.namespace), Countable::Machines, -1)?;
+        Ok(Receipt::Done)
+    }
+
+    pub(super) fn create_secret(&mut self, new: &CreateSecret) -> Result<Receipt, Stop> {
+        let CreateSecret { id, machine, digest, ttl, uses, source, persons, expected } =
+            new.clone();
+        let mut held = view::machine(&self.draft, machine)?
+            .ok_or_else(|| Reject::NotFound("the machine".into()))?;
+        Reject::unless_expected(expected, Some(held.revision))?;
+        if view::secrets(&self.draft, machine)?.len() >= MACHINE_SECRETS_MAX {
+            let why = format!("the machine has {MACHINE_SECRETS_MAX} secrets");
+            return Err(Reject::QuotaExceeded(why).into());
+        }
+        if !persons.is_subset(&held.persons) {
+            held.persons.extend(persons);
+            self.draft.put(at::machine(machine), &Machine { revision: self.revision, ..held });
+        }
+        let (created_at, expires_at) = (self.now, self.now.plus(ttl));
+        let secret =
+            MachineSecret { id, machine, digest, uses_left: uses, source, created_at, expires_at };
+        self.draft.put(at::secret(machine, id), &secret);
+        self.draft.put(at::secret_digest(&digest), &(machine, id));
+        self.lapse_at(Some(expires_at), at::secret(machine, id));
+        Ok(Receipt::Secret(id))
+    }
+
+    pub(super) fn revoke_secret(&mut self, it: &RevokeSecret) -> Result<Receipt, Stop> {
+        let secret = read(&self.draft, &at::secret(it.machine, it.id))?;
+        let mut sessions = self.offspring(&Principal::Machine(it.machine))?;
+        sessions.retain(|(_, of)| of.session.as_ref().is_some_and(|of| of.secret == Some(it.id)));
+        if secret.is_none() && sessions.is_empty() {
+            return Err(Reject::NotFound(format!("the secret {}", it.id)).into());
+        }
+        if let Some(secret) = &secret {
+            self.remove_secret(secret);
+        }
+        for (session, _) in sessions {
+            self.revoke_token(session.id)?;
+        }
+        Ok(Receipt::Done)
+    }
+
+    /// In the entry that makes the session, so that once is once on every leader.
+    pub(super) fn use_secret(&mut self, machine: MachineId, id: TokenId) -> Result<(), Stop> {
+        let secret = read::<MachineSecret>(&self.draft, &at::secret(machine, id))?;
+        let secret = secret.filter(|it| it.expires_at > self.now).ok_or(Reject::Revoked)?;
+        match secret.uses_left {
+            None => {}
+            Some(0 | 1) => self.remove_secret(&secret),
+            Some(left) => {
+                let used = MachineSecret { uses_left: Some(left - 1), ..secret };
+                self.draft.put(at::secret(machine, id), &used);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_secret(&mut self, secret: &MachineSecret) {
+        self.draft.remove(at::secret(secret.machine, secret.id));
+        self.draft.remove(at::secret_digest(&secret.digest));
+    }
+}

@@ -1,0 +1,109 @@
+//! Issuers come and go, and their keys change.
+
+use terms::Name;
+use terms::limits::{CHAIN_PART_BYTES, ISSUER_BYTES_MAX, ISSUERS_MAX};
+use trust::encode;
+
+use super::change::{Fetch, IssuerChange, NoteKeys, PutIssuer};
+use super::state::{Issuer, IssuerBody, KeysFetched};
+use super::{place as at, view};
+use crate::access::Put;
+use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+
+impl<R: Records> Applying<'_, R> {
+    pub(crate) fn change_issuers(&mut self, change: &IssuerChange) -> Result<Receipt, Stop> {
+        self.access()?;
+        let before = view::issuer(&self.draft, change.name())?;
+        let missing = || Reject::NotFound(format!("the issuer {}", change.name()));
+        match change {
+            IssuerChange::PutIssuer(it) => return self.put_issuer(it, before),
+            IssuerChange::DeleteIssuer(it) => {
+                Reject::unless_expected(it.expected, Some(before.ok_or_else(missing)?.revision))?;
+                self.remove_issuer(&it.name)?;
+            }
+            IssuerChange::NoteKeys(it) => self.note_keys(it, before.ok_or_else(missing)?)?,
+        }
+        Ok(Receipt::Done)
+    }
+
+    pub(crate) fn drop_issuers(&mut self) -> Result<(), Stop> {
+        view::issuers(&self.draft)?.iter().try_for_each(|issuer| self.remove_issuer(&issuer.name))
+    }
+
+    /// The same again changes nothing, so tools that put all they know end no session.
+    fn put_issuer(&mut self, put: &PutIssuer, before: Option<Issuer>) -> Result<Receipt, Stop> {
+        let PutIssuer { name, config, keys, fetch, expected } = put.clone();
+        Reject::unless_expected(expected, before.as_ref().map(|it| it.revision))?;
+        let is_new = before.is_none();
+        if is_new && view::issuers(&self.draft)?.len() >= ISSUERS_MAX {
+            return Err(Reject::QuotaExceeded(format!("issuers: at most {ISSUERS_MAX}")).into());
+        }
+        let body = before.as_ref().map(|it| view::issuer_body(&self.draft, it)).transpose()?;
+        let revision = match before.zip(body).filter(|(_, body)| body.config == config) {
+            Some((issuer, body)) if keys.as_ref().is_none_or(|keys| *keys == body.keys) => {
+                issuer.revision
+            }
+            Some((issuer, _)) => {
+                self.write_issuer(issuer, &IssuerBody { config, keys: keys.unwrap_or_default() })?
+            }
+            None => {
+                self.draft.remove(at::fetched(&name));
+                let (revision, name, kind) = (self.revision, name.clone(), config.kind);
+                let issuer = Issuer { revision, name, kind, configured: revision };
+                self.write_issuer(issuer, &IssuerBody { config, keys: keys.unwrap_or_default() })?
+            }
+        };
+        fetch.map_or(Ok(()), |fetch| self.note_fetch(&name, fetch))?;
+        Ok(Receipt::Put(Put { revision, is_new }))
+    }
+
+    fn note_keys(&mut self, note: &NoteKeys, issuer: Issuer) -> Result<(), Stop> {
+        if issuer.configured != note.configured {
+            return Err(Reject::WrongState(
+                "the issuer changed at the same time, try again".into(),
+            )
+            .into());
+        }
+        if let Some(keys) = note.keys.clone() {
+            let body = IssuerBody { keys, ..view::issuer_body(&self.draft, &issuer)? };
+            self.write_issuer(issuer, &body)?;
+        }
+        self.note_fetch(&note.name, note.fetch.clone())
+    }
+
+    fn note_fetch(&mut self, name: &Name, Fetch { by, error }: Fetch) -> Result<(), Stop> {
+        let before = view::keys_fetched(&self.draft, name)?.succeeded_at;
+        let succeeded_at = if error.is_none() { Some(self.now) } else { before };
+        self.draft
+            .put(at::fetched(name), &KeysFetched { succeeded_at, tried_at: self.now, by, error });
+        Ok(())
+    }
+
+    fn write_issuer(&mut self, issuer: Issuer, body: &IssuerBody) -> Result<terms::Revision, Stop> {
+        let bytes = encode(body);
+        if bytes.len() > ISSUER_BYTES_MAX {
+            let why =
+                format!("that takes {} bytes, at most {ISSUER_BYTES_MAX} are kept", bytes.len());
+            return Err(Reject::Invalid(why).into());
+        }
+        self.remove_parts(&issuer.name)?;
+        for (number, part) in (0..=u8::MAX).zip(bytes.chunks(CHAIN_PART_BYTES)) {
+            self.draft.put([at::parts(&issuer.name), vec![number]].concat(), &part);
+        }
+        self.draft.put(at::issuer(&issuer.name), &Issuer { revision: self.revision, ..issuer });
+        Ok(self.revision)
+    }
+
+    fn remove_issuer(&mut self, name: &Name) -> Result<(), Stop> {
+        self.draft.remove(at::issuer(name));
+        self.draft.remove(at::fetched(name));
+        self.remove_parts(name)
+    }
+
+    fn remove_parts(&mut self, name: &Name) -> Result<(), Stop> {
+        for (record, _) in self.draft.scan(&at::parts(name), None, u8::MAX.into())? {
+            self.draft.remove(record);
+        }
+        Ok(())
+    }
+}

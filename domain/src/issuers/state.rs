@@ -1,0 +1,75 @@
+//! The records of an issuer.
+
+use serde::{Deserialize, Serialize};
+use terms::issuer::{CertificateRules, GroupPatterns, IssuerKind, JwtKey, JwtRules, SubjectType};
+use terms::{Name, NodeId, Revision, Span, Time};
+
+/// All that a request has to read of it.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Issuer {
+    /// Moves with its [`IssuerBody`].
+    pub revision: Revision,
+    pub name: Name,
+    pub kind: IssuerKind,
+    /// The last change of its [`IssuerConfig`]. Sessions that are older have ended.
+    pub configured: Revision,
+}
+
+/// Too large for one record, so it is kept in parts.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct IssuerBody {
+    pub config: IssuerConfig,
+    pub keys: Vec<JwtKey>,
+}
+
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct IssuerConfig {
+    pub kind: IssuerKind,
+    pub subject_type: SubjectType,
+    pub patterns: GroupPatterns,
+    pub vouches: Vouches,
+}
+
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub enum Vouches {
+    Jwts(Box<JwtIssuer>),
+    Certificates(CertificateRules),
+}
+
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct JwtIssuer {
+    pub rules: JwtRules,
+    /// `None` where its keys were pasted, or are not needed.
+    pub fetching: Option<Fetching>,
+    pub ca_pem: Option<String>,
+    /// Kubernetes is asked about each token, and only at a login.
+    pub review: bool,
+    /// The id of a public client, and its scopes.
+    pub login: Option<(String, Vec<String>)>,
+}
+
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub struct Fetching {
+    pub jwks_url: Option<String>,
+    pub refresh: Span,
+    pub stale_for: Span,
+}
+
+/// How fetching went. Its success only moves forward, so what was decided on it holds until a time.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+pub struct KeysFetched {
+    pub succeeded_at: Option<Time>,
+    pub tried_at: Time,
+    pub by: NodeId,
+    pub error: Option<String>,
+}
+
+impl IssuerConfig {
+    pub fn jwts(&self) -> Option<&JwtIssuer> {
+        if let Vouches::Jwts(jwts) = &self.vouches { Some(jwts) } else { None }
+    }
+
+    pub fn fetching(&self) -> Option<&Fetching> {
+        self.jwts()?.fetching.as_ref()
+    }
+}

@@ -1,0 +1,105 @@
+//! The life of a namespace.
+
+use terms::{Namespace, Revision, Scope};
+
+use super::change::{CreateNamespace, DeleteNamespace, NamespaceChange};
+use super::state::{Countable, Counts, KeyCount, NamespaceRecord, NamespaceState};
+use super::{place as at, view};
+use crate::access;
+use crate::machine::{Applying, Receipt, Records, Reject, Stop};
+
+impl<R: Records> Applying<'_, R> {
+    pub(crate) fn change_namespaces(&mut self, change: &NamespaceChange) -> Result<Receipt, Stop> {
+        self.access()?;
+        let record = match change {
+            NamespaceChange::CreateNamespace(it) => self.new_namespace(it)?,
+            NamespaceChange::UpdateNamespace(it) => NamespaceRecord {
+                labels: it.labels.clone(),
+                quotas: it.quotas,
+                ..self.namespace(&it.name, it.expected)?
+            },
+            NamespaceChange::FreezeNamespace(it) => NamespaceRecord {
+                state: if it.is_frozen { NamespaceState::Frozen } else { NamespaceState::Active },
+                ..self.namespace(&it.name, it.expected)?
+            },
+            NamespaceChange::DeleteNamespace(it) => return self.delete_namespace(it),
+            NamespaceChange::CountKeys(_) => return self.count_keys().map(|()| Receipt::Done),
+        };
+        Ok(Receipt::Namespace(Box::new(self.put_namespace(record))))
+    }
+
+    pub(crate) fn begin_default_namespace(&mut self) -> Result<(), Stop> {
+        let (name, labels, quotas) = Default::default();
+        let record = self.new_namespace(&CreateNamespace { name, labels, quotas })?;
+        self.put_namespace(record);
+        self.draft.put(at::key_count(), &KeyCount(None));
+        self.count_keys()
+    }
+
+    /// Supersedes all that was decided in a scope.
+    pub(crate) fn touch_scope(&mut self, scope: &Scope) -> Result<(), Stop> {
+        match scope {
+            Scope::Cluster => {
+                let access = access::Access { revision: self.revision, ..self.access()? };
+                self.draft.put(crate::at::access(), &access);
+            }
+            Scope::Namespace(name) | Scope::Key(name, _) => {
+                let record =
+                    NamespaceRecord { rules: self.revision, ..self.namespace(name, None)? };
+                self.draft.put(at::namespace(name), &record);
+            }
+        }
+        Ok(())
+    }
+
+    fn new_namespace(&mut self, new: &CreateNamespace) -> Result<NamespaceRecord, Stop> {
+        let CreateNamespace { name, labels, quotas } = new.clone();
+        if self.draft.get(&at::namespace(&name))?.is_some() {
+            return Err(Reject::AlreadyExists(format!("the namespace {name}")).into());
+        }
+        self.count(&Scope::Cluster, Countable::Namespaces, 1)?;
+        let (state, created_at, revision) = (NamespaceState::Active, self.now, self.revision);
+        Ok(NamespaceRecord { rules: revision, name, state, labels, quotas, created_at, revision })
+    }
+
+    fn delete_namespace(&mut self, it: &DeleteNamespace) -> Result<Receipt, Stop> {
+        let record = self.namespace(&it.name, it.expected)?;
+        if it.name == Namespace::DEFAULT {
+            return Err(Reject::WrongState("the namespace default is for good".into()).into());
+        }
+        let scope = Scope::Namespace(it.name.clone());
+        let Counts { keys, tokens, machines, .. } = view::counts(&self.draft, &scope)?;
+        if [keys, tokens, machines] != [0; 3] {
+            return Err(Reject::WrongState(format!(
+                "the namespace is not empty (keys: {keys}, tokens: {tokens}, machines: {machines}): \
+                 destroy and revoke them first"
+            ))
+            .into());
+        }
+        for binding in access::view::bindings(&self.draft, &scope, None, usize::MAX)? {
+            self.unbind(&binding)?;
+        }
+        self.drop_policies(&it.name)?;
+        self.draft.remove(at::counts(&scope));
+        self.count(&Scope::Cluster, Countable::Namespaces, -1)?;
+        self.put_namespace(NamespaceRecord { state: NamespaceState::Deleted, ..record });
+        Ok(Receipt::Done)
+    }
+
+    fn namespace(
+        &self,
+        name: &Namespace,
+        expected: Option<Revision>,
+    ) -> Result<NamespaceRecord, Stop> {
+        let record = view::namespace(&self.draft, name)?
+            .ok_or_else(|| Reject::NotFound(format!("the namespace {name}")))?;
+        Reject::unless_expected(expected, Some(record.revision))?;
+        Ok(record)
+    }
+
+    fn put_namespace(&mut self, record: NamespaceRecord) -> NamespaceRecord {
+        let record = NamespaceRecord { rules: self.revision, revision: self.revision, ..record };
+        self.draft.put(at::namespace(&record.name), &record);
+        record
+    }
+}

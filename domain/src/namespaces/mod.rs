@@ -1,0 +1,11 @@
+//! Namespaces: tenants, what each of them has, and their quotas.
+
+mod apply;
+mod change;
+mod count;
+mod place;
+mod state;
+pub(crate) mod view;
+
+pub use change::*;
+pub use state::*;

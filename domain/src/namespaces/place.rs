@@ -1,0 +1,17 @@
+//! The keys of records about namespaces.
+
+use terms::{Namespace, Scope};
+
+use crate::machine::tables::{self, key_of, scope_part};
+
+pub(super) fn namespace(name: &Namespace) -> Vec<u8> {
+    key_of(tables::NAMESPACE, &[name.as_bytes()])
+}
+
+pub(super) fn counts(scope: &Scope) -> Vec<u8> {
+    key_of(tables::COUNTS, &[&scope_part(scope)])
+}
+
+pub(super) fn key_count() -> Vec<u8> {
+    vec![tables::KEY_COUNT]
+}

@@ -1,0 +1,95 @@
+//! Policies come and go, and each time the revision of their scope moves.
+
+use terms::limits::{CLUSTER_POLICIES_MAX, KEY_POLICIES_MAX, NAMESPACE_POLICIES_MAX};
+use terms::{Namespace, Scope};
+
+use super::change::{PolicyChange, PutPolicy};
+use super::state::Policy;
+use super::{place as at, view};
+use crate::access::{self, Put};
+use crate::keys;
+use crate::machine::records::parse;
+use crate::machine::{Applying, Principal, Receipt, Records, Reject, Stop};
+use crate::namespaces::Countable;
+
+impl<R: Records> Applying<'_, R> {
+    pub(crate) fn change_policies(&mut self, change: &PolicyChange) -> Result<Receipt, Stop> {
+        self.access()?;
+        let (scope, id) = change.about();
+        let (record, before) = (at::policy(scope, id), view::policy(&self.draft, scope, id)?);
+        if let Some(before) = &before {
+            self.remove_policy(record.clone(), before)?;
+        }
+        let revision = before.map(|it| it.revision);
+        let receipt = match change {
+            PolicyChange::PutPolicy(it) => {
+                Reject::unless_expected(it.expected, revision)?;
+                self.add_policy(record, it, revision.is_none())?;
+                Receipt::Put(Put { revision: self.revision, is_new: revision.is_none() })
+            }
+            PolicyChange::DeletePolicy(it) => {
+                revision.ok_or_else(|| Reject::NotFound(format!("the policy {id}")))?;
+                Reject::unless_expected(it.expected, revision)?;
+                self.count(scope, Countable::Policies, -1)?;
+                Receipt::Done
+            }
+        };
+        match scope {
+            Scope::Cluster | Scope::Namespace(_) => self.touch_scope(scope)?,
+            Scope::Key(namespace, name) => {
+                let mut key = keys::view::key(&self.draft, namespace, name)?
+                    .ok_or_else(|| Reject::NotFound(format!("the key {name}")))?;
+                key.life.rules.revision = self.revision;
+                key.life.rules.has_policies =
+                    !view::policies(&self.draft, scope, None, 1)?.is_empty();
+                self.changed(key)?;
+            }
+        }
+        Ok(receipt)
+    }
+
+    /// Of a namespace that is deleted, and of its keys, which are all destroyed.
+    pub(crate) fn drop_policies(&mut self, namespace: &Namespace) -> Result<(), Stop> {
+        for (record, value) in self.draft.scan(&at::all_in(namespace), None, usize::MAX)? {
+            let policy = parse(&record, &value)?;
+            self.remove_policy(record, &policy)?;
+        }
+        Ok(())
+    }
+
+    fn add_policy(&mut self, record: Vec<u8>, put: &PutPolicy, is_new: bool) -> Result<(), Stop> {
+        let PutPolicy { scope, id, text, description, .. } = put.clone();
+        if is_new {
+            let most = match scope {
+                Scope::Cluster => CLUSTER_POLICIES_MAX,
+                Scope::Namespace(_) => NAMESPACE_POLICIES_MAX,
+                Scope::Key(..) => KEY_POLICIES_MAX,
+            } as usize;
+            if self.draft.scan(&at::policies(&scope), None, most)?.len() == most {
+                let why = format!("policies of {scope}: at most {most}");
+                return Err(Reject::QuotaExceeded(why).into());
+            }
+            self.count(&scope, Countable::Policies, 1)?;
+        }
+        let policy = Policy { revision: self.revision, text, description };
+        for machine in policy.machines() {
+            if access::view::machine(&self.draft, machine)?.is_some() {
+                self.draft.put(at::naming(machine, &record), &(&scope, &id));
+                self.touch_account(&Principal::Machine(machine))?;
+            }
+        }
+        self.draft.put(record, &policy);
+        Ok(())
+    }
+
+    fn remove_policy(&mut self, record: Vec<u8>, policy: &Policy) -> Result<(), Stop> {
+        for machine in policy.machines() {
+            self.draft.remove(at::naming(machine, &record));
+            if access::view::machine(&self.draft, machine)?.is_some() {
+                self.touch_account(&Principal::Machine(machine))?;
+            }
+        }
+        self.draft.remove(record);
+        Ok(())
+    }
+}

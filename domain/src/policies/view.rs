@@ -1,0 +1,41 @@
+//! Questions about policies, asked of one view.
+
+use terms::{MachineId, Name, Namespace, Scope};
+
+use super::place as at;
+use super::state::Policy;
+use crate::machine::records::{WHOLE, parse, range, read};
+use crate::machine::{Broken, Records, tables};
+
+pub fn policy(records: &impl Records, scope: &Scope, id: &Name) -> Result<Option<Policy>, Broken> {
+    read(records, &at::policy(scope, id))
+}
+
+/// In the order of their ids. They change only with the revision of the scope.
+pub fn policies(
+    records: &impl Records,
+    scope: &Scope,
+    after: Option<&str>,
+    limit: usize,
+) -> Result<Vec<(Name, Policy)>, Broken> {
+    let prefix = at::policies(scope);
+    let after = after.map(|id| [&prefix, id.as_bytes()].concat());
+    let read = |(record, bytes): &(Vec<u8>, Vec<u8>)| {
+        let id = Name::new(String::from_utf8_lossy(&record[prefix.len()..]));
+        Ok((id.map_err(|_| tables::malformed(record))?, parse(record, bytes)?))
+    };
+    records.scan(&prefix, after.as_deref(), limit)?.iter().map(read).collect()
+}
+
+pub fn has_key_policies(records: &impl Records, namespace: &Namespace) -> Result<bool, Broken> {
+    let behind_own = [at::all_in(namespace), vec![0, u8::MAX]].concat();
+    Ok(!records.scan(&at::all_in(namespace), Some(&behind_own), 1)?.is_empty())
+}
+
+/// They change only with the revision of its [`crate::Account`].
+pub fn policies_naming(
+    records: &impl Records,
+    machine: MachineId,
+) -> Result<Vec<(Scope, Name)>, Broken> {
+    range(records, &at::namings(machine), None, WHOLE)
+}
