@@ -1,6 +1,33 @@
-//! Who may call: bearer tokens, and the roles that each of them has.
+//! Who may do what: the verbs that give and take access, and those that explain it.
+//!
+//! A request is decided in `decision`. This service changes what is decided on, and keeps everybody below the
+//! ceiling: nobody gives to his own person what he does not hold.
+//!
+//! Deliberately absent: slots and key bytes. No change of access needs an HSM.
+
 #![forbid(unsafe_code)]
 
+mod bindings;
+mod ceiling;
+mod explain;
+mod fetch;
+mod given;
+mod issuers;
+mod machines;
+mod metrics;
+mod namespaces;
+mod policies;
+mod recovery;
+mod replay;
+mod revocations;
+mod service;
+mod sessions;
+mod shown;
 mod tokens;
+mod upkeep;
+mod who_can;
 
-pub use tokens::Tokens;
+pub use metrics::METRICS;
+pub use recovery::Recovery;
+pub use service::{Access, Kubernetes, Listed, Options};
+pub use sessions::Shown;

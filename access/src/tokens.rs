@@ -3,115 +3,279 @@
 use std::collections::BTreeSet;
 
 use decision::{
-    BeKnown, ChangeTokens, Changed, Error, Invocation, Lane, Minted, Page, ReadTokens, Seen, mint,
+    BeKnown, ChangeAccess, Changed, Error, Invocation, Minted, Page, ReadAccess, Seen, Sight, mint,
 };
-use domain::{CreateToken, RevokeToken, Token, view};
+use domain::{
+    Binding, CreateToken, Holder, IssueToken, Principal, Records, Reject, RenewToken, RevokeToken,
+    Token, TokenDetails, usual_scope, view,
+};
 use terms::limits::TOKEN_NAME_MAX;
 use terms::text::is_plain_line;
-use terms::{Span, TokenId, TokenRole};
+use terms::{NodeId, Right, Scope, Span, TokenId, TokenRole};
+use wire::TokenKind;
 use zeroize::Zeroizing;
 
-/// What is asked about tokens.
-#[derive(Clone, Debug)]
-pub struct Tokens {
-    lane: Lane,
-}
+use crate::ceiling::Ceiling;
+use crate::given::{self, invalid};
+use crate::service::{Access, Listed, begun, paged};
+use crate::shown;
 
-impl Tokens {
-    pub fn new(lane: Lane) -> Self {
-        Self { lane }
-    }
+/// Each use of a child reads all of them.
+const PARENTS_MAX: usize = 3;
 
-    /// Whether a valid token is shown, whatever it allows.
+impl Access {
+    /// Whether a valid credential is shown, whatever it allows.
     pub async fn authenticate(&self, invocation: &Invocation) -> Result<(), Error> {
-        match self.lane.admit::<BeKnown>(invocation).await {
-            Ok(permit) => {
-                permit.spend();
-                Ok(())
-            }
-            // It is known, and has no role.
-            Err(Error::Forbidden) => Ok(()),
-            Err(error) => Err(error),
-        }
+        self.lane.admit::<BeKnown>(invocation).await.map(|permit| drop(permit.spend()))
     }
 
+    /// `is_confined`: the path names the namespace, and all roles are bound to that.
     pub async fn create_token(
         &self,
         invocation: &Invocation,
-        name: &str,
-        ttl: Option<Span>,
-        roles: BTreeSet<TokenRole>,
-    ) -> Result<Changed<(Token, Zeroizing<String>)>, Error> {
-        let permit = self.lane.admit::<ChangeTokens>(invocation).await?;
-        if name.is_empty() || name.len() > TOKEN_NAME_MAX || !is_plain_line(name) {
-            let why = format!(
-                "`name` must be 1 to {TOKEN_NAME_MAX} bytes without control or invisible characters"
-            );
-            return Err(Error::Invalid(why));
-        }
-        if ttl == Some(Span(0)) {
-            return Err(Error::Invalid("`ttl` must be longer than nothing".into()));
-        }
+        new: &wire::CreateToken,
+        is_confined: bool,
+    ) -> Result<Changed<(TokenId, Zeroizing<String>)>, Error> {
         let Minted { id, text, digest } = mint(self.lane.seams(), "sr", "")?;
-        let new = CreateToken { id, name: name.into(), digest, roles, ttl };
-        let made = self.lane.commit(invocation, permit, new).await?;
-        Ok(made.map(|token| (token, text)))
+        let token = || token(invocation, (id, digest), new, is_confined);
+        self.lane.begin_access(invocation.deadline).await?;
+        let made = if new.parent.is_some() {
+            self.lane.change_own(invocation, |sight| child(sight, token()?)).await?
+        } else if self.lane.has_access() {
+            self.change(invocation, |sight| within_ceiling(sight, token()?)).await?
+        } else {
+            let permit = self.lane.admit::<ChangeAccess>(invocation).await?;
+            self.lane.commit(invocation, permit, of_older_format(token()?, is_confined)?).await?
+        };
+        Ok(made.map(|token| (token.id, text)))
     }
 
     pub async fn tokens(
         &self,
         invocation: &Invocation,
-        page: Page,
-    ) -> Result<Seen<(Vec<Token>, Option<String>)>, Error> {
-        self.lane
-            .look::<ReadTokens, _>(invocation, |view| {
-                let mut tokens = view::tokens(view)?;
-                // Names have no control characters: a page ends where the order says it does.
-                let key = |token: &Token| format!("{}\0{}", token.name, token.id);
-                tokens.sort_by_cached_key(key);
-                if let Some(after) = &page.after {
-                    tokens.retain(|token| key(token) > *after);
+        kind: TokenKind,
+        page: &Page,
+    ) -> Result<Listed<wire::Token>, Error> {
+        let look = |sight: &Sight<'_>| {
+            let (list, after) =
+                ((&invocation.namespace, kind == TokenKind::Session), page.after.as_deref());
+            let mut tokens = Vec::new();
+            if view::access(sight)?.is_some() {
+                for id in view::token_ids(sight, list, after, page.size + 1)? {
+                    tokens.extend(view::token(sight, id)?);
                 }
-                let more = tokens.len() > page.size;
-                tokens.truncate(page.size);
-                let next = tokens.last().filter(|_| more).map(key);
-                Ok((tokens, next))
-            })
-            .await
+            } else if kind == TokenKind::Token {
+                tokens = view::tokens(sight)?;
+                tokens.retain(|token| Some(token.place().as_str()) > after);
+                tokens.sort_by_cached_key(Token::place);
+            }
+            let (tokens, next) = paged(tokens, page, Token::place);
+            Ok((tokens.iter().map(|it| show(sight, it)).collect::<Result<_, _>>()?, next))
+        };
+        self.lane.look::<ReadAccess, _>(invocation, look).await
     }
 
+    /// Whoever has a token may give it up, and end its children.
     pub async fn revoke_token(
         &self,
         invocation: &Invocation,
         id: TokenId,
     ) -> Result<Changed<()>, Error> {
-        match self.lane.admit::<ChangeTokens>(invocation).await {
-            Ok(permit) => self.lane.commit(invocation, permit, RevokeToken { id }).await,
-            Err(Error::Forbidden) => self.lane.revoke_own_token(invocation, id).await,
-            Err(error) => Err(error),
+        let own = |sight: &Sight<'_>| {
+            let shown = sight.caller().token.as_ref().map(|(id, _)| *id);
+            (shown == Some(id) || is_ancestor(sight, id)?)
+                .then_some(RevokeToken { id })
+                .ok_or(Error::Forbidden)
+        };
+        if self.lane.look_again(invocation, own).is_ok() {
+            return self.lane.change_own(invocation, own).await;
         }
+        let look = |sight: &Sight<'_>| reach(sight, invocation, id, Right::RevokeToken);
+        let (permit, _) = self.lane.facts::<ChangeAccess, _>(invocation, look).await?;
+        self.lane.commit(invocation, permit, RevokeToken { id }).await
+    }
+
+    /// For who could make it anew, and for its parent.
+    pub async fn renew_token(
+        &self,
+        invocation: &Invocation,
+        id: TokenId,
+        ttl: Option<wire::Span>,
+    ) -> Result<Changed<wire::Token>, Error> {
+        let renewal = |sight: &Sight<'_>| {
+            let details = view::token_details(sight, id)?.ok_or_else(|| missing(id))?;
+            let whole = details.ttl.filter(|_| details.session.is_none() && !details.is_recovery);
+            let never = || {
+                Error::WrongState(
+                    "a session, a recovery and a token without an end are not renewed".into(),
+                )
+            };
+            let whole = whole.ok_or_else(never)?;
+            Ok(RenewToken { id, ttl: ttl.map_or(whole, |it| Span(it.0)).min(whole) })
+        };
+        let done = if self.lane.look_again(invocation, |sight| is_ancestor(sight, id)) == Ok(true) {
+            self.lane.change_own(invocation, renewal).await?
+        } else {
+            let decide = |sight: &Sight<'_>| {
+                let ceiling = Ceiling::of(sight)?;
+                for binding in reach(sight, invocation, id, Right::CreateToken)? {
+                    ceiling.check_role(binding.role, &binding.scope)?;
+                }
+                renewal(sight)
+            };
+            self.change(invocation, decide).await?
+        };
+        done.try_map(|()| {
+            self.lane
+                .replica()
+                .read(|view| show(view, &view::token(view, id)?.ok_or_else(|| missing(id))?))
+        })
     }
 
     /// The tokens that have a leaf since a member joined: it may have seen them.
     pub async fn seen_by(
         &self,
         invocation: &Invocation,
-        node: terms::NodeId,
-    ) -> Result<Seen<Vec<Token>>, Error> {
-        let seen = self.lane.look::<ReadTokens, _>(invocation, |view| {
+        node: NodeId,
+    ) -> Result<Seen<Vec<wire::Token>>, Error> {
+        let seen = self.lane.look::<ReadAccess, _>(invocation, |view| {
             let member =
                 view::member(view, node)?.ok_or_else(|| Error::NotFound(format!("node {node}")))?;
-            let mut seen = Vec::new();
-            for token in view::tokens(view)? {
-                // The time is kept to the second.
-                if view::token_use(view, token.id)?
-                    .is_some_and(|at| at.plus(Span(1_000)) >= member.joined_at)
-                {
-                    seen.push(token);
+            let (mut seen, mut page) = (Vec::new(), view::tokens_after(view, None)?);
+            while let Some(last) = page.last().map(|token| token.id) {
+                for token in &page {
+                    // The time is kept to the second.
+                    let used = view::token_use(view, token.id)?;
+                    if used.is_some_and(|at| at.plus(Span(1_000)) >= member.joined_at) {
+                        seen.push(show(view, token)?);
+                    }
                 }
+                page = view::tokens_after(view, Some(last))?;
             }
             Ok(seen)
         });
         seen.await
     }
+}
+
+/// As it was asked for, before anybody's ceiling is looked at.
+fn token(
+    invocation: &Invocation,
+    (id, digest): (TokenId, [u8; 32]),
+    new: &wire::CreateToken,
+    is_confined: bool,
+) -> Result<IssueToken, Error> {
+    let (name, namespace) = (new.name.clone(), invocation.namespace.clone());
+    if name.is_empty() || name.len() > TOKEN_NAME_MAX || !is_plain_line(&name) {
+        return Err(invalid(format!(
+            "`name` must be 1 to {TOKEN_NAME_MAX} bytes without control or invisible characters"
+        )));
+    }
+    let ttl = new.ttl.map(|ttl| Span(ttl.0));
+    if ttl == Some(Span(0)) {
+        return Err(invalid("`ttl` must be longer than nothing"));
+    }
+    if is_confined && new.roles.contains(&TokenRole::Operator) {
+        return Err(invalid("`operator` is a role of the cluster: ask at /v1/tokens"));
+    }
+    let scope =
+        |role| if is_confined { Scope::Namespace(namespace.clone()) } else { usual_scope(role) };
+    let roles = new.roles.iter().map(|role| (scope(*role), *role)).collect();
+    let source = given::sources(&new.source)?;
+    let details = TokenDetails { namespace, source, ttl, ..TokenDetails::default() };
+    Ok(IssueToken { id, name, digest, details, until: None, roles })
+}
+
+fn within_ceiling(sight: &Sight<'_>, mut token: IssueToken) -> Result<IssueToken, Error> {
+    if token.roles.iter().any(|(scope, _)| *scope == Scope::Cluster) {
+        sight.permit(Right::CreateToken, &Scope::Cluster, sight.context())?;
+    }
+    let ceiling = Ceiling::of(sight)?;
+    token.roles.iter().try_for_each(|(scope, role)| ceiling.check_role(*role, scope))?;
+    token.details.owner = Some(sight.caller().principal.clone());
+    token.details.persons = ceiling.heirs();
+    Ok(token)
+}
+
+fn child(sight: &Sight<'_>, mut token: IssueToken) -> Result<IssueToken, Error> {
+    begun(sight)?;
+    let (caller, ceiling) = (sight.caller(), Ceiling::of(sight)?);
+    let (parent, of_parent) =
+        caller.token.as_ref().ok_or_else(|| invalid("only a token has children: log in first"))?;
+    token.roles.iter().try_for_each(|(scope, role)| ceiling.check_child(*role, scope))?;
+    // It needs no right, so it must not fill a namespace in which its parent has no business.
+    if token.roles.is_empty() {
+        token.details.namespace = of_parent.namespace.clone();
+    }
+    let home = sight.site_of(&Scope::Namespace(token.details.namespace.clone()))?;
+    if !home.namespace_exists() {
+        return Err(Error::NotFound(format!("the namespace {}", token.details.namespace)));
+    }
+    if home.is_frozen() {
+        return Err(Error::Frozen);
+    }
+    if of_parent.parents.len() >= PARENTS_MAX {
+        return Err(invalid(format!("a token has at most {PARENTS_MAX} ancestors")));
+    }
+    token.details.parents = of_parent.parents.iter().chain([parent]).copied().collect();
+    token.details.owner = Some(caller.principal.clone());
+    token.details.persons = ceiling.heirs();
+    Ok(IssueToken { until: caller.expires_at, ..token })
+}
+
+fn of_older_format(token: IssueToken, is_confined: bool) -> Result<CreateToken, Error> {
+    let IssueToken { id, name, digest, details, roles, .. } = token;
+    let roles: BTreeSet<_> = roles.into_iter().map(|(_, role)| role).collect();
+    if is_confined || roles.contains(&TokenRole::Admin) || !details.source.is_empty() {
+        return Err(Reject::no_access().into());
+    }
+    Ok(CreateToken { id, name, digest, roles, ttl: details.ttl })
+}
+
+fn is_ancestor(sight: &Sight<'_>, id: TokenId) -> Result<bool, Error> {
+    let both = sight.caller().token.as_ref().zip(view::token_details(sight, id)?);
+    Ok(both.is_some_and(|((shown, _), details)| details.parents.contains(shown)))
+}
+
+/// The bindings of a token of this namespace. One that has a role at the cluster is the cluster's business.
+fn reach(
+    sight: &Sight<'_>,
+    invocation: &Invocation,
+    id: TokenId,
+    right: Right,
+) -> Result<Vec<Binding>, Error> {
+    if view::token_details(sight, id)?.is_some_and(|it| it.namespace != invocation.namespace) {
+        return Err(missing(id));
+    }
+    crate::bindings::in_reach(sight, Principal::Token(id), right)
+}
+
+fn missing(id: TokenId) -> Error {
+    Error::NotFound(format!("the token {id}"))
+}
+
+fn show(records: &impl Records, token: &Token) -> Result<wire::Token, Error> {
+    let (details, own) = (view::token_details(records, token.id)?, Principal::Token(token.id));
+    let bindings = view::bindings_of(records, &Holder::Principal(own.clone()))?;
+    let roles: BTreeSet<_> = match details {
+        Some(_) => bindings.iter().map(|it| it.role).filter(|it| *it != TokenRole::Admin).collect(),
+        None => token.roles.clone(),
+    };
+    let TokenDetails { namespace, owner, source, parents, session, .. } =
+        details.unwrap_or_default();
+    Ok(wire::Token {
+        id: token.id.to_string(),
+        name: token.name.clone(),
+        roles: roles.into_iter().map(Into::into).collect(),
+        created_at: shown::time(token.created_at),
+        expires_at: token.expires_at.map(shown::time),
+        namespace: Some(namespace.into()),
+        kind: Some(if session.is_some() { TokenKind::Session } else { TokenKind::Token }.into()),
+        principal: Some(session.map_or(own, |it| it.principal).to_string()),
+        owner: owner.map(|owner| owner.to_string()),
+        parent: parents.last().map(TokenId::to_string),
+        source: shown::networks(&source),
+        bindings: bindings.iter().map(shown::binding).collect(),
+        last_used_at: view::token_use(records, token.id)?.map(shown::time),
+    })
 }

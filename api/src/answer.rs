@@ -1,10 +1,14 @@
 //! What a handler answers: a reply, made of what it was told, or a refusal.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use axum::http::StatusCode;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use decision::{Changed, Seen};
+use edge::Secret;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
@@ -46,6 +50,32 @@ impl Reply {
         let mut body = Zeroizing::new(Vec::with_capacity(size));
         serde_json::to_writer(&mut *body, value).map_err(|e| Refusal::internal(e.to_string()))?;
         Ok(Self::new(StatusCode::OK, Bytes::from_owner(body)))
+    }
+
+    /// What was created, or replaced.
+    pub(crate) fn put(value: &impl Serialize, is_new: bool) -> Answer {
+        Ok(Self::json(value)?.status(if is_new { StatusCode::CREATED } else { StatusCode::OK }))
+    }
+
+    /// `rest` with a secret that is text: under this name, or as `sealed`.
+    pub(crate) fn with_text(rest: &impl Serialize, name: &str, secret: Secret) -> Answer {
+        #[derive(Serialize)]
+        struct Both<'a, T> {
+            #[serde(flatten)]
+            rest: &'a T,
+            #[serde(flatten)]
+            secret: BTreeMap<&'a str, &'a str>,
+        }
+        let write = |name, text: &str| {
+            let both = Both { rest, secret: BTreeMap::from([(name, text)]) };
+            Self::secret(&both, length(&both)?)
+        };
+        match secret {
+            Secret::Sealed(sealed) => write("sealed", &STANDARD.encode(sealed)),
+            Secret::Plain(plain) => {
+                plain.expose(|bytes| write(name, &String::from_utf8_lossy(bytes)))
+            }
+        }
     }
 
     /// The answer to a read.

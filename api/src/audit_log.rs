@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use audit::{Outcome, Tile};
 use axum::body::Body;
-use decision::Error;
+use decision::{Error, Place};
 use edge::asks::PruneAudit;
 use edge::{Edge, Found, Prune, Reader, Search, Services};
 use futures_util::{StreamExt, stream};
@@ -45,7 +45,7 @@ pub(crate) const SEARCH: &[Parameter] = &[
     page::SIZE,
     page::TOKEN,
     any("key", "The name or the id of a key"),
-    any("principal", "`token:<id>` or `cluster`"),
+    any("principal", "Such as `token:<id>`, `user:<issuer>/<subject>` or `cluster`"),
     any("action", "The id of an operation of this document"),
     Parameter { words: &Outcome::WORDS, ..any("outcome", "How it ended") },
     any("operation", "All attempts of one request"),
@@ -60,7 +60,7 @@ pub(crate) const SEARCH: &[Parameter] = &[
 ];
 
 pub(crate) async fn show(edge: Edge<Services>, call: Call) -> Answer {
-    Reply::json(&edge.audit(&call.request, Action::ShowAudit).await?.status().await?)
+    Reply::json(&read(&edge, &call, Action::ShowAudit).await?.status().await?)
 }
 
 pub(crate) async fn search(edge: Edge<Services>, call: Call) -> Answer {
@@ -85,6 +85,7 @@ pub(crate) async fn search(edge: Edge<Services>, call: Call) -> Answer {
         limit: page.size,
         times: time("from", 0)?..=time("to", u64::MAX)?,
         keys: text("key").into_iter().collect(),
+        namespace: None,
         principal: text("principal"),
         action: text("action"),
         outcome: text("outcome"),
@@ -92,21 +93,21 @@ pub(crate) async fn search(edge: Edge<Services>, call: Call) -> Answer {
         request_id: text("request_id"),
     };
     let Found { entries, rest } =
-        edge.audit(&call.request, Action::SearchAudit).await?.search(search).await?;
+        read(&edge, &call, Action::SearchAudit).await?.search(search).await?;
     let rest = (!rest.is_empty()).then(|| format!("{}-{}", rest.start, rest.end));
     Reply::json(&wire::AuditEntries { entries, next_page_token: page::token(rest) })
 }
 
 pub(crate) async fn entry(edge: Edge<Services>, call: Call) -> Answer {
     let leaf = index("leaf", call.segment("leaf"))?;
-    let reader = edge.audit(&call.request, Action::ShowAuditEntry).await?;
+    let reader = read(&edge, &call, Action::ShowAuditEntry).await?;
     let found = reader.search(Search::all(leaf..leaf.saturating_add(1), 1)).await?;
     Reply::json(found.entries.first().ok_or_else(|| Error::NotFound(format!("leaf {leaf}")))?)
 }
 
 pub(crate) async fn proof(edge: Edge<Services>, call: Call) -> Result<Streamed, Refusal> {
     let leaf = index("leaf", call.segment("leaf"))?;
-    let reader = edge.audit(&call.request, Action::ProveAuditEntry).await?;
+    let reader = read(&edge, &call, Action::ProveAuditEntry).await?;
     let proof = reader.inclusion(leaf, is_set(&call, WAIT)).await?;
     Ok(body(
         TEXT,
@@ -115,7 +116,7 @@ pub(crate) async fn proof(edge: Edge<Services>, call: Call) -> Result<Streamed, 
 }
 
 pub(crate) async fn checkpoint(edge: Edge<Services>, call: Call) -> Result<Streamed, Refusal> {
-    let reader = edge.audit(&call.request, Action::ShowCheckpoint).await?;
+    let reader = read(&edge, &call, Action::ShowCheckpoint).await?;
     let least = if is_set(&call, WAIT) { reader.size()? } else { 0 };
     let found = reader.checkpoint(least, is_set(&call, COSIGNED), true).await?;
     Ok(body(TEXT, found.ok_or_else(|| Problem::not_yet("no such checkpoint is signed yet"))?.1))
@@ -123,7 +124,7 @@ pub(crate) async fn checkpoint(edge: Edge<Services>, call: Call) -> Result<Strea
 
 pub(crate) async fn tile(edge: Edge<Services>, call: Call) -> Result<Streamed, Refusal> {
     let tile = Tile::parse(call.segment("tile"));
-    let reader = edge.audit(&call.request, Action::ShowTile).await?;
+    let reader = read(&edge, &call, Action::ShowTile).await?;
     Ok(body(
         wire::OCTETS,
         reader.tile(tile.ok_or_else(|| Error::NotFound("such a tile".into()))?).await?,
@@ -132,19 +133,17 @@ pub(crate) async fn tile(edge: Edge<Services>, call: Call) -> Result<Streamed, R
 
 pub(crate) async fn consistency(edge: Edge<Services>, call: Call) -> Answer {
     let (from, to) = (optional(&call, "from")?, optional(&call, "to")?);
-    let reader = edge.audit(&call.request, Action::ProveConsistency).await?;
+    let reader = read(&edge, &call, Action::ProveConsistency).await?;
     Reply::json(&reader.consistency(from.unwrap_or(0), to.unwrap_or(reader.size()?)).await?)
 }
 
 pub(crate) async fn signers(edge: Edge<Services>, call: Call) -> Answer {
-    Reply::json(&edge.audit(&call.request, Action::ShowAuditSigners).await?.signers()?)
+    Reply::json(&read(&edge, &call, Action::ShowAuditSigners).await?.signers()?)
 }
 
 pub(crate) async fn tag(edge: Edge<Services>, call: Call) -> Answer {
     let wire::AuditText { text } = call.json()?;
-    Reply::json(&wire::AuditTags {
-        tags: edge.audit(&call.request, Action::TagText).await?.tags(&text)?,
-    })
+    Reply::json(&wire::AuditTags { tags: read(&edge, &call, Action::TagText).await?.tags(&text)? })
 }
 
 pub(crate) async fn prune(edge: Edge<Services>, call: Call) -> Answer {
@@ -160,7 +159,7 @@ pub(crate) async fn prune(edge: Edge<Services>, call: Call) -> Answer {
 
 pub(crate) async fn tail(edge: Edge<Services>, call: Call) -> Result<Streamed, Refusal> {
     let first = first_after(&call)?;
-    let reader = edge.audit(&call.request, Action::TailAudit).await?;
+    let reader = read(&edge, &call, Action::TailAudit).await?;
     let (mut next, until) = (first.unwrap_or(reader.size()?), Instant::now() + TAIL);
     // A failure can be told only before the answer begins. Later it ends the answer, and the next one tells it.
     let begun = Some(lines(&reader, &mut next).await?).filter(|lines| !lines.is_empty());
@@ -178,6 +177,17 @@ pub(crate) async fn tail(edge: Edge<Services>, call: Call) -> Result<Streamed, R
     });
     let all = stream::iter(begun).chain(rest).map(Ok::<_, Error>);
     Ok(body(wire::JSON_LINES, Body::from_stream(all)))
+}
+
+/// Without a namespace in the path: the whole log for who may read that, else the entries of `default`.
+#[expect(clippy::wildcard_enum_match_arm, reason = "all others are about the whole tree")]
+async fn read(edge: &Edge<Services>, call: &Call, action: Action) -> Result<Reader, Refusal> {
+    let place = match action {
+        _ if call.names_namespace() => Place::Namespace,
+        Action::SearchAudit | Action::ShowAuditEntry | Action::TailAudit => Place::Widest,
+        _ => Place::Cluster,
+    };
+    Ok(edge.audit(&call.request, action, place).await?)
 }
 
 async fn lines(reader: &Reader, next: &mut u64) -> Result<Vec<u8>, Error> {

@@ -9,21 +9,18 @@ use axum::extract::Query;
 use axum::http::Uri;
 use bytes::Bytes;
 use crypto::digest::sha256_parts;
-use decision::{IdempotencyKey, Precondition};
+use decision::{IdempotencyKey, Place, Precondition};
 use edge::Request;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use terms::{KeyName, KitId, Namespace, NodeId, TokenId, Version};
+use terms::{KeyName, KitId, Name, Namespace, NodeId, TokenId, Version};
 use tokio::sync::OwnedSemaphorePermit;
 use wire::Code;
 use wire::body::{self, Malformed};
 
 use crate::headers::Headers;
 use crate::problem::{Problem, Refusal};
-use crate::route::Route;
-
-/// The end of the path that restores keys. A key may have this name too, and keeps its routes.
-pub(crate) const RESTORE: &str = "restore";
+use crate::route::{FIXED_ENDS, Route};
 
 /// One request.
 #[derive(Debug)]
@@ -33,6 +30,7 @@ pub(crate) struct Call {
     body: Bytes,
     path: Pairs,
     query: Pairs,
+    is_of_cluster: bool,
     /// The body's share of what is held for callers that are not known here; held, never read.
     pub(crate) room: Option<OwnedSemaphorePermit>,
 }
@@ -48,9 +46,7 @@ impl Call {
         query: Option<&str>,
         body: Bytes,
     ) -> Result<Self, Refusal> {
-        if route.path.ends_with("{name}") && find(&path, "name").is_none() {
-            path.push(("name".into(), RESTORE.into()));
-        }
+        complete(route, &mut path);
         let query = parse_query(route, query)?;
         let changes = route.changes();
         if headers.precondition.any_of.is_some() && changes && !route.has_revision() {
@@ -72,11 +68,31 @@ impl Call {
             stale: asks("consistency", "stale"),
             ..headers.request()
         };
-        Ok(Self { request, body, path, query, room: None })
+        let is_of_cluster = route.path.starts_with("/v1/cluster/");
+        Ok(Self { request, body, path, query, is_of_cluster, room: None })
     }
 
     pub(crate) fn key_name(&self) -> Result<KeyName, Refusal> {
         key_name(self.segment("name"))
+    }
+
+    /// The name of an issuer, a machine or a policy in the path.
+    pub(crate) fn name_of(&self, segment: &str) -> Result<Name, Refusal> {
+        Name::new(self.segment(segment))
+            .map_err(|why| Refusal::invalid(format!("`{segment}` in the path {why}")))
+    }
+
+    /// Where the bindings or policies of its path stand.
+    pub(crate) fn place(&self) -> Result<Place, Refusal> {
+        match find(&self.path, "name") {
+            Some(name) => key_name(name).map(Place::Key),
+            None if self.is_of_cluster => Ok(Place::Cluster),
+            None => Ok(Place::Namespace),
+        }
+    }
+
+    pub(crate) fn names_namespace(&self) -> bool {
+        find(&self.path, "ns").is_some()
     }
 
     pub(crate) fn version(&self) -> Result<Version, Refusal> {
@@ -145,11 +161,22 @@ pub(crate) fn key_name(text: &str) -> Result<KeyName, Refusal> {
 #[serde(deny_unknown_fields)]
 struct Nothing {}
 
-fn namespace(path: &Pairs) -> Result<Namespace, Refusal> {
-    match find(path, "ns") {
-        None | Some(Namespace::DEFAULT) => Ok(Namespace::default()),
-        Some(_) => Err(Refusal::not_found("no such namespace")),
+/// Gives a path with a fixed end the parameter that stands there.
+fn complete(route: &Route, path: &mut Pairs) {
+    let last =
+        route.path.strip_suffix('}').and_then(|rest| rest.rsplit_once('{')).map(|(_, name)| name);
+    for (name, end) in FIXED_ENDS {
+        if last == Some(name) && find(path, name).is_none() {
+            path.push((name.into(), end.into()));
+        }
     }
+}
+
+pub(crate) fn namespace(path: &Pairs) -> Result<Namespace, Refusal> {
+    let named = find(path, "ns").map(Namespace::new).transpose();
+    Ok(named
+        .map_err(|_| Refusal::not_found("no namespace can have such a name"))?
+        .unwrap_or_default())
 }
 
 /// Parameters that the route does not know are refused by name: a misspelt `dry_run` must not do

@@ -11,22 +11,22 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::extract::{FromRequestParts, RawPathParams, Request};
-use axum::http::header::AUTHORIZATION;
+use axum::http::header::{AUTHORIZATION, WWW_AUTHENTICATE};
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::Response;
 use bytes::Bytes;
-use decision::{Ending, Error, Seams, Trace};
+use decision::{Ending, Error, Place, Seams, Trace};
 use edge::asks::Authenticate;
 use edge::{Ask, Credential, Edge, Kind, Node, Reach, Record};
-use terms::{KeyName, OperationId};
+use terms::{Action, KeyName, OperationId};
 use tokio::time::Instant;
 use tracing::debug;
 use wire::Code;
 
 use self::body::Bodies;
 use crate::answer::Answer;
-use crate::call::{Call, Pairs};
+use crate::call::{self, Call, Pairs};
 use crate::conditional::Conditions;
 use crate::headers::{self, Headers};
 use crate::metrics::RouteMetrics;
@@ -162,7 +162,7 @@ where
 
     /// A known caller gets the receipt; a stranger is counted.
     fn audited(&self, mut response: Response, trace: &Trace, source: Option<IpAddr>) -> Response {
-        if response.status() == StatusCode::UNAUTHORIZED {
+        if response.headers().contains_key(WWW_AUTHENTICATE) {
             self.edge.node().count_stranger(source);
         } else if let Some(leaf) = trace.leaf() {
             response.headers_mut().insert(wire::header::AUDIT, leaf.into());
@@ -187,12 +187,19 @@ where
         {
             return Ok(self.edge.authenticate(&headers.request()).await?);
         }
-        let name = path_parameters(parts).await?.into_iter().find(|(part, _)| part == "name");
+        let path = path_parameters(parts).await?;
+        let name = path.iter().find(|(part, _)| part == "name");
         let key = name.and_then(|(_, name)| KeyName::new(name.as_str()).ok());
+        let about = key.map_or_else(|| line.route.place(), Place::Key).into();
+        let namespace = call::namespace(&path).unwrap_or_default();
         let dry_run =
             parts.uri.query().is_some_and(|query| query.split('&').any(|it| it == "dry_run=true"));
-        let record = Record { action: line.route.action, key, ending: Ending::Refused(refusal) };
-        match self.edge.ask(&edge::Request { dry_run, ..headers.request() }, &record).await {
+        let record = Record { action: line.route.action, about, ending: Ending::Refused(refusal) };
+        match self
+            .edge
+            .ask(&edge::Request { namespace, dry_run, ..headers.request() }, &record)
+            .await
+        {
             Err(refusal @ edge::Refusal::Failed(Error::Unauthenticated)) => Err(refusal.into()),
             Ok(_) | Err(_) => Ok(()),
         }
@@ -215,8 +222,26 @@ where
         response
     }
 
-    /// A caller's request. Of one that can not be read only those are told what is wrong who are known.
+    /// A caller's request. A credential that is refused counts against its address.
     async fn answer<T>(
+        &self,
+        line: &Line,
+        parts: Parts,
+        body: Body,
+        identity: &Identity,
+        began: Instant,
+        handler: &Handler<N, T>,
+    ) -> Result<T, Refusal> {
+        let source = source(&parts);
+        let answer = self.attempt(line, parts, body, identity, began, handler).await;
+        if answer.as_ref().is_err_and(Refusal::refuses_credential) {
+            self.edge.note_failure(source)?;
+        }
+        answer
+    }
+
+    /// Of a request that can not be read only those are told what is wrong who are known.
+    async fn attempt<T>(
         &self,
         line: &Line,
         mut parts: Parts,
@@ -226,6 +251,11 @@ where
         handler: &Handler<N, T>,
     ) -> Result<T, Refusal> {
         let connection = parts.extensions.get::<Connection>().cloned().unwrap_or_default();
+        let is_public = line.route.action.is_public();
+        if line.route.action == Action::Login {
+            // What is left of an earlier session must not hide the certificate.
+            parts.headers.remove(AUTHORIZATION);
+        }
         let mut headers = Headers::parse(
             &parts.headers,
             &connection,
@@ -234,10 +264,15 @@ where
             began + self.request_timeout,
         )?;
         headers.trace = identity.trace.clone();
-        if line.route.kind != Kind::Node && headers.credential == Credential::None {
+        if !is_public && headers.credential == Credential::None {
             return Err(Problem::because(Code::Unauthenticated, NO_CREDENTIAL).into());
         }
-        if line.route.kind != Kind::Node && parts.extensions.get::<Hurried>().is_some() {
+        if !is_public {
+            self.edge
+                .screen(headers.source, || headers.credential.shown(), headers.deadline)
+                .await?;
+        }
+        if !is_public && parts.extensions.get::<Hurried>().is_some() {
             // The leader knows a fresh token. For the body of anybody else nobody waits.
             self.edge.authenticate(&headers.request()).await?;
         }
@@ -248,7 +283,7 @@ where
             handler(self.edge.clone(), call).await
         };
         match answer.await {
-            Err(Refusal::Unread(problem)) if line.route.kind != Kind::Node => {
+            Err(Refusal::Unread(problem)) if !is_public => {
                 Box::pin(self.refuse(line, &headers, &mut parts, problem.told.code)).await?;
                 Err(Refusal::Problem(problem))
             }
@@ -301,8 +336,8 @@ where
 }
 
 impl<N: Node> Callers for Edge<N> {
-    fn knows(&self, headers: &HeaderMap) -> bool {
-        let credential = headers::credential(headers.get(AUTHORIZATION), &[]);
+    fn knows(&self, headers: &HeaderMap, certificates: &[Vec<u8>]) -> bool {
+        let credential = headers::credential(headers.get(AUTHORIZATION), certificates);
         credential.is_ok_and(|credential| self.node().knows(&credential.shown()))
     }
 

@@ -168,6 +168,7 @@ fn life_patch(body: &wire::UpdateKey) -> LifePatch {
         uses_max: edit(&limits.uses, u64::from),
         bytes_max: edit(&limits.bytes, u64::from),
         destruction_unused_for: edit(&body.destruction_unused_for, span),
+        policy_only: edit(&body.policy_only, |it| it),
     }
 }
 

@@ -73,8 +73,11 @@ impl OlderForm for OlderRequest {
             method: self.method.as_str().to_owned(),
             target: target(&self.uri).to_owned(),
             credential: match request.credential.shown() {
-                decision::Credential::None => Shown::None,
-                decision::Credential::Bearer { digest } => Shown::Bearer { digest },
+                decision::Credential::None
+                | decision::Credential::Secret { .. }
+                | decision::Credential::Reviewed { .. } => Shown::None,
+                decision::Credential::Bearer { digest }
+                | decision::Credential::Jwt { digest, .. } => Shown::Bearer { digest },
                 decision::Credential::Certificates { chain } => {
                     Shown::Certificate { der: chain.into_iter().next().unwrap_or_default() }
                 }
@@ -147,6 +150,7 @@ impl Head {
                 Shown::Certificate { der } => Credential::Certificates(vec![der]),
             },
             source: None,
+            is_forwarded: false,
             request_id: self.request_id,
             operation: self.operation,
             precondition: self.if_match.map(Precondition::only).unwrap_or_default(),

@@ -1,7 +1,7 @@
 //! The only place where an error becomes HTTP (RFC 9457).
 
 use axum::http::HeaderValue;
-use decision::{Error, duties};
+use decision::Error;
 use edge::Whole;
 use terms::{Action, NodeId};
 use tracing::{error, warn};
@@ -51,6 +51,8 @@ pub(crate) struct Problem {
     is_coded: bool,
     /// What is not found will be there soon.
     is_early: bool,
+    /// It stands for a credential that was refused.
+    challenges: bool,
 }
 
 impl Problem {
@@ -73,7 +75,7 @@ impl Problem {
     }
 
     pub(crate) fn of(told: wire::Problem) -> Self {
-        Self { told, cause: None, is_coded: false, is_early: false }
+        Self { told, cause: None, is_coded: false, is_early: false, challenges: false }
     }
 
     fn internal(cause: String) -> Self {
@@ -87,7 +89,11 @@ impl Problem {
         self.log(request_id);
         let retry_after =
             (self.is_early || self.told.code.is_retryable()).then_some(RETRY_AFTER_SECONDS);
-        Reply { refuses_codings: self.is_coded, ..Reply::problem(&self.told, retry_after) }
+        Reply {
+            refuses_codings: self.is_coded,
+            challenges: self.challenges,
+            ..Reply::problem(&self.told, retry_after)
+        }
     }
 
     /// As one item of a batch, whose other items may have been served.
@@ -137,6 +143,11 @@ impl Refusal {
 
     pub(crate) fn internal(cause: impl Into<String>) -> Self {
         Problem::internal(cause.into()).into()
+    }
+
+    /// Whether a credential was shown, and refused.
+    pub(crate) fn refuses_credential(&self) -> bool {
+        matches!(self, Self::Problem(it) if it.told.code == Code::Unauthenticated && it.told.detail.is_none())
     }
 
     /// The problem, where it is one that stands by itself.
@@ -192,12 +203,18 @@ impl Refusal {
 }
 
 fn needed(action: Action) -> String {
-    let roles: Vec<String> = duties(action).roles.iter().map(|role| format!("`{role}`")).collect();
-    if duties(action).needs_all {
-        format!("`{action}` needs a token with the roles {} at once", roles.join(" and "))
-    } else {
-        format!("`{action}` needs a token with the role {}", roles.join(" or "))
+    let Some(right) = action.right() else { return format!("`{action}` is not for this caller") };
+    let roles: Vec<String> = right.roles().map(|role| format!("`{role}`")).collect();
+    if roles.is_empty() {
+        return format!(
+            "`{right}` is in no role: it needs a policy that permits it, and none that forbids it"
+        );
     }
+    let there = if right.is_of_cluster() { " at the cluster" } else { "" };
+    format!(
+        "`{right}` needs the role {}{there} or a policy that permits it, and no policy that forbids it",
+        roles.join(" or ")
+    )
 }
 
 /// One text for each action, whatever the cause.
@@ -230,6 +247,10 @@ impl From<edge::Refusal> for Refusal {
                 "the leader runs an older version that does not serve this",
             )
             .into(),
+            edge::Refusal::TooManyFailures => {
+                let detail = "the credential was refused, and too many from this address were";
+                Problem { challenges: true, ..Problem::because(Code::RateLimited, detail) }.into()
+            }
             edge::Refusal::Whole(whole) => Self::Whole(whole),
         }
     }
@@ -254,7 +275,15 @@ impl From<Error> for Problem {
         match error {
             Error::Unauthenticated => Self::new(Code::Unauthenticated),
             Error::Forbidden => Self::new(Code::Forbidden),
-            Error::NeedsSignatures(why) => Self::because(Code::Forbidden, why),
+            Error::Frozen => Self::because(Code::Frozen, error.to_string()),
+            Error::QuotaExceeded(why) => Self::because(Code::QuotaExceeded, why),
+            Error::InvalidPolicy(faults) => {
+                let told = wire::Problem::new(Code::InvalidPolicy);
+                let told = faults.first().into_iter().fold(told, |told, (at, why)| told.detail(format!("at byte {at}: {why}")));
+                let errors = faults.into_iter().map(|(offset, message)| wire::PolicyError { offset, message });
+                Self::of(wire::Problem { errors: errors.collect(), ..told })
+            }
+            Error::NeedsSignatures(why) | Error::AboveCeiling(why) => Self::because(Code::Forbidden, why),
             Error::NotFound(what) => Self::because(Code::NotFound, format!("{what} does not exist")),
             Error::AlreadyExists(what) => Self::because(Code::AlreadyExists, format!("{what} exists already")),
             Error::WrongState(why) => Self::because(Code::WrongState, why),
@@ -280,7 +309,7 @@ impl From<Error> for Problem {
             Error::StorageFull => Self::new(Code::StorageFull),
             Error::ShuttingDown => Self::new(Code::ShuttingDown),
             Error::Internal(cause) => Self::internal(cause),
-            Error::NotLeader { .. } => Self::new(Code::NoLeader),
+            Error::NotLeader { .. } | Error::Superseded => Self::new(Code::NoLeader),
             Error::OutcomeUnknown => Self::new(Code::OutcomeUnknown),
             Error::DryRun => Self::internal("a dry run is no problem".into()),
         }

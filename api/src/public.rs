@@ -40,8 +40,8 @@ pub(crate) async fn public_key(edge: Edge<Services>, call: Call) -> Answer {
     })
 }
 
-pub(crate) async fn jwks(edge: Edge<Services>, _: Call) -> Answer {
-    let keys = edge.published()?.iter().map(jwk).collect();
+pub(crate) async fn jwks(edge: Edge<Services>, call: Call) -> Answer {
+    let keys = edge.published(&call.request.namespace)?.iter().map(jwk).collect();
     Ok(Reply { max_age: Some(JWKS_SECONDS), ..Reply::json(&wire::Jwks { keys })? })
 }
 

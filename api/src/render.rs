@@ -33,6 +33,7 @@ pub(crate) fn key(
             retire_after: life.retirement.after.map(length),
         }),
         deletion_protection: key.deletion_protection,
+        policy_only: life.rules.is_policy_only,
         destroy_at: key.state.destroy_at().map(time),
         exportable: key.traits.is_exportable(),
         protection: key.traits.protection.into(),

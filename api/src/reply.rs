@@ -52,6 +52,8 @@ pub(crate) struct Reply {
     pub(crate) max_age: Option<u32>,
     /// The body came in a content coding.
     pub(crate) refuses_codings: bool,
+    /// It is no 401, but stands for one.
+    pub(crate) challenges: bool,
     /// Only with a redirect, which never travels between nodes.
     pub(crate) location: Option<HeaderValue>,
 }
@@ -68,6 +70,7 @@ impl Reply {
             retry_after: None,
             max_age: None,
             refuses_codings: false,
+            challenges: false,
             location: None,
         }
     }
@@ -154,7 +157,7 @@ impl Reply {
         if self.refuses_codings {
             headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
         }
-        if self.status == StatusCode::UNAUTHORIZED {
+        if self.status == StatusCode::UNAUTHORIZED || self.challenges {
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         if let Some(location) = self.location {

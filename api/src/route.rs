@@ -1,6 +1,7 @@
 //! What a route is: the line of the table that the router and the OpenAPI document are made of.
 
 use axum::http::{Method, StatusCode};
+use decision::Place;
 use edge::Kind;
 use terms::Action;
 use utoipa::ToSchema;
@@ -27,13 +28,32 @@ const DRY_RUN: Parameter = Parameter {
     describe: "`true` authenticates, authorizes and validates, and does nothing",
 };
 
+/// What every namespace has, by the first segment of its path.
+const NAMESPACED: [&str; 11] = [
+    "keys",
+    "decrypt",
+    "random",
+    "hash",
+    "jwks",
+    "backup-recipient",
+    "tokens",
+    "bindings",
+    "machines",
+    "explain",
+    "who-can",
+];
+
+/// Ends of paths that are fixed, and the parameters in whose place they stand. A key and a policy may have such a
+/// name too, and keep their routes.
+pub(crate) const FIXED_ENDS: [(&str, &str); 2] = [("name", "restore"), ("policy", "test")];
+
 /// One line of the table.
 #[derive(Clone, Debug)]
 pub(crate) struct Route {
     pub(crate) method: Method,
     pub(crate) path: &'static str,
     pub(crate) action: Action,
-    /// The name of the action: the operation's id in the OpenAPI document.
+    /// The name of the action, with an ending where several routes have it: the operation's id in the OpenAPI document.
     pub(crate) name: &'static str,
     pub(crate) summary: &'static str,
     pub(crate) kind: Kind,
@@ -76,6 +96,10 @@ pub(crate) fn post(path: &'static str, action: Action, summary: &'static str) ->
     Route::new(Method::POST, path, action, summary)
 }
 
+pub(crate) fn put(path: &'static str, action: Action, summary: &'static str) -> Route {
+    Route::new(Method::PUT, path, action, summary)
+}
+
 pub(crate) fn patch(path: &'static str, action: Action, summary: &'static str) -> Route {
     Route::new(Method::PATCH, path, action, summary)
 }
@@ -101,6 +125,10 @@ impl Route {
             stream: None,
             status: StatusCode::NO_CONTENT,
         }
+    }
+
+    pub(crate) fn named(self, name: &'static str) -> Self {
+        Self { name, ..self }
     }
 
     pub(crate) fn query(self, query: &'static [Parameter]) -> Self {
@@ -173,14 +201,35 @@ impl Route {
         self.parameters().any(|parameter| parameter.name == DRY_RUN.name)
     }
 
-    /// Whether what the route changes has a revision to be compared: keys, and versions through them.
+    /// Whether what the route is about has a revision to be compared. Versions have that of their key.
     pub(crate) fn has_revision(&self) -> bool {
-        self.path.starts_with("/v1/keys/{name}")
+        let is_one = ["{policy}", "{issuer}", "{machine}", "{machine}/secrets", "bindings/{id}"];
+        (self.path.starts_with("/v1/keys/{name}") && !self.path.ends_with("/policies"))
+            || self.path.starts_with("/v1/namespaces/")
+            || is_one.iter().any(|end| self.path.ends_with(end))
     }
 
     /// The path of the same resource in a named namespace.
     pub(crate) fn namespaced(&self) -> Option<String> {
-        self.path.strip_prefix("/v1/keys").map(|rest| format!("/v1/namespaces/{{ns}}/keys{rest}"))
+        let rest = self.path.strip_prefix("/v1/")?;
+        let is_namespaced = match rest.split('/').next()? {
+            "audit" => matches!(
+                self.action,
+                Action::SearchAudit | Action::ShowAuditEntry | Action::TailAudit
+            ),
+            "policies" => self.action != Action::ShowPolicySchema,
+            first => NAMESPACED.contains(&first),
+        };
+        is_namespaced.then(|| format!("/v1/namespaces/{{ns}}/{rest}"))
+    }
+
+    /// Of which kind the resource is whose right it takes, apart from a key in its path.
+    pub(crate) fn place(&self) -> Place {
+        if self.path.starts_with("/v1/namespaces/") || self.namespaced().is_some() {
+            Place::Namespace
+        } else {
+            Place::Cluster
+        }
     }
 }
 

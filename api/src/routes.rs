@@ -1,31 +1,22 @@
 //! The table of routes: what the router serves and what the OpenAPI document says.
 
-use std::future::Future;
-use std::sync::Arc;
+mod access;
 
 use axum::Router;
-use axum::extract::{Request, State};
-use axum::http::{HeaderMap, Method, StatusCode};
-use axum::response::Response;
-use axum::routing::{MethodFilter, on};
 use bytes::Bytes;
 use edge::asks::Authenticate;
 use edge::{Ask, Edge, Node, Services};
 use terms::Action;
-use wire::Code;
 use wire::recipient::{DataKey, DataKeyRequest, Decrypt, Plaintext, Random, RandomRequest};
 
-use crate::answer::Answer;
-use crate::call::{Call, RESTORE};
-use crate::door::{Door, Handler, Identity, Line, Options};
-use crate::metrics::{RouteMetrics, count_unmatched};
-use crate::pages::Page;
-use crate::problem::{Problem, Refusal};
-use crate::reply::{Reply, Streamed};
-use crate::route::{Route, delete, get, patch, post};
+use self::access::of_access;
+use crate::door::{Door, Options};
+use crate::reply::Reply;
+use crate::route::{delete, get, patch, post};
+use crate::table::Table;
 use crate::{
     agreement, audit_log, backup, cluster, keys, kits, lifecycle, members, openapi, page, pages,
-    public, settings, signing, sinks, status, sys, tokens, transfer, uses, versions, witnesses,
+    public, settings, signing, sinks, status, sys, transfer, uses, versions, witnesses,
 };
 
 /// The API of one node: what it does itself, and what it takes to the leader.
@@ -34,7 +25,7 @@ pub fn router(edge: Edge<Services>, options: Options) -> Router {
 }
 
 pub(crate) fn table() -> Table<Services> {
-    of_keys(of_the_cluster())
+    of_access(of_keys(of_the_cluster()))
 }
 
 #[rustfmt::skip]
@@ -100,14 +91,6 @@ fn of_the_cluster() -> Table<Services> {
         .on(post("/v1/cluster/recovery-kits", Action::PinRecoveryKit, "Wrap every epoch of the KEK to a recovery kit as well")
             .takes::<wire::PinRecoveryKit>().creates::<wire::RecoveryKit>(), kits::pin)
         .on(delete("/v1/cluster/recovery-kits/{id}", Action::DropRecoveryKit, "Wrap nothing more to a recovery kit"), kits::drop)
-        // Tokens
-        .on(post("/v1/tokens", Action::CreateToken, "Create a bearer token")
-            .takes::<wire::CreateToken>().creates::<wire::CreatedToken>(), tokens::create)
-        .on(get("/v1/tokens", Action::ListTokens, "List the bearer tokens without their secrets")
-            .query(&[page::SIZE, page::TOKEN]).answers::<wire::Tokens>(), tokens::list)
-        .on(delete("/v1/tokens/{id}", Action::RevokeToken, "Revoke a bearer token"), tokens::revoke)
-        .on(get("/v1/cluster/nodes/{id}/tokens", Action::ListSeenTokens, "List the tokens that were used since a node joined")
-            .answers::<wire::Tokens>(), tokens::seen)
         // Audit
         .on(get("/v1/audit", Action::ShowAudit, "Show the audit log and its copies")
             .answers::<wire::AuditStatus>(), audit_log::show)
@@ -274,114 +257,4 @@ where
         let document = document.clone();
         async move { Ok(Reply::document(document)) }
     })
-}
-
-/// Routes, and how they are served.
-pub(crate) struct Table<N> {
-    pub(crate) routes: Vec<Route>,
-    router: Router<Door<N>>,
-}
-
-impl<N: Node> Default for Table<N> {
-    fn default() -> Self {
-        Self { routes: Vec::new(), router: Router::new() }
-    }
-}
-
-impl<N: Node> Table<N>
-where
-    Authenticate: Ask<N, Answer = ()>,
-{
-    pub(crate) fn on<F>(
-        self,
-        route: Route,
-        handler: impl Fn(Edge<N>, Call) -> F + Send + Sync + 'static,
-    ) -> Self
-    where
-        F: Future<Output = Answer> + Send + 'static,
-    {
-        self.answered(route, Arc::new(move |edge, call| Box::pin(handler(edge, call))))
-    }
-
-    fn answered(self, route: Route, handler: Handler<N>) -> Self {
-        let line = Arc::new(Line::from(route.clone()));
-        self.add(route, move |State(door): State<Door<N>>, request: Request| {
-            let (line, handler) = (line.clone(), handler.clone());
-            async move { door.serve(&line, &handler, request).await }
-        })
-    }
-
-    /// A route of kind `Here` whose answer is a stream.
-    pub(crate) fn stream<F>(
-        self,
-        route: Route,
-        handler: impl Fn(Edge<N>, Call) -> F + Send + Sync + 'static,
-    ) -> Self
-    where
-        F: Future<Output = Result<Streamed, Refusal>> + Send + 'static,
-    {
-        let line = Arc::new(Line::from(route.clone()));
-        let handler: Handler<N, Streamed> =
-            Arc::new(move |edge, call| Box::pin(handler(edge, call)));
-        self.add(route, move |State(door): State<Door<N>>, request: Request| {
-            let (line, handler) = (line.clone(), handler.clone());
-            async move { door.stream(&line, &handler, request).await }
-        })
-    }
-
-    /// A page for people, the same on every node.
-    pub(crate) fn page(mut self, Page { path, pattern, html }: Page) -> Self {
-        let metrics = Arc::new(RouteMetrics::new(pattern, &Method::GET, StatusCode::OK));
-        let serve = move |State(door): State<Door<N>>, request: HeaderMap| {
-            let (metrics, html) = (metrics.clone(), html.clone());
-            async move { door.page(&metrics, &request, html) }
-        };
-        self.router = self.router.route(&path, on(MethodFilter::GET, serve));
-        self
-    }
-
-    /// At its path, and at that in a namespace where it has one.
-    fn add<T: 'static>(
-        mut self,
-        route: Route,
-        serve: impl axum::handler::Handler<T, Door<N>>,
-    ) -> Self {
-        let filter =
-            MethodFilter::try_from(route.method.clone()).expect("the table has no CONNECT");
-        let serve = on(filter, serve);
-        for path in route.namespaced().iter().map(String::as_str).chain([route.path]) {
-            // The path of a tile has slashes, which OpenAPI can not say.
-            self.router = self.router.route(&path.replace("{tile}", "{*tile}"), serve.clone());
-            if let Some(keys) = path.strip_suffix("{name}") {
-                self.router = self.router.route(&format!("{keys}{RESTORE}"), serve.clone());
-            }
-        }
-        self.routes.push(route);
-        self
-    }
-
-    pub(crate) fn router(self, door: Door<N>) -> Router {
-        let refuse = |code: Code| {
-            move |State(door): State<Door<N>>, method: Method, headers: HeaderMap| async move {
-                unmatched(&door, code, &method, &headers)
-            }
-        };
-        self.router
-            .fallback(refuse(Code::NotFound))
-            .method_not_allowed_fallback(refuse(Code::MethodNotAllowed))
-            .with_state(door)
-    }
-}
-
-/// A path that is not in the table, or a method that its path does not take.
-fn unmatched<N: Node>(
-    door: &Door<N>,
-    code: Code,
-    method: &Method,
-    headers: &HeaderMap,
-) -> Response {
-    let identity = Identity::of(headers, door.edge.node().seams());
-    let reply = Problem::new(code).reply(identity.text());
-    count_unmatched(method, reply.status);
-    reply.into_response(identity.request_id, door.edge.node().id())
 }

@@ -28,7 +28,7 @@ pub(crate) async fn update(edge: Edge<Services>, call: Call) -> Answer {
 }
 
 fn rendered(
-    ClusterSettings { settings, kek, certificate_names, development, audit, keys }: &ClusterSettings,
+    ClusterSettings { settings, kek, certificate_names, development, audit, keys, minting }: &ClusterSettings,
 ) -> Answer {
     Reply::json(&wire::Settings {
         min_destruction_after: wire::Span(settings.min_destruction_after.0),
@@ -41,6 +41,7 @@ fn rendered(
         min_rotation_period: Some(wire::Span(keys.min_rotation_period(*development).0)),
         destruction_unused_for: keys.destruction_unused_for.map(|span| wire::Span(span.0)),
         draft_algorithms: keys.draft_algorithms,
+        minting: *minting,
         audit: Some(wire::AuditSettings {
             reads: if audit.counts_reads {
                 wire::AuditReads::Counted
@@ -81,6 +82,7 @@ fn settings_patch(body: &wire::SettingsPatch) -> Result<ClusterSettingsPatch, Re
             draft_algorithms: patched(&body.draft_algorithms, false),
         })
         .filter(|patch| *patch != KeySettingsPatch::default()),
+        minting: patched(&body.minting, terms::Minting::Within),
         consent: consent(body.statement.clone(), body.signatures.clone())?,
     })
 }

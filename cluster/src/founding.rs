@@ -11,12 +11,12 @@ use std::time::Duration;
 
 use decision::{Minted, NoEntropy, Seams, mint};
 use domain::{
-    Change, Command, EpochState, FORMAT_OLDEST, FOUNDING_FORMAT, KekEpoch, Member, NewEpoch,
-    Principal, RecordFounding, Standing, SwitchFormat, Token,
+    ACCESS_FORMAT, BeginAccess, Change, Command, EpochState, FORMAT_OLDEST, FOUNDING_FORMAT,
+    KekEpoch, Member, NewEpoch, Principal, RecordFounding, Standing, SwitchFormat, Token,
 };
 use hsm::{HsmError, Slot};
 use raft_store::ProposeError;
-use terms::{ClusterId, Epoch, KekId, KeyId, Lineage, MemberRole, NodeId, TokenRole};
+use terms::{ClusterId, Epoch, KekId, KeyId, Lineage, MemberRole, Minting, NodeId, TokenRole};
 use thiserror::Error;
 use tokio::time::Instant;
 use trust::{Operators, Pinned, Refused, Signature, Statement};
@@ -64,7 +64,7 @@ pub struct Founded {
     pub cluster: ClusterId,
     pub pinned: Pinned,
     pub member: Member,
-    /// The bootstrap token, shown once: all four roles.
+    /// The bootstrap token, shown once: every role.
     pub token: String,
     pub authority_pem: String,
     initialise: Box<domain::Initialise>,
@@ -205,6 +205,7 @@ pub async fn start(
     replica: &Replica,
     founded: &Founded,
     format: u16,
+    minting: Minting,
     limit: Duration,
 ) -> Result<(), InitError> {
     let deadline = Instant::now() + limit;
@@ -212,6 +213,9 @@ pub async fn start(
     commit(seams, replica, founded.initialise.as_ref().clone().into(), deadline).await?;
     if format > FORMAT_OLDEST {
         commit(seams, replica, SwitchFormat { to: format }.into(), deadline).await?;
+    }
+    if format >= ACCESS_FORMAT {
+        commit(seams, replica, BeginAccess { minting }.into(), deadline).await?;
     }
     for change in &founded.then {
         commit(seams, replica, change.clone(), deadline).await?;
@@ -279,7 +283,7 @@ pub fn bootstrap_token(seams: &Seams) -> Result<(Token, String), NoEntropy> {
         id,
         name: "bootstrap".into(),
         digest,
-        roles: TokenRole::ALL.iter().copied().collect(),
+        roles: TokenRole::FIRST_FOUR.iter().copied().collect(),
         created_at: seams.now(),
         expires_at: None,
     };

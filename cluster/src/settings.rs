@@ -7,10 +7,11 @@ use std::sync::Arc;
 use decision::{ChangeCluster, Changed, Consent, Error, Invocation, Lane, ReadCluster, Seen};
 use domain::{
     AuditSettings, AuditSettingsPatch, KekPolicy, KekPolicyPatch, KeySettings, KeySettingsPatch,
-    PatchAuditSettings, PatchKekPolicy, PatchKeySettings, PatchSafeguards, PatchSettings, Records,
-    SAFEGUARDS_FORMAT, SafeguardsPatch, view,
+    PatchAuditSettings, PatchKekPolicy, PatchKeySettings, PatchMinting, PatchSafeguards,
+    PatchSettings, Records, SAFEGUARDS_FORMAT, SafeguardsPatch, view,
 };
 use serde::{Deserialize, Serialize};
+use terms::Minting;
 use trust::Loosening;
 
 use crate::ca::Vetting;
@@ -37,6 +38,8 @@ pub struct ClusterSettings {
     pub audit: AuditSettings,
     #[serde(default)]
     pub keys: KeySettings,
+    #[serde(default)]
+    pub minting: Option<Minting>,
 }
 
 /// Only what is to change.
@@ -50,6 +53,8 @@ pub struct ClusterSettingsPatch {
     pub audit: Option<AuditSettingsPatch>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<KeySettingsPatch>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub minting: Option<Minting>,
     pub consent: Option<Consent>,
 }
 
@@ -67,7 +72,8 @@ impl Settings {
         invocation: &Invocation,
         patch: ClusterSettingsPatch,
     ) -> Result<Changed<ClusterSettings>, Error> {
-        let ClusterSettingsPatch { settings, kek, safeguards, audit, keys, consent } = patch;
+        let ClusterSettingsPatch { settings, kek, safeguards, audit, keys, minting, consent } =
+            patch;
         // Who may not change anything holds nobody up.
         self.lane.admit::<ChangeCluster>(invocation).await?.spend();
         let _changing = self.changing.lock().await;
@@ -75,16 +81,15 @@ impl Settings {
             Ok((view::cluster(view)?, view::now(view)?, ClusterSettings::of(view)?))
         });
         let (permit, Seen { value: (cluster, log_time, before), .. }) = facts.await?;
-        if let Some(cluster) =
-            cluster.filter(|it| it.format >= SAFEGUARDS_FORMAT && !before.development)
-        {
+        let minting = minting.filter(|wanted| Some(*wanted) != before.minting);
+        if let Some(cluster) = cluster.filter(|it| it.format >= SAFEGUARDS_FORMAT) {
             let in_force = before.settings.min_destruction_after;
             let mut loosens =
                 Loosening::of(in_force, settings.min_destruction_after, safeguards.development);
-            loosens.extend(Loosening::of_retention(
-                before.audit.retention,
-                audit.and_then(|it| it.retention),
-            ));
+            let retention = audit.and_then(|it| it.retention);
+            loosens.extend(Loosening::of_retention(before.audit.retention, retention));
+            loosens.retain(|_| !before.development);
+            loosens.extend(minting.map(Loosening::Minting));
             let now = self.lane.now().max(log_time);
             Consent::check(consent.as_ref(), &loosens, &self.roster.pinned(), cluster.id, now)?;
         }
@@ -96,7 +101,12 @@ impl Settings {
             safeguards.certificate_names.clone().unwrap_or(before.certificate_names);
         let development = safeguards.development.unwrap_or(before.development);
         // What an older format knows is said as it knows it.
-        let done = if let Some(keys) = keys {
+        let done = if let Some(minting) = minting {
+            let others = PatchSafeguards { settings, kek, safeguards };
+            let others = PatchAuditSettings { others, audit: audit.unwrap_or_default() };
+            let others = PatchKeySettings { others, keys: keys.unwrap_or_default() };
+            self.lane.commit(invocation, permit, PatchMinting { others, minting }).await?
+        } else if let Some(keys) = keys {
             let others = PatchSafeguards { settings, kek, safeguards };
             let others = PatchAuditSettings { others, audit: audit.unwrap_or_default() };
             self.lane.commit(invocation, permit, PatchKeySettings { others, keys }).await?
@@ -120,6 +130,7 @@ impl Settings {
             development,
             audit: before.audit.patched(&audit.unwrap_or_default()),
             keys: before.keys.patched(&keys.unwrap_or_default()),
+            minting: minting.or(before.minting),
         });
         Ok(Changed { revision: None, ..done })
     }
@@ -134,6 +145,7 @@ impl ClusterSettings {
             development: view::is_development(records)?,
             audit: view::audit_settings(records)?,
             keys: view::key_settings(records)?,
+            minting: Some(view::minting(records)?),
         })
     }
 }

@@ -33,6 +33,9 @@ impl Subscriber for Wake {
             | Change::Sink(_)
             | Change::Witness(_)
             | Change::Access(_)
+            | Change::Namespace(_)
+            | Change::Policy(_)
+            | Change::Issuer(_)
             | Change::Authority(_)
             | Change::Succession(_) => false,
         };

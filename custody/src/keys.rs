@@ -27,9 +27,9 @@ mod wrap;
 
 use std::sync::Arc;
 
-use decision::{Error, Invocation, Lane, Sight};
-use domain::{Key, view};
-use terms::KeyName;
+use decision::{Context, Error, Invocation, Lane, Sight};
+use domain::Key;
+use terms::{KeyName, Right, Scope};
 use wrapping::Unwrapper;
 
 use crate::cache::{Cache, CacheOptions};
@@ -70,9 +70,27 @@ impl Keys {
 }
 
 /// The key of a name in the namespace that was asked for, as its dates make it now.
-fn named(sight: &Sight<'_>, invocation: &Invocation, name: &KeyName) -> Result<Key, Error> {
-    let key = view::key(sight, &invocation.namespace, name)?;
-    Ok(dated(sight, key.ok_or_else(|| Error::NotFound(format!("the key {name}")))?))
+fn named(sight: &Sight<'_>, name: &KeyName) -> Result<Key, Error> {
+    Ok(dated(sight, sight.key(name)?.ok_or_else(|| missing(name))?))
+}
+
+/// Another key than that of the request. That it does not exist is told to those who have this right on it.
+fn second(
+    sight: &Sight<'_>,
+    invocation: &Invocation,
+    name: &KeyName,
+    (right, aad): (Right, &[u8]),
+) -> Result<Arc<Key>, Error> {
+    if let Some(key) = sight.key(name)? {
+        return Ok(Arc::new(dated(sight, key)));
+    }
+    let scope = Scope::Key(invocation.namespace.clone(), name.clone());
+    sight.permit(right, &scope, Context { aad, ..sight.context() })?;
+    Err(missing(name))
+}
+
+fn missing(name: &KeyName) -> Error {
+    Error::NotFound(format!("the key {name}"))
 }
 
 fn dated(sight: &Sight<'_>, key: Key) -> Key {

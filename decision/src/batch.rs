@@ -100,7 +100,8 @@ impl<W> Queue<W> {
             && let Some((Record { basis, one }, waiter)) = self.pending.pop_front()
         {
             let basis = *places.entry(basis).or_insert_with_key(|basis| {
-                bytes += 192 + basis.anchors.iter().map(bytes_of).sum::<usize>();
+                bytes += 192 + basis.policies.iter().map(String::len).sum::<usize>();
+                bytes += basis.anchors.iter().map(bytes_of).sum::<usize>();
                 batch.bases.push(basis.clone());
                 batch.bases.len() - 1
             });
@@ -136,8 +137,8 @@ impl<W> Queue<W> {
 /// About what it takes in the log.
 fn bytes_of(anchor: &Anchor) -> usize {
     32 + match anchor {
-        Anchor::Key { name, .. } => name.len(),
-        Anchor::Absent(record) => record.len(),
+        Anchor::Key { name, .. } | Anchor::KeyRules { name, .. } => name.len(),
+        Anchor::Absent(record) | Anchor::Revised { record, .. } => record.len(),
         Anchor::Token(_) | Anchor::Version { .. } => 0,
     }
 }
@@ -155,7 +156,8 @@ mod tests {
             key,
             by: Principal::Cluster,
             roles,
-            namespace: Namespace::default(),
+            namespace: Some(Namespace::default()),
+            policies: Vec::new(),
             anchors,
             valid_until,
         };

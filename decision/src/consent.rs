@@ -30,6 +30,8 @@ impl Consent {
             Some(Loosening::Prune { .. }) => {
                 ("to prune leaves younger than 90 days needs", "audit prune")
             }
+            Some(Loosening::Minting(_)) => ("to change `minting` needs", settings),
+            Some(Loosening::RecoverAccess { .. }) => ("to recover access needs", "recover-access"),
             Some(_) => ("`min_destruction_after` below 24h and `development` need", settings),
         };
         let refused = |why: &str| {

@@ -68,6 +68,19 @@ pub enum Error {
     LimitReached,
     #[error("it was used within its `destruction_unused_for`: wait, or destroy it with `force`")]
     InUse { last_used_at: Time },
+    /// The caller has the right, but would give what he does not hold.
+    #[error("{0}")]
+    AboveCeiling(String),
+    #[error("the namespace is frozen: an admin can thaw it")]
+    Frozen,
+    /// Each with its offset in the text.
+    #[error("the policy is not valid")]
+    InvalidPolicy(Vec<(u32, String)>),
+    #[error("{0}")]
+    QuotaExceeded(String),
+    /// No answer: the request is served again. See [`crate::Turn`].
+    #[error("what the decision rested on has changed")]
+    Superseded,
 }
 
 impl From<domain::Broken> for Error {
@@ -118,6 +131,8 @@ impl From<Reject> for Error {
             Reject::TooManyIdempotencyKeys => Self::RateLimited(reject.to_string()),
             Reject::OtherMaterial => Self::Cryptographic,
             Reject::UnsupportedForKey(why) => Self::UnsupportedForKey(why),
+            Reject::Superseded(_) => Self::Superseded,
+            Reject::QuotaExceeded(why) => Self::QuotaExceeded(why),
             Reject::JoinRefused => Self::Forbidden,
             Reject::Revoked => Self::Unauthenticated,
             Reject::NeedsFormat { .. } => Self::WrongState(reject.to_string()),
@@ -141,8 +156,12 @@ impl Error {
             Self::Unauthenticated
             | Self::NotLeader { .. }
             | Self::ShuttingDown
+            | Self::Superseded
             | Self::OutcomeUnknown => return None,
-            Self::Forbidden | Self::NeedsSignatures(_) => "forbidden",
+            Self::Forbidden | Self::NeedsSignatures(_) | Self::AboveCeiling(_) => "forbidden",
+            Self::Frozen => "frozen",
+            Self::InvalidPolicy(_) => "invalid_policy",
+            Self::QuotaExceeded(_) => "quota_exceeded",
             Self::NotFound(_) => "not_found",
             Self::AlreadyExists(_) => "already_exists",
             Self::WrongState(_) | Self::InUse { .. } => "wrong_state",
@@ -160,6 +179,11 @@ impl Error {
             Self::AuditDegraded(_) => "audit_degraded",
             Self::LimitReached | Self::BoundReached => "limit_reached",
         })
+    }
+
+    /// Whether its leaf says `denied`.
+    pub fn denies(&self) -> bool {
+        matches!(self.reason(), Some("forbidden" | "frozen"))
     }
 
     /// For what a key in this state does not allow, and what would change that.

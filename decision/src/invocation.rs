@@ -5,23 +5,81 @@ use std::net::IpAddr;
 use domain::{Attribution, Idempotency};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use terms::{Action, Lineage, Namespace, NodeId, OperationId, Revision};
+use terms::{
+    Action, Algorithm, Export, KeyName, Level, Lineage, Namespace, NodeId, OperationId, Purpose,
+    Revision, Right, Roles, Scope,
+};
 use tokio::time::Instant;
 
-use crate::{Precondition, Trace};
+use crate::{Credential, Precondition, Trace};
 
-/// What the caller showed. Of a bearer token the state knows the digest alone.
-#[derive(Clone, Debug, PartialEq)]
-pub enum Credential {
-    None,
-    /// SHA-256 of the token's text.
-    Bearer {
-        digest: [u8; 32],
-    },
-    /// A client certificate, in DER, and those that follow it.
-    Certificates {
-        chain: Vec<Vec<u8>>,
-    },
+/// What policies have to know of what is asked.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct About {
+    pub place: Place,
+    pub making: Option<(Algorithm, Purpose, Export)>,
+    pub giving: Roles,
+    /// No secret of its answer is in the clear.
+    pub is_sealed: bool,
+}
+
+/// The resource of a request, in the namespace that it names.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
+pub enum Place {
+    /// Or the namespace, for a right that is asked of nothing wider.
+    #[default]
+    Cluster,
+    Namespace,
+    Key(KeyName),
+    /// The cluster for those who may there, else the namespace.
+    Widest,
+}
+
+impl From<Place> for About {
+    fn from(place: Place) -> Self {
+        Self { place, ..Self::default() }
+    }
+}
+
+impl From<&Place> for About {
+    fn from(place: &Place) -> Self {
+        place.clone().into()
+    }
+}
+
+impl From<&KeyName> for About {
+    fn from(name: &KeyName) -> Self {
+        Place::Key(name.clone()).into()
+    }
+}
+
+impl About {
+    pub fn key(&self) -> Option<&KeyName> {
+        if let Place::Key(name) = &self.place { Some(name) } else { None }
+    }
+
+    #[must_use]
+    pub fn sealed(self, is_sealed: bool) -> Self {
+        Self { is_sealed, ..self }
+    }
+}
+
+impl Place {
+    /// The scope of which this right is asked.
+    pub fn scope(&self, right: Right, namespace: &Namespace) -> Scope {
+        let is_asked_of = |level| right.levels().contains(&level);
+        match self {
+            _ if right.is_of_cluster() => Scope::Cluster,
+            Self::Key(name) if is_asked_of(Level::Key) => {
+                Scope::Key(namespace.clone(), name.clone())
+            }
+            Self::Cluster | Self::Widest if is_asked_of(Level::Cluster) => Scope::Cluster,
+            Self::Cluster | Self::Namespace | Self::Key(_) | Self::Widest => {
+                Scope::Namespace(namespace.clone())
+            }
+        }
+    }
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -35,6 +93,7 @@ pub struct IdempotencyKey {
 #[derive(Clone, Debug)]
 pub struct Invocation {
     pub action: Action,
+    pub about: About,
     /// From 1, and one more after each attempt whose outcome the edge did not learn.
     pub attempt: u16,
     pub trace: Trace,
@@ -58,14 +117,23 @@ pub struct Invocation {
 pub struct Origin {
     pub edge: NodeId,
     pub source: Option<IpAddr>,
+    /// A trusted proxy told the source.
+    pub is_forwarded: bool,
     /// The bytes that the caller signed, where its protocol has it sign.
     pub signed: Option<Vec<u8>>,
 }
 
 impl Invocation {
+    /// What its right is asked of.
+    pub fn scope(&self) -> Scope {
+        let scope = |right| self.about.place.scope(right, &self.namespace);
+        self.action.right().map_or(Scope::Cluster, scope)
+    }
+
     pub(crate) fn attribution(&self, details: Vec<(String, String)>) -> Attribution {
         let Self { action, attempt, origin: Origin { edge, source, .. }, .. } = *self;
-        Attribution { action, attempt, request_id: self.request_id.clone(), edge, source, details }
+        let request_id = self.request_id.clone();
+        Attribution { action, attempt, request_id, edge, source, details, basis: None }
     }
 
     /// The fingerprint is keyed by the lineage: equal requests of two clusters do not show as equal.

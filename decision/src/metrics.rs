@@ -11,6 +11,10 @@ meters::metrics! {
     IN_FLIGHT: Gauge = "strongroom_audit_batches_in_flight";
     /// Records that wait for a batch.
     PENDING: Gauge = "strongroom_audit_pending_records";
-    /// Uses that were decided again because their key or token changed before the commit.
+    /// Requests that were decided again because their key, credential, bindings or policies changed before the commit.
     SUPERSEDED: Counter = "strongroom_audit_superseded_total";
+    /// Decisions in which a policy failed or could not be read. Such a forbid forbids, such a permit permits nothing.
+    POLICY_ERRORS: Counter = "strongroom_policy_errors_total";
+    /// Kept verdicts that differed from a decision by all policies. After the first, the node keeps none.
+    POLICY_MISMATCHES: Counter = "strongroom_policy_mismatch_total";
 }

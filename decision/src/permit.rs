@@ -66,68 +66,44 @@
 //! ```
 
 use std::marker::PhantomData;
+use std::sync::Arc;
 
-use domain::{Principal, Records, view};
-use terms::Time;
+use domain::Basis;
+use terms::Scope;
 
-use crate::rights::{Duties, Verb};
-use crate::trace::Caller;
-use crate::{Credential, Error};
+use crate::caller::Caller;
+use crate::rights::Verb;
 
-/// Proof that this caller may do `V`. It is spent by what it permits: a change that is committed, or
-/// the unwrapping of keys.
+/// Proof that this caller may do `V` to this resource. It is spent by what it permits: a change that is
+/// committed, or the unwrapping of keys.
 #[derive(Debug)]
 #[must_use = "a permit is there to be spent"]
 pub struct Permit<V> {
-    caller: Caller,
+    pub(crate) caller: Arc<Caller>,
+    pub(crate) scope: Scope,
+    /// Of a change: `apply` compares it. That of a use goes into its batch.
+    pub(crate) basis: Option<Box<Basis>>,
     /// The view was current if this node leads in this term, which nothing but a commit in this
     /// very term proves. `None` after a barrier.
-    term: Option<u64>,
+    pub(crate) term: Option<u64>,
     verb: PhantomData<V>,
 }
 
 impl<V: Verb> Permit<V> {
-    pub(crate) fn new(caller: Caller) -> Self {
-        Self { caller, term: None, verb: PhantomData }
+    pub(crate) fn new(caller: Arc<Caller>, scope: Scope, basis: Option<Box<Basis>>) -> Self {
+        Self { caller, scope, basis, term: None, verb: PhantomData }
     }
 
     pub(crate) fn only_in(self, term: u64) -> Self {
         Self { term: Some(term), ..self }
     }
 
+    pub fn scope(&self) -> &Scope {
+        &self.scope
+    }
+
     /// For what is done without a change.
-    pub fn spend(self) -> Caller {
+    pub fn spend(self) -> Arc<Caller> {
         self.caller
     }
-
-    /// Who may, and in which term only.
-    pub(crate) fn spend_in_term(self) -> (Caller, Option<u64>) {
-        (self.caller, self.term)
-    }
-}
-
-pub(crate) fn authorize(caller: &Caller, duties: Duties) -> Result<(), Error> {
-    if duties.allow(&caller.roles) { Ok(()) } else { Err(Error::Forbidden) }
-}
-
-pub(crate) fn authenticate(
-    records: &impl Records,
-    credential: &Credential,
-    now: Time,
-) -> Result<Caller, Error> {
-    let Credential::Bearer { digest } = credential else {
-        // A certificate names nobody until certificates are bound to principals.
-        return Err(Error::Unauthenticated);
-    };
-    let token = view::token_by_digest(records, digest)?.ok_or(Error::Unauthenticated)?;
-    // Whichever clock is ahead: a token is not used beyond its time on either.
-    let now = now.max(view::now(records)?);
-    if token.expires_at.is_some_and(|expires| expires <= now) {
-        return Err(Error::Unauthenticated);
-    }
-    Ok(Caller {
-        principal: Principal::Token(token.id),
-        roles: token.roles,
-        valid_until: token.expires_at,
-    })
 }

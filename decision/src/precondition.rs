@@ -35,6 +35,16 @@ impl Precondition {
             && !self.none_of.contains(&revision)
     }
 
+    /// The same for what the proposer has just seen, or has seen to be absent.
+    pub fn expected(&self, current: Option<Revision>) -> Option<Revision> {
+        let holds = match current {
+            Some(current) => self.holds_for(current),
+            None => self.any_of.as_ref().is_none_or(Vec::is_empty),
+        };
+        (!self.is_empty())
+            .then(|| if holds { current.unwrap_or(NEVER) } else { Revision(u64::MAX) })
+    }
+
     /// The revision that a change names first. The log compares with one: where it has another for which the
     /// condition holds too, the refusal tells it, and the change is proposed again.
     pub fn first(&self) -> Option<Revision> {

@@ -1,14 +1,14 @@
 //! From a change to its committed answer.
 
 use domain::{
-    AUDIT_FORMAT, Answer, Asks, BeginAudit, Change, Command, FORMAT_OLDEST, Principal, Receipt,
-    ReceiptOf, Reject, view,
+    ACCESS_FORMAT, AUDIT_FORMAT, Answer, Asks, Attribution, Basis, BeginAccess, BeginAudit, Change,
+    Command, FORMAT_OLDEST, Principal, Receipt, ReceiptOf, Reject, view,
 };
-use terms::{Revision, Time};
+use terms::{Minting, Revision, Time};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
-use crate::{Changed, Error, Invocation, Kept, Lane, Permit, Permits};
+use crate::{Caller, Changed, Error, Invocation, Kept, Lane, Permit, Permits};
 
 /// How often a verb makes its change anew when the state moved under it.
 pub const TRIES: usize = 4;
@@ -26,18 +26,21 @@ impl Lane {
         V: Permits<C::Group>,
         C: Asks<Receipt: ReceiptOf> + Into<Change>,
     {
-        let (caller, term) = permit.spend_in_term();
-        let (by, change) = (caller.principal.clone(), change.into());
+        let Permit { caller, scope, basis, term, .. } = permit;
+        let (by, change): (_, Change) = (caller.principal.clone(), change.into());
+        if change.scope().is_some_and(|changed| !scope.contains(&changed)) {
+            return Err(Error::Internal("a change is about something else than its permit".into()));
+        }
         let (what, subject) = (change.name(), change.subject());
         let command = Command {
             at: self.now(),
             operation: invocation.operation,
-            by: caller.principal,
+            by: by.clone(),
             idempotency: invocation.idempotency(self.lineage()),
             change,
             attribution: None,
         };
-        match self.tell(invocation, term, command).await? {
+        match self.tell(invocation, (&caller, basis, term), command).await? {
             Ok(Changed { value, revision, replayed, index }) => {
                 let leaf = invocation.trace.leaf();
                 let (request_id, operation) = (&*invocation.request_id, invocation.operation);
@@ -65,7 +68,7 @@ impl Lane {
     async fn tell(
         &self,
         invocation: &Invocation,
-        term: Option<u64>,
+        (caller, basis, term): (&Caller, Option<Box<Basis>>, Option<u64>),
         mut command: Command,
     ) -> Result<Result<Changed<Receipt>, Reject>, Error> {
         if self.has_log(invocation.deadline).await? {
@@ -74,9 +77,9 @@ impl Lane {
                 .as_ref()
                 .map(|it| ("idempotency_key".to_owned(), it.key.as_str()));
             let texts = command.change.sensitive().into_iter().chain(key);
-            let tags =
-                texts.map(|(name, text)| (name, self.tag(text.as_bytes()).to_string())).collect();
-            command.attribution = Some(Box::new(invocation.attribution(tags)));
+            let tags = texts.map(|(name, text)| (name, self.tag(text.as_bytes()).to_string()));
+            let attribution = invocation.attribution(tags.chain(caller.recorded()).collect());
+            command.attribution = Some(Box::new(Attribution { basis, ..attribution }));
         }
         let mut asked = false;
         loop {
@@ -126,6 +129,21 @@ impl Lane {
             // Of the caller's own request nothing has happened.
             Err(Error::OutcomeUnknown) => Err(Error::NotLeader { leader: None }),
             begun => begun.map(|()| true),
+        }
+    }
+
+    /// Begins bindings and namespaces where the format in force has them and the founding did not: such a cluster
+    /// is older than the choice of `minting`.
+    pub async fn begin_access(&self, until: Instant) -> Result<(), Error> {
+        let format =
+            || self.replica().read(|view| view::cluster(view)).map(|it| it.map(|it| it.format));
+        if self.has_access() || !self.is_leader() || format()? < Some(ACCESS_FORMAT) {
+            return Ok(());
+        }
+        self.has_log(until).await?;
+        match Box::pin(self.change_cluster(BeginAccess { minting: Minting::Open }, until)).await {
+            Err(Error::OutcomeUnknown) => Err(Error::NotLeader { leader: None }),
+            begun => begun,
         }
     }
 
@@ -247,7 +265,12 @@ fn revision(receipt: &Receipt) -> Option<Revision> {
         Receipt::Key(key) => Some(key.revision),
         Receipt::Version { version, .. } => Some(version.revision),
         Receipt::Settings(_, revision) | Receipt::KekPolicy(_, _, revision) => Some(*revision),
+        Receipt::Binding(it) => Some(it.revision),
+        Receipt::Machine(it) => Some(it.revision),
+        Receipt::Namespace(it) => Some(it.revision),
+        Receipt::Put(it) => Some(it.revision),
         Receipt::Done
+        | Receipt::Secret(_)
         | Receipt::Verdicts(_)
         | Receipt::Sink(_)
         | Receipt::Token(_)

@@ -3,14 +3,14 @@
 //! Uses and changes get their leaves on their way through the log. This is for the rest: reads, dry runs,
 //! and what was refused before anything was proposed.
 
+use std::sync::Arc;
+
 use domain::{Basis, Intent, Use, view};
 use serde::{Deserialize, Serialize};
-use terms::KeyName;
 
 use crate::batch::Record;
-use crate::permit::authorize;
 use crate::release::NOT_LEADER;
-use crate::{Caller, Counts, Error, Invocation, Lane, duties};
+use crate::{BeKnown, Caller, Counts, Error, Invocation, Lane};
 
 const FORBIDDEN: &str = "forbidden";
 
@@ -36,7 +36,6 @@ impl Lane {
         &self,
         invocation: &Invocation,
         nature: Nature,
-        key: Option<&KeyName>,
         refusal: Option<&Error>,
     ) -> Result<(), Error> {
         let Some(reason) = refusal.map_or(Some(""), Error::reason) else { return Ok(()) };
@@ -46,18 +45,18 @@ impl Lane {
         {
             return Ok(());
         }
-        let known = invocation.trace.lock().caller.clone();
-        let caller = match known {
-            Some(caller) => caller,
+        let (caller, basis) = match traced(invocation) {
+            Some(known) => known,
             None => self.identify_now(invocation).await?,
         };
+        let is_denial = refusal.is_some_and(Error::denies);
         let count = |reason| {
             self.counts().caller(caller.principal.clone(), invocation.action, reason, self.now());
         };
         let intent = match (nature, reason) {
             _ if invocation.dry_run => Intent::Note(reason.into()),
-            (_, FORBIDDEN) if self.counts_denial(invocation, &caller) => return Ok(()),
-            (_, FORBIDDEN) => Intent::Deny(reason.into()),
+            _ if is_denial && self.counts_denial(invocation, &caller) => return Ok(()),
+            _ if is_denial => Intent::Deny(reason.into()),
             (Nature::Read, _) => Intent::Note(reason.into()),
             (Nature::Use | Nature::Change, "") => Intent::Confirm,
             (Nature::Use, _) => Intent::Fail(reason.into()),
@@ -68,10 +67,12 @@ impl Lane {
             self.replica().read(|view| view::audit_settings(view)).is_ok_and(|it| it.counts_reads)
         };
         if invocation.stale || (is_note && counts_reads()) {
-            count(if reason == FORBIDDEN { reason } else { Counts::READ });
+            count(if is_denial { reason } else { Counts::READ });
             return Ok(());
         }
-        let record = record(invocation, caller.clone(), key, intent);
+        // It was decided behind a barrier, so there is nothing to compare.
+        let basis = Basis { anchors: Vec::new(), ..basis };
+        let record = record(invocation, &caller, basis, intent);
         let recorded = match self.replica().read_leading(|_| ()) {
             _ if matches!(refusal, Some(Error::AuditDegraded(_))) => Err(Error::StorageFull),
             None => Err(NOT_LEADER),
@@ -100,19 +101,23 @@ impl Lane {
         &self,
         invocation: &Invocation,
         nature: Nature,
-        key: Option<&KeyName>,
         ending: &Ending,
     ) -> Result<u64, Error> {
-        let caller = self.identify_now(invocation).await?;
+        self.identify_now(invocation).await?;
         self.has_log(invocation.deadline).await?;
         let index = self.replica().status().applied_index;
         match ending {
             Ending::Refused(refusal) => {
-                self.account(invocation, nature, key, Some(refusal)).await?;
+                self.account(invocation, nature, Some(refusal)).await?;
             }
             Ending::Served => {
-                let allowed = authorize(&caller, duties(invocation.action));
-                self.account(invocation, nature, key, allowed.as_ref().err()).await?;
+                let allowed = self.replica().read(|view| {
+                    self.decide_with::<BeKnown, ()>(view, invocation, |it| {
+                        it.admit(&[], |_| Ok(()))
+                    })
+                });
+                let allowed = allowed.map(drop);
+                self.account(invocation, nature, allowed.as_ref().err()).await?;
                 allowed?;
                 // A full disk must not stand in the way of a backup: it is counted.
                 let is_owed = nature != Nature::Read
@@ -126,11 +131,9 @@ impl Lane {
         Ok(index)
     }
 
-    async fn identify_now(&self, invocation: &Invocation) -> Result<Caller, Error> {
-        if !invocation.stale {
-            self.barrier().await?;
-        }
-        self.replica().read(|view| self.identify(view, invocation))
+    async fn identify_now(&self, invocation: &Invocation) -> Result<(Arc<Caller>, Basis), Error> {
+        self.look_as_known(invocation, |_| Ok(())).await?;
+        traced(invocation).ok_or(Error::Unauthenticated)
     }
 
     /// Counts a denial, if its caller has too many for a leaf each.
@@ -149,18 +152,20 @@ impl Lane {
     }
 }
 
+fn traced(invocation: &Invocation) -> Option<(Arc<Caller>, Basis)> {
+    let traced = invocation.trace.lock();
+    traced.caller.clone().zip(traced.basis.clone())
+}
+
 pub(crate) fn record(
     invocation: &Invocation,
-    caller: Caller,
-    key: Option<&KeyName>,
+    caller: &Caller,
+    basis: Basis,
     intent: Intent,
 ) -> Record {
-    let Caller { principal: by, roles, valid_until } = caller;
-    let (key, namespace) = (key.cloned(), invocation.namespace.clone());
-    let (operation, attribution) = (invocation.operation, invocation.attribution(Vec::new()));
+    let (operation, attribution) =
+        (invocation.operation, invocation.attribution(caller.recorded()));
     let (decided_at, versions, aad, again) = Default::default();
-    Record {
-        basis: Basis { key, by, roles, namespace, anchors: Vec::new(), valid_until },
-        one: Use { operation, attribution, basis: 0, decided_at, intent, versions, aad, again },
-    }
+    let one = Use { operation, attribution, basis: 0, decided_at, intent, versions, aad, again };
+    Record { basis, one }
 }

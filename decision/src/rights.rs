@@ -1,48 +1,36 @@
-//! What can be permitted, to whom, and what each permit is good for.
+//! The kinds of permits: for which rights each is given, and what it is good for.
 
-use std::collections::BTreeSet;
-
-use terms::{Action, TokenRole};
-
-/// The roles that allow something.
-#[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub struct Duties {
-    /// None where nobody has to be known.
-    pub roles: &'static [TokenRole],
-    /// Else any of them is enough.
-    pub needs_all: bool,
-}
-
-impl Duties {
-    const NONE: Self = Self { roles: &[], needs_all: false };
-
-    pub fn allow(self, held: &BTreeSet<TokenRole>) -> bool {
-        let (mut roles, is_held) = (self.roles.iter(), |role| held.contains(role));
-        if self.needs_all { roles.all(is_held) } else { roles.any(is_held) }
-    }
-}
+use terms::{Right, RightGroup};
 
 mod sealed {
     pub trait Sealed {}
 }
 
-/// Something a caller may be allowed to do. The table below is complete: no other crate adds to it.
+/// A kind of permit. The table below is complete: no other crate adds to it.
 pub trait Verb: sealed::Sealed {
-    const DUTIES: Duties;
+    /// Of the rights for which such a permit is given.
+    const GROUPS: &'static [RightGroup];
+    /// Whether it can be spent on a commit.
+    const CHANGES: bool;
+
+    /// A verb that asks for another kind of permit than its action has is a fault of ours.
+    fn covers(right: Option<Right>) -> bool {
+        right.map_or(Self::GROUPS.is_empty(), |right| right.is_in(Self::GROUPS))
+    }
 }
 
 macro_rules! verbs {
-    ($($(#[$doc:meta])* $verb:ident: $($role:ident)|+ $(& $also:ident)?;)*) => {
+    ($($(#[$doc:meta])* $verb:ident, changes = $changes:literal: $($group:ident)|*;)*) => {
         $(
             $(#[$doc])*
             #[derive(Debug)]
             pub enum $verb {}
+
             impl sealed::Sealed for $verb {}
+
             impl Verb for $verb {
-                const DUTIES: Duties = Duties {
-                    roles: &[$(TokenRole::$role,)+ $(TokenRole::$also)?],
-                    needs_all: !<[TokenRole]>::is_empty(&[$(TokenRole::$also)?]),
-                };
+                const GROUPS: &'static [RightGroup] = &[$(RightGroup::$group),*];
+                const CHANGES: bool = $changes;
             }
         )*
     };
@@ -50,25 +38,25 @@ macro_rules! verbs {
 
 verbs! {
     /// To be known, and nothing else.
-    BeKnown: Operator | Officer | User | Auditor;
-    ReadKeys: Officer | User | Auditor;
-    ChangeKeys: Officer;
+    BeKnown, changes = false: ;
+    ReadKeys, changes = false: ReadKeys;
+    ChangeKeys, changes = true: ManageKeys | RevokeKeys;
     /// To have keys unwrapped, and to encrypt and decrypt with them.
-    UseKeys: User;
+    UseKeys, changes = false: UseKeys;
     /// To take material out of the cluster, however it is protected on the way.
-    ExportKeys: Officer & User;
+    ExportKeys, changes = false: ExportKeys;
     /// And to hash: neither touches a key.
-    DrawRandom: Officer | User;
-    ReadTokens: Operator | Auditor;
-    ChangeTokens: Operator;
-    ReadCluster: Operator | Auditor;
+    DrawRandom, changes = false: UseKeys;
+    ReadAccess, changes = false: ReadAccess;
+    ChangeAccess, changes = true: ManageAccess | RevokeAccess;
+    ReadCluster, changes = false: ReadCluster;
     /// To see the KEK as it is wrapped to recovery kits.
-    ReadEscrow: Operator;
-    ChangeCluster: Operator;
-    MakeBackup: Operator;
-    ReadAudit: Auditor;
+    ReadEscrow, changes = false: RunCluster;
+    ChangeCluster, changes = true: RunCluster | ManageAudit;
+    MakeBackup, changes = false: RunCluster;
+    ReadAudit, changes = false: ReadAuditLog;
     /// And witnesses. A URL is often a credential.
-    ReadSinks: Operator;
+    ReadSinks, changes = false: ManageAudit;
 }
 
 /// A verb whose permit has keys unwrapped.
@@ -83,124 +71,14 @@ pub trait Direct: Verb {}
 impl Direct for BeKnown {}
 impl Direct for ReadKeys {}
 impl Direct for ChangeKeys {}
-impl Direct for ReadTokens {}
-impl Direct for ChangeTokens {}
+impl Direct for ReadAccess {}
+impl Direct for ChangeAccess {}
 impl Direct for ReadCluster {}
 impl Direct for ReadEscrow {}
 impl Direct for ChangeCluster {}
 impl Direct for MakeBackup {}
 impl Direct for ReadAudit {}
 impl Direct for ReadSinks {}
-
-/// The duties that allow an action.
-///
-/// For those who are told of it: a service asks for its permit by itself. Whether the two say the same is
-/// tested on a cluster (`chaos-tests/tests/stories/openapi.rs`).
-pub const fn duties(action: Action) -> Duties {
-    match action {
-        Action::Live
-        | Action::Ready
-        | Action::Settled
-        | Action::Health
-        | Action::Openapi
-        | Action::ShowJwks => Duties::NONE,
-        Action::Authenticate | Action::Record => BeKnown::DUTIES,
-        Action::ListKeys
-        | Action::ShowKey
-        | Action::ListVersions
-        | Action::ShowPublicKey
-        | Action::ListCertificates
-        | Action::ShowBackupRecipient => ReadKeys::DUTIES,
-        Action::CreateKey
-        | Action::UpdateKey
-        | Action::RotateKey
-        | Action::DisableKey
-        | Action::EnableKey
-        | Action::ScheduleKeyDestruction
-        | Action::CancelKeyDestruction
-        | Action::DisableVersion
-        | Action::EnableVersion
-        | Action::ScheduleVersionDestruction
-        | Action::CancelVersionDestruction
-        | Action::ActivateKey
-        | Action::SuspendKey
-        | Action::DeactivateKey
-        | Action::CompromiseKey
-        | Action::ActivateVersion
-        | Action::SuspendVersion
-        | Action::DeactivateVersion
-        | Action::CompromiseVersion
-        | Action::SetPrimary
-        | Action::StoreCertificate
-        | Action::MakeImportParameters
-        | Action::ImportKey
-        | Action::RestoreKey => ChangeKeys::DUTIES,
-        Action::Encrypt
-        | Action::Decrypt
-        | Action::DecryptAny
-        | Action::Reencrypt
-        | Action::MakeDataKey
-        | Action::Sign
-        | Action::Verify
-        | Action::Mac
-        | Action::VerifyMac
-        | Action::Agree
-        | Action::Encapsulate
-        | Action::Decapsulate
-        | Action::Derive
-        | Action::MakeDataKeyPair
-        | Action::Wrap
-        | Action::Unwrap
-        | Action::MakeCsr
-        | Action::SignCertificate => UseKeys::DUTIES,
-        Action::ExportKey | Action::BackUpKey => ExportKeys::DUTIES,
-        Action::DrawRandom | Action::Hash => DrawRandom::DUTIES,
-        Action::ListTokens | Action::ListSeenTokens => ReadTokens::DUTIES,
-        Action::CreateToken | Action::RevokeToken => ChangeTokens::DUTIES,
-        Action::ShowCluster
-        | Action::ListJoinTokens
-        | Action::ListJoins
-        | Action::ListExposedVersions
-        | Action::ShowCa
-        | Action::ShowOperators
-        | Action::ListTombstones
-        | Action::ShowSettings => ReadCluster::DUTIES,
-        Action::ListRecoveryKits => ReadEscrow::DUTIES,
-        Action::CreateJoinToken
-        | Action::RevokeJoinToken
-        | Action::GrantJoins
-        | Action::ApproveJoin
-        | Action::RemoveNode
-        | Action::CordonNode
-        | Action::UncordonNode
-        | Action::TransferLeader
-        | Action::RotateKek
-        | Action::RotateCa
-        | Action::DropFormerCa
-        | Action::RotateOperators
-        | Action::MakeSnapshot
-        | Action::UpdateSettings
-        | Action::PinRecoveryKit
-        | Action::CreateSink
-        | Action::UpdateSink
-        | Action::DeleteSink
-        | Action::UpdateWitnesses
-        | Action::PruneAudit
-        | Action::DropRecoveryKit => ChangeCluster::DUTIES,
-        Action::ListSinks | Action::ShowSink | Action::ListWitnesses => ReadSinks::DUTIES,
-        Action::MakeBackup => MakeBackup::DUTIES,
-        Action::ShowAudit
-        | Action::SearchAudit
-        | Action::ShowAuditEntry
-        | Action::ProveAuditEntry
-        | Action::TailAudit
-        | Action::ShowCheckpoint
-        | Action::ShowTile
-        | Action::ProveConsistency
-        | Action::ShowAuditSigners
-        | Action::TagText => ReadAudit::DUTIES,
-    }
-}
 
 /// What a right lets its holder commit: changes of this group.
 pub trait Permits<Group>: Verb {}
@@ -213,7 +91,7 @@ macro_rules! permits {
 
 permits! {
     ChangeKeys: KeyChange;
-    ChangeTokens: AccessChange;
+    ChangeAccess: AccessChange | NamespaceChange | PolicyChange | IssuerChange;
     ChangeCluster: KekChange | MemberChange | JoinChange | KitChange | AuthorityChange
         | ExposureChange | ClusterChange | AuditChange | SinkChange | WitnessChange;
 }
@@ -228,7 +106,7 @@ mod tests {
         let duties: [(&str, &[TokenRole]); 4] = [
             ("changes keys", ChangeKeys::DUTIES.roles),
             ("uses keys", UseKeys::DUTIES.roles),
-            ("changes tokens", ChangeTokens::DUTIES.roles),
+            ("changes tokens", ChangeAccess::DUTIES.roles),
             ("changes the cluster", ChangeCluster::DUTIES.roles),
         ];
         for (duty, allowed) in duties {

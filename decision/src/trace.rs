@@ -1,18 +1,11 @@
 //! What a request has left in the audit log so far.
 
-use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use domain::Principal;
-use terms::{Time, TokenRole};
+use domain::Basis;
+use terms::Name;
 
-/// An authenticated caller.
-#[derive(Clone, Debug)]
-pub struct Caller {
-    pub principal: Principal,
-    pub roles: BTreeSet<TokenRole>,
-    pub(crate) valid_until: Option<Time>,
-}
+use crate::caller::Caller;
 
 /// Clones belong to the same request. Refusals have receipts too, so this travels beside the answer.
 #[derive(Clone, Debug, Default)]
@@ -20,7 +13,14 @@ pub struct Trace(Arc<Mutex<Traced>>);
 
 #[derive(Debug, Default)]
 pub(crate) struct Traced {
-    pub(crate) caller: Option<Caller>,
+    pub(crate) caller: Option<Arc<Caller>>,
+    /// Of the last decision, if that was not for a use.
+    pub(crate) basis: Option<Basis>,
+    /// The issuer of a JWT whose key is not known.
+    pub(crate) lacks_key: Option<Name>,
+    /// It was held against the rates of its namespace.
+    pub(crate) is_rated: bool,
+    pub(crate) takes_turns: bool,
     pub(crate) is_counted: bool,
     leaf: Option<u64>,
 }
@@ -29,6 +29,11 @@ impl Trace {
     /// The index of the leaf that records the answer: the caller's receipt.
     pub fn leaf(&self) -> Option<u64> {
         self.lock().leaf
+    }
+
+    /// The issuer whose newest keys might let the caller in. It is told once.
+    pub fn take_lacking_issuer(&self) -> Option<Name> {
+        self.lock().lacks_key.take()
     }
 
     pub fn set_leaf(&self, leaf: Option<u64>) {

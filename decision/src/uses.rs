@@ -1,15 +1,16 @@
 //! Release on commit: the one way from a request to the result of a use.
 
 use std::future::Future;
+use std::sync::Arc;
 
 use audit::Tag;
-use domain::{Intent, Verdict};
+use domain::{Basis, Intent, Verdict};
 use raft_store::View;
-use terms::{KeyName, Time};
+use terms::{Scope, Time};
 
 use crate::batch::Record;
 use crate::metrics::SUPERSEDED;
-use crate::permit::authorize;
+use crate::noting::{Noted, Noting};
 use crate::record::record;
 use crate::release::NOT_LEADER;
 use crate::{Caller, Error, Held, Invocation, Lane, Permit, Sight, TRIES, Verb};
@@ -20,7 +21,6 @@ const TAGS_MAX: usize = 64;
 /// What the record of a use says of its request.
 #[derive(Debug, Default)]
 pub struct Asking<'a> {
-    pub key: Option<&'a KeyName>,
     /// Of all items.
     pub aad: Vec<&'a [u8]>,
     /// About the size of the result.
@@ -29,8 +29,9 @@ pub struct Asking<'a> {
 
 /// A decision on the leader's own view, which nothing has confirmed yet.
 struct Decided<F> {
-    caller: Caller,
-    anchors: Vec<domain::Anchor>,
+    caller: Arc<Caller>,
+    scope: Scope,
+    basis: Basis,
     at: Time,
     facts: Result<F, Error>,
 }
@@ -48,7 +49,7 @@ impl Lane {
         compute: impl Fn(Permit<V>, F) -> C,
     ) -> Result<Vec<Result<T, Error>>, Error> {
         if invocation.dry_run || !self.has_log(invocation.deadline).await? {
-            let (permit, seen) = self.behind_barrier(invocation, &look).await?;
+            let (permit, seen) = self.behind_barrier(invocation, &asking.aad, &look).await?;
             if invocation.dry_run {
                 return Err(Error::DryRun);
             }
@@ -57,9 +58,11 @@ impl Lane {
                 return Ok(compute(permit, seen.value).await?.items);
             }
         }
-        let decide = |view: &View<'_>| self.decide_use::<V, F>(view, invocation, &look);
+        let decide =
+            |view: &View<'_>| self.decide_use::<V, F>(view, invocation, &asking.aad, &look);
+        let mut turn = None;
         for _ in 0..TRIES {
-            let (term, Decided { caller, anchors, at, facts }) =
+            let (term, Decided { caller, scope, basis, at, facts }) =
                 match self.replica().read_leading(decide) {
                     Some((term, Ok(decided))) => (term, decided),
                     // A deposed leader must not refuse a token that is newer than its view.
@@ -70,18 +73,18 @@ impl Lane {
                         (term, decided?)
                     }
                 };
-            if matches!(facts, Err(Error::Forbidden)) && self.counts_denial(invocation, &caller) {
-                self.behind_barrier::<V, F>(invocation, &look).await.map(drop)?;
+            if facts.as_ref().is_err_and(Error::denies) && self.counts_denial(invocation, &caller) {
+                self.behind_barrier::<V, F>(invocation, &asking.aad, &look).await.map(drop)?;
                 continue;
             }
             if !self.knows_recent_uses() {
                 return Err(NOT_LEADER);
             }
             let _place = self.releasing().place(asking.bytes)?;
-            let mut record = record(invocation, caller.clone(), asking.key, Intent::Release);
-            (record.basis.anchors, record.one.decided_at) = (anchors, Some(at));
+            let mut record = record(invocation, &caller, basis, Intent::Release);
+            record.one.decided_at = Some(at);
             let mut held = match facts {
-                Ok(facts) => compute(Permit::new(caller), facts).await,
+                Ok(facts) => compute(Permit::new(caller, scope, None), facts).await,
                 Err(refusal) => Err(refusal),
             };
             describe(&mut record, &mut held)?;
@@ -94,6 +97,9 @@ impl Lane {
                 Verdict::BoundReached => Err(Error::BoundReached),
                 Verdict::Superseded => {
                     SUPERSEDED.inc();
+                    if turn.is_none() {
+                        turn = Some(self.shared_turn(invocation).await?);
+                    }
                     continue;
                 }
             };
@@ -113,19 +119,17 @@ impl Lane {
         &self,
         view: &View<'_>,
         invocation: &Invocation,
+        aad: &[&[u8]],
         look: impl Fn(&Sight<'_>) -> Result<F, Error>,
     ) -> Result<Decided<F>, Error> {
-        let at = self.time_of(view)?;
-        let sight = Sight::noting(view, at);
-        let mut caller = self.identify(&sight, invocation)?;
-        let facts = authorize(&caller, V::DUTIES).and_then(|()| look(&sight));
-        sight.holds_until(caller.valid_until);
-        caller.valid_until = sight.valid_until();
+        let noting = Noting::new(view, Noted::ForUse, self.time_of(view)?);
+        let mut sight = self.sight(&noting, invocation)?;
+        let facts = self.admitted::<V, F>(&mut sight, invocation, aad, look);
+        let (caller, scope) = (Arc::clone(sight.caller()), sight.site().scope.clone());
         if facts.is_ok() {
             self.notice_first_token(view, &caller);
         }
-        let unanchored = || Error::Internal("a use rests on a record that nothing compares".into());
-        Ok(Decided { caller, anchors: sight.into_anchors().ok_or_else(unanchored)?, at, facts })
+        Ok(Decided { caller, scope, basis: sight.basis()?, at: noting.now, facts })
     }
 
     fn tag_aad(&self, record: &mut Record, all: &[&[u8]]) {
@@ -163,8 +167,7 @@ fn describe<T>(
     };
     if let Some(refusal) = refusal {
         let reason = refusal.reason().ok_or_else(|| refusal.clone())?.to_owned();
-        one.intent =
-            if *refusal == Error::Forbidden { Intent::Deny(reason) } else { Intent::Fail(reason) };
+        one.intent = if refusal.denies() { Intent::Deny(reason) } else { Intent::Fail(reason) };
     }
     Ok(())
 }

@@ -4,8 +4,9 @@
 //! it. A new field of an ask is left out where it says nothing (`serde(default, skip_serializing_if)`), so
 //! that a leader of an older release serves all that it knows; what is new in an answer has a default.
 
-use std::collections::BTreeSet;
+mod table;
 
+use access::{Access, Listed, Shown};
 use cluster::{
     AuthorityView, ClusterSettings, ClusterSettingsPatch, ClusterStatus, ExposedVersion,
     Forbidding, KitView, NewJoinToken, OperatorsView,
@@ -16,99 +17,39 @@ use custody::{
     PublicVersion, ReencryptItem, Report, SeenKey, SeenVersion, SignItem, StoredChain, UnwrapItem,
     VerifyItem, VerifyMacItem, Way, WrapItem,
 };
-use decision::{Changed, Error, Invocation, Page, Seen};
-use domain::{Enrolment, Join, JoinToken, KekEpoch, KeyPatch, LifePatch, Member, Step, Token};
+use decision::{About, Changed, Error, Invocation, Page, Place, Seen};
+use domain::{Enrolment, Join, JoinToken, KekEpoch, KeyPatch, LifePatch, Member, Step};
 use ledger::{Prune, Sink, Witness, WitnessConfig};
 use serde::{Deserialize, Serialize};
 use terms::{
-    Action, Algorithm, HashAlgorithm, KeyName, KitId, NodeId, Scheme, Span, TokenId, TokenRole,
-    Version,
+    Action, Algorithm, BindingId, HashAlgorithm, KeyName, KitId, Name, NodeId, Scheme, Span,
+    TokenId, TokenRole, Version,
 };
 use trust::KitStatement;
 use zeroize::Zeroizing;
 
 use crate::forwarded;
 use crate::node::{Answering, Ask, Kind, Serving};
-use crate::recipient::{self, AllUsed, Recipient, Secret, Used, all_used, batch, jobs, one, used};
+use crate::recipient::{
+    self, AllUsed, Recipient, Secret, Used, all_sealed, all_used, batch, for_recipient, jobs, one,
+    used,
+};
 use crate::services::Services;
 
-/// A page of a list, and where the next one begins.
-type Listed<T> = Seen<(Vec<T>, Option<String>)>;
-
-/// No answer to a known caller goes around the audit log. `key` is what an entry has in parentheses.
-fn account<'a>(
-    services: &'a Services,
-    invocation: &'a Invocation,
-    key: Option<&'a KeyName>,
-    refusal: Option<&'a Error>,
-) -> Serving<'a, ()> {
-    let nature = kind(invocation.action).nature(invocation.action);
-    Box::pin(services.lane.account(invocation, nature, key, refusal))
+fn making(new: &NewKey) -> About {
+    About {
+        making: Some((new.algorithm, new.purpose, new.traits.export)),
+        ..About::from(&new.name)
+    }
 }
 
-macro_rules! asks {
-    (
-        not_forwarded { $($local:ident: $local_kind:ident,)* }
-
-        $(
-            $(#[$doc:meta])*
-            $name:ident { $($(#[$of_field:meta])* $field:ident: $type:ty),* } $kind:ident $(($key:expr))? -> $answer:ty =
-                |$services:ident, $invocation:ident| $serve:expr;
-        )*
-    ) => {
-        $(
-            $(#[$doc])*
-            #[derive(Debug, Deserialize, Serialize)]
-            #[serde(deny_unknown_fields)]
-            pub struct $name { $($(#[$of_field])* pub $field: $type),* }
-
-            impl Ask<Services> for $name {
-                const ACTION: Action = Action::$name;
-                const KIND: Kind = Kind::$kind;
-                type Answer = $answer;
-
-                fn serve<'a>(
-                    &'a self,
-                    $services: &'a Services,
-                    $invocation: &'a Invocation,
-                ) -> Serving<'a, $answer> {
-                    let Self { $($field),* } = self;
-                    Box::pin(async move {
-                        let answer: Result<$answer, Error> = $serve.await;
-                        let key = None$(.or(Some($key)))?;
-                        account($services, $invocation, key, answer.as_ref().err()).await?;
-                        answer
-                    })
-                }
-            }
-        )*
-
-        /// What may be done with a request for this action when an attempt fails.
-        pub const fn kind(action: Action) -> Kind {
-            match action {
-                $(Action::$name => Kind::$kind,)*
-                $(Action::$local => Kind::$local_kind,)*
-            }
-        }
-
-        pub(crate) fn serve<'a>(
-            services: &'a Services,
-            action: Action,
-            body: &'a [u8],
-            invocation: &'a Invocation,
-        ) -> Answering<'a> {
-            match action {
-                $(Action::$name => {
-                    Box::pin(forwarded::serve::<_, $name>(services, body, invocation))
-                })*
-                $(Action::$local)|* => Box::pin(async { None }),
-            }
-        }
-    };
+fn giving(place: Place, roles: &[TokenRole]) -> About {
+    About { giving: roles.iter().copied().collect(), ..place.into() }
 }
 
-asks! {
+table::asks! {
     not_forwarded {
+        ListLoginIssuers: Node,
         Live: Node,
         Ready: Node,
         Settled: Node,
@@ -128,13 +69,15 @@ asks! {
         TagText: Here,
         // Forwarded by every kind of node, so not by this table.
         Record: Read,
+        CatchUp: Read,
+        RecoverAccess: Once,
     }
 
     /// Who is that? For a request that could not be read.
-    Authenticate {} Read -> () = |services, invocation| services.tokens.authenticate(invocation);
+    Authenticate {} Read -> () = |services, invocation| services.access.authenticate(invocation);
 
     // Keys
-    CreateKey { new: NewKey } Change(&new.name) -> Changed<SeenKey> =
+    CreateKey { new: NewKey } Change(making(new)) -> Changed<SeenKey> =
         |services, invocation| services.keys.create_key(invocation, new);
     ListKeys { filter: KeyFilter, page: Page } Read -> Listed<SeenKey> =
         |services, invocation| services.keys.keys(invocation, filter, page);
@@ -198,12 +141,12 @@ asks! {
     Encrypt { name: KeyName, items: Vec<EncryptItem> } Use(name) -> AllUsed =
         |services, invocation| batch(&services.keys, invocation, name, jobs(items));
     Decrypt { name: KeyName, items: Vec<DecryptItem>, recipients: Vec<Option<Recipient>> }
-        Use(name) -> AllUsed = |services, invocation| {
+        Use(About::from(name).sealed(all_sealed(items.len(), recipients))) -> AllUsed = |services, invocation| {
             recipient::decrypt(&services.keys, invocation, Some(name), items, recipients)
         };
     /// The key is found from the ciphertext.
     DecryptAny { items: Vec<DecryptItem>, recipients: Vec<Option<Recipient>> }
-        Use -> AllUsed = |services, invocation| {
+        Use(About::default().sealed(all_sealed(items.len(), recipients))) -> AllUsed = |services, invocation| {
             recipient::decrypt(&services.keys, invocation, None, items, recipients)
         };
     Reencrypt { name: KeyName, items: Vec<ReencryptItem> } Use(name) -> AllUsed =
@@ -212,14 +155,14 @@ asks! {
         };
     MakeDataKey {
         name: KeyName, bits: u16, aad: Vec<u8>, recipient: Option<Recipient>, wrapped_only: bool
-    } Use(name) -> Used = |services, invocation| async {
+    } Use(About::from(name).sealed(*wrapped_only || recipient.is_some())) -> Used = |services, invocation| async {
         recipient::check(&services.keys, recipient.as_ref())?;
         let made = services.keys.data_key(invocation, name, *bits, aad).await?;
         recipient::data_key(made, recipient.as_ref(), *wrapped_only, invocation)
     };
     MakeDataKeyPair {
         name: KeyName, algorithm: Algorithm, aad: Vec<u8>, recipient: Option<Recipient>, wrapped_only: bool
-    } Use(name) -> Used = |services, invocation| async {
+    } Use(About::from(name).sealed(*wrapped_only || recipient.is_some())) -> Used = |services, invocation| async {
         recipient::check(&services.keys, recipient.as_ref())?;
         let made = services.keys.data_key_pair(invocation, name, *algorithm, aad).await?;
         recipient::data_key(made, recipient.as_ref(), *wrapped_only, invocation)
@@ -240,17 +183,17 @@ asks! {
         |services, invocation| batch(&services.keys, invocation, name, jobs(items));
     VerifyMac { name: KeyName, items: Vec<VerifyMacItem> } Use(name) -> AllUsed =
         |services, invocation| batch(&services.keys, invocation, name, jobs(items));
-    Agree { name: KeyName, item: AgreeItem, recipient: Option<Recipient> } Use(name) -> Used =
+    Agree { name: KeyName, item: AgreeItem, recipient: Option<Recipient> } Use(for_recipient(name, recipient.as_ref())) -> Used =
         |services, invocation| one(&services.keys, invocation, name, item, recipient.as_ref());
-    Decapsulate { name: KeyName, item: DecapsulateItem, recipient: Option<Recipient> } Use(name) -> Used =
+    Decapsulate { name: KeyName, item: DecapsulateItem, recipient: Option<Recipient> } Use(for_recipient(name, recipient.as_ref())) -> Used =
         |services, invocation| one(&services.keys, invocation, name, item, recipient.as_ref());
-    Derive { name: KeyName, item: DeriveItem, recipient: Option<Recipient> } Use(name) -> Used =
+    Derive { name: KeyName, item: DeriveItem, recipient: Option<Recipient> } Use(for_recipient(name, recipient.as_ref())) -> Used =
         |services, invocation| one(&services.keys, invocation, name, item, recipient.as_ref());
-    Unwrap { name: KeyName, item: UnwrapItem, recipient: Option<Recipient> } Use(name) -> Used =
+    Unwrap { name: KeyName, item: UnwrapItem, recipient: Option<Recipient> } Use(for_recipient(name, recipient.as_ref())) -> Used =
         |services, invocation| one(&services.keys, invocation, name, item, recipient.as_ref());
     Wrap { name: KeyName, item: WrapItem } Use(name) -> Used =
         |services, invocation| one(&services.keys, invocation, name, item, None);
-    Encapsulate { name: KeyName, recipient: Option<Recipient> } Use(name) -> Used =
+    Encapsulate { name: KeyName, recipient: Option<Recipient> } Use(for_recipient(name, recipient.as_ref())) -> Used =
         |services, invocation| one(&services.keys, invocation, name, &EncapsulateItem, recipient.as_ref());
 
     // Public keys and certificates
@@ -275,7 +218,7 @@ asks! {
     /// `under` is a key that wraps it.
     ExportKey {
         name: KeyName, item: ExportItem, recipient: Option<Recipient>, under: Option<(KeyName, Option<Scheme>)>
-    } Use(name) -> Used = |services, invocation| async {
+    } Use(About::from(name).sealed(recipient.is_some() || under.is_some())) -> Used = |services, invocation| async {
         recipient::check(&services.keys, recipient.as_ref())?;
         let way = match (under, recipient) {
             (Some((key, scheme)), _) => Way::Wrapped(key, *scheme),
@@ -284,7 +227,7 @@ asks! {
         };
         used(services.keys.export(invocation, name, item, way).await?, recipient.as_ref(), invocation)
     };
-    BackUpKey { name: KeyName, recipient: Option<Recipient> } Use(name) -> Vec<u8> =
+    BackUpKey { name: KeyName, recipient: Option<Recipient> } Use(About::from(name).sealed(true)) -> Vec<u8> =
         |services, invocation| async {
             recipient::check(&services.keys, recipient.as_ref())?;
             services.keys.back_up(invocation, name, recipient.as_ref().map(|it| &it.public[..])).await
@@ -294,17 +237,102 @@ asks! {
     ShowBackupRecipient {} Read -> Seen<Vec<u8>> =
         |services, invocation| services.keys.backup_recipient(invocation);
 
-    // Tokens
-    CreateToken { name: String, ttl: Option<Span>, roles: BTreeSet<TokenRole> }
-        Change -> Changed<(Token, Zeroizing<String>)> = |services, invocation| {
-            services.tokens.create_token(invocation, name, *ttl, roles.clone())
+    // Tokens and sessions
+    /// `is_confined`: all its roles are bound to the namespace of the request.
+    CreateToken { new: wire::CreateToken, is_confined: bool }
+        Change(giving(Place::Namespace, &new.roles)) -> Changed<(TokenId, Zeroizing<String>)> =
+        |services, invocation| services.access.create_token(invocation, new, *is_confined);
+    ListTokens { kind: wire::TokenKind, page: Page } Read(Place::Namespace) -> Listed<wire::Token> =
+        |services, invocation| services.access.tokens(invocation, *kind, page);
+    ListSeenTokens { node: NodeId } Read -> Seen<Vec<wire::Token>> =
+        |services, invocation| services.access.seen_by(invocation, *node);
+    RevokeToken { id: TokenId } Change(Place::Namespace) -> Changed<()> =
+        |services, invocation| services.access.revoke_token(invocation, *id);
+    RenewToken { id: TokenId, ttl: Option<wire::Span> } Change(Place::Namespace) -> Changed<wire::Token> =
+        |services, invocation| services.access.renew_token(invocation, *id, *ttl);
+    Login { shown: Shown, recipient: Option<Recipient> } Change -> Changed<(wire::Session, Secret)> =
+        |services, invocation| async {
+            recipient::check(&services.keys, recipient.as_ref())?;
+            recipient::made(services.access.log_in(invocation, shown).await?, recipient.as_ref(), invocation)
         };
-    ListTokens { page: Page } Read -> Listed<Token> =
-        |services, invocation| services.tokens.tokens(invocation, page.clone());
-    ListSeenTokens { node: NodeId } Read -> Seen<Vec<Token>> =
-        |services, invocation| services.tokens.seen_by(invocation, *node);
-    RevokeToken { id: TokenId } Change -> Changed<()> =
-        |services, invocation| services.tokens.revoke_token(invocation, *id);
+    Logout {} Change -> Changed<()> = |services, invocation| services.access.log_out(invocation);
+    ShowSelf {} Read -> Seen<wire::Caller> = |services, invocation| services.access.caller(invocation);
+    RevokePrincipal { asked: wire::RevokePrincipal } Change -> Changed<()> =
+        |services, invocation| services.access.revoke_principal(invocation, asked);
+    RefuseCredential { asked: wire::RefuseCredential } Change -> Changed<()> =
+        |services, invocation| services.access.refuse_credential(invocation, asked);
+
+    // Issuers and machines
+    PutIssuer { name: Name, asked: Box<wire::PutIssuer> } Change -> Changed<(wire::Issuer, bool)> =
+        |services, invocation| services.access.put_issuer(invocation, name, asked);
+    ListIssuers { page: Page } Read -> Listed<wire::Issuer> =
+        |services, invocation| services.access.issuers(invocation, page);
+    ShowIssuer { name: Name } Read -> Seen<wire::Issuer> =
+        |services, invocation| services.access.issuer(invocation, name);
+    RefreshIssuer { name: Name } Change -> Changed<wire::Issuer> =
+        |services, invocation| services.access.refresh_issuer(invocation, name);
+    DeleteIssuer { name: Name } Change -> Changed<()> =
+        |services, invocation| services.access.delete_issuer(invocation, name);
+    CreateMachine { new: wire::CreateMachine } Change(Place::Namespace) -> Changed<wire::Machine> =
+        |services, invocation| services.access.create_machine(invocation, new);
+    ListMachines { page: Page } Read(Place::Namespace) -> Listed<wire::Machine> =
+        |services, invocation| services.access.machines(invocation, page);
+    ShowMachine { name: Name } Read(Place::Namespace) -> Seen<wire::Machine> =
+        |services, invocation| services.access.machine(invocation, name);
+    RevokeMachine { name: Name } Change(Place::Namespace) -> Changed<()> =
+        |services, invocation| services.access.revoke_machine(invocation, name);
+    CreateMachineSecret { name: Name, new: wire::CreateMachineSecret, recipient: Option<Recipient> }
+        Change(Place::Namespace) -> Changed<(TokenId, Secret)> = |services, invocation| async {
+            recipient::check(&services.keys, recipient.as_ref())?;
+            let made = services.access.create_secret(invocation, name, new).await?;
+            recipient::made(made, recipient.as_ref(), invocation)
+        };
+    RevokeMachineSecret { name: Name, id: TokenId } Change(Place::Namespace) -> Changed<()> =
+        |services, invocation| services.access.revoke_secret(invocation, name, *id);
+
+    // Bindings and policies
+    CreateBinding { place: Place, new: wire::CreateBinding }
+        Change(giving(place.clone(), &[new.role])) -> Changed<wire::Binding> =
+        |services, invocation| services.access.create_binding(invocation, new);
+    ListBindings { place: Place, subject: Option<String>, role: Option<TokenRole>, page: Page }
+        Read(place) -> Listed<wire::Binding> =
+        |services, invocation| services.access.bindings(invocation, (subject.as_deref(), *role), page);
+    DeleteBinding { place: Place, id: BindingId } Change(place) -> Changed<()> =
+        |services, invocation| services.access.delete_binding(invocation, *id);
+    PutPolicy { place: Place, id: Name, new: wire::PutPolicy } Change(place) -> Changed<(wire::Policy, bool)> =
+        |services, invocation| services.access.put_policy(invocation, id, new);
+    ListPolicies { place: Place, page: Page } Read(place) -> Listed<wire::Policy> =
+        |services, invocation| services.access.policies(invocation, page);
+    ShowPolicy { place: Place, id: Name } Read(place) -> Seen<wire::Policy> =
+        |services, invocation| services.access.policy(invocation, id);
+    DeletePolicy { place: Place, id: Name } Change(place) -> Changed<()> =
+        |services, invocation| services.access.delete_policy(invocation, id);
+    ShowPolicySchema {} Read -> wire::PolicySchema =
+        |services, invocation| services.access.policy_schema(invocation);
+    TestPolicy { place: Place, asked: wire::TestPolicy } Read(place) -> Seen<wire::PolicyTest> =
+        |services, invocation| services.access.test_policies(invocation, asked, |permit, newest| {
+            services.ledger.recorded(permit, newest, Access::is_call)
+        });
+    Explain { place: Place, asked: Box<wire::Explain> } Read(place) -> Seen<wire::Explanation> =
+        |services, invocation| services.access.explain(invocation, asked);
+    WhoCan { place: Place, asked: Box<wire::WhoCan> } Read(place) -> Seen<wire::Permitted> =
+        |services, invocation| services.access.who_can(invocation, asked);
+
+    // Namespaces: each is that of its request
+    CreateNamespace { new: wire::CreateNamespace } Change -> Changed<wire::Namespace> =
+        |services, invocation| services.access.create_namespace(invocation, new);
+    ListNamespaces { page: Page } Read -> Listed<wire::Namespace> =
+        |services, invocation| services.access.namespaces(invocation, page);
+    ShowNamespace {} Read(Place::Namespace) -> Seen<wire::Namespace> =
+        |services, invocation| services.access.namespace(invocation);
+    UpdateNamespace { patch: wire::UpdateNamespace } Change(Place::Namespace) -> Changed<wire::Namespace> =
+        |services, invocation| services.access.update_namespace(invocation, patch);
+    FreezeNamespace {} Change(Place::Namespace) -> Changed<wire::Namespace> =
+        |services, invocation| services.access.freeze_namespace(invocation, true);
+    ThawNamespace {} Change -> Changed<wire::Namespace> =
+        |services, invocation| services.access.freeze_namespace(invocation, false);
+    DeleteNamespace {} Change -> Changed<()> =
+        |services, invocation| services.access.delete_namespace(invocation);
 
     // Members
     ShowCluster {} Read -> Seen<ClusterStatus> =

@@ -9,13 +9,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use decision::{Ending, Error, Invocation};
+use decision::{About, Ending, Error, Invocation};
 use terms::{Action, NodeId};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::asked::{Asked, Attempted};
 use crate::asks::Authenticate;
+use crate::failures::Failures;
 use crate::forwarded;
 use crate::forwarder::{Form, ForwardError, Forwarder};
 use crate::metrics::{Attempt, FORWARDED};
@@ -38,11 +39,17 @@ pub struct Options {
     /// For how long after the last word of a leader this node answers stale reads from its own state. What was
     /// revoked since then is not in it.
     pub stale_max: Duration,
+    /// Credentials from one address that are refused before only one a second is; 0 for any number.
+    pub failures_max: u32,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Self { leader_wait: Duration::from_secs(1), stale_max: Duration::from_secs(10) }
+        Self {
+            leader_wait: Duration::from_secs(1),
+            stale_max: Duration::from_secs(10),
+            failures_max: 20,
+        }
     }
 }
 
@@ -55,6 +62,7 @@ pub struct Edge<N> {
     options: Options,
     /// Members that were found to run a program older than format 4, and when.
     older: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
+    pub(crate) failures: Arc<Failures>,
 }
 
 impl<N> std::fmt::Debug for Edge<N> {
@@ -71,7 +79,8 @@ enum Outcome {
 
 impl<N: Node> Edge<N> {
     pub fn new(node: N, forwarder: Arc<dyn Forwarder>, options: Options) -> Self {
-        Self { node: Arc::new(node), forwarder, options, older: Arc::default() }
+        let failures = Arc::new(Failures::new(options.failures_max));
+        Self { node: Arc::new(node), forwarder, options, older: Arc::default(), failures }
     }
 
     /// The node that this edge stands on.
@@ -84,7 +93,8 @@ impl<N: Node> Edge<N> {
             return Err(NO_LEADER.into());
         }
         let mut asked = Asked::new(&*self.node, ask);
-        let invocation = request.invocation(A::ACTION, self.node.id());
+        let invocation =
+            Invocation { about: ask.about(), ..request.invocation(A::ACTION, self.node.id()) };
         if request.stale || request.reach == Reach::Here {
             asked.serve(&invocation).await?;
         } else {
@@ -92,9 +102,10 @@ impl<N: Node> Edge<N> {
             if matches!(A::KIND, Kind::Change | Kind::Once)
                 && request.trace.leaf().is_none()
                 && self.node.is_audited()
+                && A::ACTION.right().is_some()
             {
                 // Whoever did it leads no more. It is done, with a receipt or without.
-                drop(Box::pin(self.record_served(request, A::ACTION)).await);
+                drop(Box::pin(self.record_served(request, A::ACTION, ask.about())).await);
             }
         }
         asked.into_answer().ok_or_else(|| Error::Internal("an answer is lost".into()).into())
@@ -104,9 +115,10 @@ impl<N: Node> Edge<N> {
         &self,
         request: &Request,
         action: Action,
+        about: About,
     ) -> Result<u64, Refusal> {
         let request = Request { reach: Reach::Leader, older: None, ..request.clone() };
-        let record = Record { action, key: None, ending: Ending::Served };
+        let record = Record { action, about, ending: Ending::Served };
         let mut asked = Asked::new(&*self.node, &record);
         self.search(&request, request.invocation(Action::Record, self.node.id()), &mut asked)
             .await?;
@@ -135,7 +147,7 @@ impl<N: Node> Edge<N> {
     /// [`ASK_PREFIX`](crate::ASK_PREFIX) holds a credential: whoever has it wipes it when it is dropped.
     pub async fn answer(&self, from: NodeId, payload: Bytes) -> Bytes {
         let answer = match forwarded::decode_request(from, &payload, Instant::now()) {
-            Some((body, invocation)) => self.node.serve(invocation.action, body, &invocation).await,
+            Some((body, invocation)) => self.node.serve(body, invocation).await,
             None => None,
         };
         Bytes::from_owner(answer.unwrap_or_else(|| {
@@ -302,7 +314,9 @@ impl Refusal {
     fn says_nothing_was_done(&self) -> bool {
         match self {
             Self::Failed(Error::AlreadyDone { .. } | Error::DryRun) => false,
-            Self::Failed(_) | Self::Elsewhere { .. } | Self::NotServed => true,
+            Self::Failed(_) | Self::Elsewhere { .. } | Self::NotServed | Self::TooManyFailures => {
+                true
+            }
             Self::Whole(Whole { refuses, .. }) => *refuses,
         }
     }

@@ -33,6 +33,8 @@ struct Head {
     credential: Credential,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     source: Option<IpAddr>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_forwarded: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     signed: Option<Vec<u8>>,
     id: String,
@@ -79,6 +81,7 @@ pub(crate) fn encode_request<N, A: Ask<N>>(
         action: A::ACTION,
         credential: request.credential.clone(),
         source: request.source,
+        is_forwarded: request.is_forwarded,
         signed: request.signed.clone(),
         id: request.id.clone(),
         operation: request.operation,
@@ -107,6 +110,7 @@ pub(crate) fn decode_request(
         trace: Trace::default(),
         credential: head.credential,
         source: head.source,
+        is_forwarded: head.is_forwarded,
         signed: head.signed,
         id: head.id,
         operation: head.operation,
@@ -129,12 +133,9 @@ pub(crate) fn decode_request(
 }
 
 /// Serves one kind of ask for another node.
-pub async fn serve<N, A: Ask<N>>(
-    node: &N,
-    body: &[u8],
-    invocation: &Invocation,
-) -> Option<Encoded> {
+pub async fn serve<N, A: Ask<N>>(node: &N, body: &[u8], invocation: Invocation) -> Option<Encoded> {
     let ask: A = decode(body).ok()?;
+    let invocation = &Invocation { about: ask.about(), ..invocation };
     let answer = contained(ask.serve(node, invocation)).await;
     Some(encode(&match invocation.trace.leaf() {
         Some(leaf) => Told::Recorded(answer, leaf),

@@ -12,6 +12,7 @@ mod asked;
 pub mod asks;
 mod edge;
 mod encoding;
+mod failures;
 mod forwarded;
 mod forwarder;
 mod metrics;
@@ -20,6 +21,7 @@ mod older;
 mod recipient;
 mod refusal;
 mod request;
+mod screen;
 mod search;
 mod services;
 mod serving;
@@ -41,6 +43,7 @@ pub use custody::{
     VerifyItem, VerifyMacItem, WrapItem,
 };
 
+pub use access::{Recovery, Shown};
 pub use asks::kind;
 pub use decision::Consent;
 pub use edge::{Edge, Options};

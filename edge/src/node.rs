@@ -1,14 +1,16 @@
 //! What the edge stands on, and what can be asked of it.
 
 use std::future::Future;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
-use decision::{Ending, Error, Invocation, Nature, Seams};
+use decision::{About, Ending, Error, Invocation, Nature, Seams};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use terms::{Action, KeyName, NodeId};
+use terms::{Action, NodeId};
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use crate::encoding::Encoded;
 
@@ -47,7 +49,7 @@ impl Kind {
 #[serde(deny_unknown_fields)]
 pub struct Record {
     pub action: Action,
-    pub key: Option<KeyName>,
+    pub about: About,
     pub ending: Ending,
 }
 
@@ -61,11 +63,31 @@ impl<N: Node> Ask<N> for Record {
     }
 }
 
+/// The answer is an index that holds everything acknowledged before. It is the node that asks, not a caller.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct CatchUp {}
+
+impl<N: Node> Ask<N> for CatchUp {
+    const ACTION: Action = Action::CatchUp;
+    const KIND: Kind = Kind::Read;
+    type Answer = u64;
+
+    fn serve<'a>(&'a self, node: &'a N, _: &'a Invocation) -> Serving<'a, u64> {
+        node.barrier()
+    }
+}
+
 /// One thing that can be asked of a node that leads. It is served by reference, as it may be repeated.
 pub trait Ask<N>: DeserializeOwned + Serialize + Send + Sync {
     const ACTION: Action;
     const KIND: Kind;
     type Answer: DeserializeOwned + Serialize + Send;
+
+    /// Its resource, and what else policies have to know of it.
+    fn about(&self) -> About {
+        About::default()
+    }
 
     fn serve<'a>(&'a self, node: &'a N, invocation: &'a Invocation) -> Serving<'a, Self::Answer>;
 }
@@ -90,13 +112,22 @@ pub trait Node: Clone + Send + Sync + 'static {
     /// Whether this node's own state, however old, knows a credential. Not for granting anything.
     fn knows(&self, credential: &decision::Credential) -> bool;
 
+    /// The same, and that it may be used from there.
+    fn knows_from(&self, credential: &decision::Credential, source: Option<IpAddr>) -> bool;
+
+    /// On the leader: an index that holds everything acknowledged before.
+    fn barrier(&self) -> Serving<'_, u64>;
+
+    /// Returns when its own state has this index.
+    fn applied(&self, index: u64, until: Instant) -> Serving<'_, ()>;
+
     /// Whether its cluster has an audit log.
     fn is_audited(&self) -> bool;
 
     fn record<'a>(&'a self, record: &'a Record, invocation: &'a Invocation) -> Serving<'a, u64>;
 
     /// Somebody who is not known was turned away.
-    fn count_stranger(&self, source: Option<std::net::IpAddr>);
+    fn count_stranger(&self, source: Option<IpAddr>);
 
     /// Whether it is a member no more: what it knows may be revoked long since.
     fn was_removed(&self) -> bool;
@@ -104,10 +135,5 @@ pub trait Node: Clone + Send + Sync + 'static {
     /// How long ago this node last knew a leader; `None` if it never did.
     fn led_ago(&self) -> Option<Duration>;
 
-    fn serve<'a>(
-        &'a self,
-        action: Action,
-        body: &'a [u8],
-        invocation: &'a Invocation,
-    ) -> Answering<'a>;
+    fn serve<'a>(&'a self, body: &'a [u8], invocation: Invocation) -> Answering<'a>;
 }

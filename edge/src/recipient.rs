@@ -4,9 +4,10 @@
 use crypto::SecretBytes;
 use crypto::seal::{recipient_algorithm, seal};
 use custody::{Job, Keys, Output, Performed};
-use decision::{Error, Invocation};
+use decision::{About, Changed, Error, Invocation};
 use serde::{Deserialize, Serialize};
 use terms::{KeyName, Scheme, Version, sealing_info};
+use zeroize::Zeroizing;
 
 /// Whom a secret is for: a raw public key, and the digest of the additional data that it came with.
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -79,6 +80,26 @@ pub(crate) fn secret(
     let info = sealing_info(&invocation.request_id, key, version.0, &recipient.aad_digest);
     let sealed = secret.expose(|secret| seal(&recipient.public, &info, secret));
     sealed.map(Secret::Sealed).map_err(|_| invalid())
+}
+
+/// A token or the secret of a machine.
+pub(crate) fn made<T>(
+    made: Changed<(T, Zeroizing<String>)>,
+    recipient: Option<&Recipient>,
+    invocation: &Invocation,
+) -> Result<Changed<(T, Secret)>, Error> {
+    made.try_map(|(value, text)| {
+        let text = SecretBytes::from_zeroizing(text.as_bytes().to_vec().into());
+        Ok((value, secret(text, recipient, invocation, ("", Version(0)))?))
+    })
+}
+
+pub(crate) fn for_recipient(name: &KeyName, recipient: Option<&Recipient>) -> About {
+    About::from(name).sealed(recipient.is_some())
+}
+
+pub(crate) fn all_sealed(items: usize, recipients: &[Option<Recipient>]) -> bool {
+    recipients.len() >= items && recipients.iter().all(Option::is_some)
 }
 
 pub(crate) fn used(

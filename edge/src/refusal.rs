@@ -12,6 +12,8 @@ pub enum Refusal {
     Elsewhere { address: String },
     /// The leader runs an older program, which does not know this request.
     NotServed,
+    /// The credential was refused, like too many others from its address.
+    TooManyFailures,
     /// The whole answer of a leader whose program is older than format 4, as its door encoded it.
     Whole(Whole),
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use decision::{IdempotencyKey, Invocation, Origin, Precondition, Trace};
+use decision::{About, IdempotencyKey, Invocation, Origin, Precondition, Trace};
 use serde::{Deserialize, Serialize};
 use terms::{Action, Namespace, NodeId, OperationId};
 use tokio::time::Instant;
@@ -47,6 +47,8 @@ pub struct Request {
     pub credential: Credential,
     /// Where the caller's connection comes from.
     pub source: Option<IpAddr>,
+    /// A trusted proxy told the source.
+    pub is_forwarded: bool,
     /// The bytes that the caller signed, where its protocol has it sign.
     pub signed: Option<Vec<u8>>,
     pub id: String,
@@ -76,9 +78,33 @@ pub trait OlderForm: fmt::Debug + Send + Sync {
 }
 
 impl Request {
+    /// One of the node itself, without a caller.
+    pub(crate) fn of_node(operation: OperationId, deadline: Instant) -> Self {
+        let (trace, source, is_forwarded, signed, namespace, dry_run) = Default::default();
+        let (precondition, idempotency, stale, older) = Default::default();
+        Self {
+            trace,
+            credential: Credential::None,
+            source,
+            is_forwarded,
+            signed,
+            id: operation.to_string(),
+            operation,
+            namespace,
+            deadline,
+            dry_run,
+            precondition,
+            idempotency,
+            stale,
+            reach: Reach::Leader,
+            older,
+        }
+    }
+
     pub(crate) fn invocation(&self, action: Action, edge: NodeId) -> Invocation {
         Invocation {
             action,
+            about: About::default(),
             attempt: 1,
             trace: self.trace.clone(),
             credential: self.credential.shown(),
@@ -90,7 +116,12 @@ impl Request {
             precondition: self.precondition.clone(),
             idempotency: self.idempotency.clone(),
             stale: self.stale,
-            origin: Origin { edge, source: self.source, signed: self.signed.clone() },
+            origin: Origin {
+                edge,
+                source: self.source,
+                is_forwarded: self.is_forwarded,
+                signed: self.signed.clone(),
+            },
         }
     }
 }
@@ -100,7 +131,7 @@ impl Credential {
     pub fn shown(&self) -> decision::Credential {
         match self {
             Self::None => decision::Credential::None,
-            Self::Bearer(text) => decision::Credential::Bearer { digest: crypto::sha256(text) },
+            Self::Bearer(text) => decision::Credential::bearer(text),
             Self::Certificates(chain) => {
                 decision::Credential::Certificates { chain: chain.clone() }
             }

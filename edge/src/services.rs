@@ -1,9 +1,9 @@
 //! What a node serves: one service a noun, put together by whoever starts the node.
 
-use access::Tokens;
+use access::Access;
 use cluster::ClusterServices;
 use custody::Keys;
-use decision::Lane;
+use decision::{Invocation, Lane};
 use ledger::Ledger;
 
 /// Clones are the same services.
@@ -11,7 +11,7 @@ use ledger::Ledger;
 pub struct Services {
     pub(crate) lane: Lane,
     pub(crate) keys: Keys,
-    pub(crate) tokens: Tokens,
+    pub(crate) access: Access,
     pub(crate) cluster: ClusterServices,
     pub(crate) ledger: Ledger,
 }
@@ -21,10 +21,18 @@ impl Services {
     pub fn new(
         lane: Lane,
         keys: Keys,
-        tokens: Tokens,
+        access: Access,
         cluster: ClusterServices,
         ledger: Ledger,
     ) -> Self {
-        Self { lane, keys, tokens, cluster, ledger }
+        Self { lane, keys, access, cluster, ledger }
+    }
+
+    /// After a caller was refused: whether an issuer turns out to have keys that the state did not know.
+    pub(crate) async fn look_for_key(&self, invocation: &Invocation) -> bool {
+        match invocation.trace.take_lacking_issuer() {
+            Some(issuer) => self.access.look_for_key(&issuer).await,
+            None => false,
+        }
     }
 }

@@ -3,16 +3,44 @@
 use std::time::Duration;
 
 use cluster::{Backup, Health};
-use decision::{Credential, Error, Invocation, Seams};
-use terms::{Action, NodeId};
+use decision::{About, Consent, Credential, Error, Invocation, Place, Seams};
+use serde::{Deserialize, Serialize};
+use terms::{Action, Namespace, NodeId, Span, TokenId};
 use tokio::sync::watch;
+use tokio::time::Instant;
+use zeroize::Zeroizing;
 
-use crate::asks;
 use crate::edge::Edge;
-use crate::node::{Answering, Node, Record, Serving};
+use crate::node::{Answering, Ask, CatchUp, Kind, Node, Record, Serving};
 use crate::refusal::Refusal;
 use crate::request::Request;
 use crate::services::Services;
+use crate::{asks, forwarded};
+
+/// For what a node is asked on its admin socket.
+const LOCAL: Duration = Duration::from_secs(10);
+
+/// The signatures of the operators stand in the place of a credential. No door asks it.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct RecoverAccess {
+    consent: Consent,
+    ttl: Span,
+}
+
+impl Ask<Services> for RecoverAccess {
+    const ACTION: Action = Action::RecoverAccess;
+    const KIND: Kind = Kind::Once;
+    type Answer = (TokenId, Zeroizing<String>);
+
+    fn serve<'a>(
+        &'a self,
+        node: &'a Services,
+        invocation: &'a Invocation,
+    ) -> Serving<'a, Self::Answer> {
+        Box::pin(node.access.recover(invocation, &self.consent, self.ttl))
+    }
+}
 
 impl Node for Services {
     fn id(&self) -> NodeId {
@@ -40,13 +68,30 @@ impl Node for Services {
     }
 
     fn record<'a>(&'a self, record: &'a Record, invocation: &'a Invocation) -> Serving<'a, u64> {
-        let (action, key) = (record.action, record.key.as_ref());
-        let invocation = Invocation { action, ..invocation.clone() };
+        let Record { action, about, ending } = record;
+        let invocation = Invocation { action: *action, about: about.clone(), ..invocation.clone() };
         Box::pin(async move {
-            self.lane
-                .record(&invocation, asks::kind(action).nature(action), key, &record.ending)
-                .await
+            let record =
+                || self.lane.record(&invocation, asks::kind(*action).nature(*action), ending);
+            match record().await {
+                Err(Error::Unauthenticated) if self.look_for_key(&invocation).await => {
+                    record().await
+                }
+                recorded => recorded,
+            }
         })
+    }
+
+    fn knows_from(&self, credential: &Credential, source: Option<std::net::IpAddr>) -> bool {
+        self.lane.knows_from(credential, source)
+    }
+
+    fn barrier(&self) -> Serving<'_, u64> {
+        Box::pin(self.lane.barrier())
+    }
+
+    fn applied(&self, index: u64, until: Instant) -> Serving<'_, ()> {
+        Box::pin(async move { Ok(self.lane.replica().applied(index, until).await.map(drop)?) })
     }
 
     fn count_stranger(&self, source: Option<std::net::IpAddr>) {
@@ -61,16 +106,16 @@ impl Node for Services {
         self.lane.replica().led_ago()
     }
 
-    fn serve<'a>(
-        &'a self,
-        action: Action,
-        body: &'a [u8],
-        invocation: &'a Invocation,
-    ) -> Answering<'a> {
-        if action == Action::Record {
-            return Box::pin(crate::forwarded::serve::<_, Record>(self, body, invocation));
+    fn serve<'a>(&'a self, body: &'a [u8], invocation: Invocation) -> Answering<'a> {
+        if invocation.action == Action::Record {
+            Box::pin(forwarded::serve::<_, Record>(self, body, invocation))
+        } else if invocation.action == Action::CatchUp {
+            Box::pin(forwarded::serve::<_, CatchUp>(self, body, invocation))
+        } else if invocation.action == Action::RecoverAccess {
+            Box::pin(forwarded::serve::<_, RecoverAccess>(self, body, invocation))
+        } else {
+            asks::serve(self, body, invocation)
         }
-        asks::serve(self, action, body, invocation)
     }
 }
 
@@ -100,11 +145,37 @@ impl Edge<Services> {
     }
 
     /// The public keys that are for everybody. A node that is cut off may not know of a revocation.
-    pub fn published(&self) -> Result<Vec<custody::PublicVersion>, Refusal> {
+    pub fn published(&self, namespace: &Namespace) -> Result<Vec<custody::PublicVersion>, Refusal> {
         if !self.may_answer_alone(Action::ShowJwks) {
             return Err(crate::search::NO_LEADER.into());
         }
-        Ok(self.node().keys.published()?)
+        Ok(self.node().keys.published(namespace)?)
+    }
+
+    pub fn login_issuers(&self) -> Result<wire::LoginIssuers, Refusal> {
+        Ok(self.node().access.login_issuers()?)
+    }
+
+    pub fn wants_certificates(&self) -> bool {
+        self.node().access.wants_certificates()
+    }
+
+    pub async fn next_recovery(&self) -> Result<access::Recovery, Refusal> {
+        self.catch_up(Instant::now(), Instant::now() + LOCAL).await?;
+        Ok(self.node().access.next_recovery()?)
+    }
+
+    pub async fn recover_access(
+        &self,
+        consent: Consent,
+        ttl: Span,
+    ) -> Result<(TokenId, Zeroizing<String>), Refusal> {
+        let operation = self.node().seams().operation().map_err(Error::from)?;
+        self.ask(
+            &Request::of_node(operation, Instant::now() + LOCAL),
+            &RecoverAccess { consent, ttl },
+        )
+        .await
     }
 
     /// The audit log on this node, once the leader has noted the read and this node has caught up with it.
@@ -112,10 +183,15 @@ impl Edge<Services> {
         &self,
         request: &Request,
         action: Action,
+        place: Place,
     ) -> Result<ledger::Reader, Refusal> {
-        let index = self.record_served(request, action).await?;
+        let about = About::from(place);
+        let index = self.record_served(request, action, about.clone()).await?;
         self.node().lane.replica().applied(index, request.deadline).await.map_err(Error::from)?;
-        Ok(self.node().ledger.reader(request.invocation(action, self.node().id()))?)
+        Ok(self
+            .node()
+            .ledger
+            .reader(Invocation { about, ..request.invocation(action, self.node().id()) })?)
     }
 
     /// The state of this node, once it has caught up with the leader, as a stream.
@@ -125,7 +201,7 @@ impl Edge<Services> {
         recipients: &[String],
     ) -> Result<Backup, Refusal> {
         if self.node().is_audited() {
-            self.record_served(request, Action::MakeBackup).await?;
+            self.record_served(request, Action::MakeBackup, About::default()).await?;
         }
         let backups = &self.node().cluster.backups;
         backups

@@ -148,6 +148,18 @@ impl Node for Member {
         &self.seams
     }
 
+    fn knows_from(&self, credential: &decision::Credential, _: Option<std::net::IpAddr>) -> bool {
+        self.knows(credential)
+    }
+
+    fn barrier(&self) -> Serving<'_, u64> {
+        Box::pin(async { Ok(0) })
+    }
+
+    fn applied(&self, _: u64, _: Instant) -> Serving<'_, ()> {
+        Box::pin(async { Ok(()) })
+    }
+
     fn is_audited(&self) -> bool {
         false
     }
@@ -172,12 +184,8 @@ impl Node for Member {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "nothing else is asked here")]
-    fn serve<'a>(
-        &'a self,
-        action: Action,
-        body: &'a [u8],
-        invocation: &'a Invocation,
-    ) -> Answering<'a> {
+    fn serve<'a>(&'a self, body: &'a [u8], invocation: Invocation) -> Answering<'a> {
+        let action = invocation.action;
         match action {
             Action::RotateKey => Box::pin(serve::<_, Change>(self, body, invocation)),
             Action::Encrypt => Box::pin(serve::<_, Use>(self, body, invocation)),

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use audit::proof::{Inclusion, consistency_path, inclusion_path};
 use audit::{Tag, Tile};
-use decision::{Error, Invocation, ReadAudit};
+use decision::{Error, Invocation, Permit, ReadAccess, ReadAudit};
 use domain::view;
-use terms::Namespace;
+use terms::{Scope, Time};
 use tokio::time::{Instant, sleep};
 use wire::{
-    AuditConsistency, AuditCopy, AuditRange, AuditSigners, AuditStatus, Bytes64, SignedStatement,
-    SinkProgress,
+    AuditConsistency, AuditCopy, AuditEntry, AuditRange, AuditSigners, AuditStatus, Bytes64,
+    SignedStatement, SinkProgress,
 };
 
 use crate::ledger::{Ledger, lock};
@@ -25,18 +25,60 @@ const WAIT: Duration = Duration::from_secs(4);
 const WITNESSES: Duration = Duration::from_secs(2);
 const LOOK: Duration = Duration::from_millis(50);
 
+/// The newest leaves, among which calls are looked for to test policies on.
+const TESTED_AMONG: u64 = 1_000_000;
+
 /// The audit log, for a caller who may read it.
 #[derive(Debug)]
 pub struct Reader {
     ledger: Ledger,
     invocation: Invocation,
+    /// A namespace, or all of the cluster.
+    scope: Scope,
 }
 
 impl Ledger {
     /// This node has just caught up with the leader.
     pub fn reader(&self, invocation: Invocation) -> Result<Reader, Error> {
-        self.lane.admit_here::<ReadAudit>(&invocation)?.spend();
-        Ok(Reader { ledger: self.clone(), invocation })
+        let scope = self.lane.admit_here::<ReadAudit>(&invocation)?.scope().clone();
+        Ok(Reader { ledger: self.clone(), invocation, scope })
+    }
+
+    /// The newest entries since a time that `wanted` takes, for one who may test the policies of this scope.
+    pub async fn recorded(
+        &self,
+        permit: Permit<ReadAccess>,
+        (since, most): (Time, usize),
+        wanted: impl Fn(&AuditEntry) -> bool,
+    ) -> Result<Vec<AuditEntry>, Error> {
+        let (mut all, mut leaves) = (Vec::new(), 0..self.log()?.1.tree.size());
+        leaves.start = leaves.end.saturating_sub(TESTED_AMONG);
+        while all.len() < most && !leaves.is_empty() {
+            let search = Search {
+                newest_first: true,
+                times: since.0..=u64::MAX,
+                ..Search::all(leaves, most)
+            };
+            let Found { entries, rest } = self.search(search, permit.scope()).await?;
+            all.extend(entries.into_iter().filter(&wanted));
+            leaves = rest;
+        }
+        all.truncate(most);
+        Ok(all)
+    }
+
+    async fn search(&self, mut search: Search, scope: &Scope) -> Result<Found, Error> {
+        let ((log, head), shared) = (self.log()?, Arc::clone(&self.shared));
+        search.leaves =
+            search.leaves.start.max(log.minimum)..search.leaves.end.min(head.tree.size());
+        search.namespace = scope.namespace().cloned();
+        // A leaf of many keys has no names.
+        let namespace = search.namespace.clone().unwrap_or_default();
+        for name in search.keys.clone() {
+            let key = self.read(|view| view::key(view, &namespace, &name))?;
+            search.keys.extend(key.map(|key| key.id.to_string()));
+        }
+        self.with_files(move |files| search.run(files, &shared.newest)).await
     }
 }
 
@@ -45,7 +87,9 @@ impl Reader {
     pub fn may_go_on(&self) -> bool {
         let lane = &self.ledger.lane;
         lane.replica().was_led_within(WAIT)
-            && lane.admit_here::<ReadAudit>(&self.invocation).is_ok()
+            && lane
+                .admit_here::<ReadAudit>(&self.invocation)
+                .is_ok_and(|it| it.scope().contains(&self.scope))
     }
 
     pub fn size(&self) -> Result<u64, Error> {
@@ -88,16 +132,8 @@ impl Reader {
         })
     }
 
-    pub async fn search(&self, mut search: Search) -> Result<Found, Error> {
-        let ((log, head), shared) = (self.ledger.log()?, Arc::clone(&self.ledger.shared));
-        search.leaves =
-            search.leaves.start.max(log.minimum)..search.leaves.end.min(head.tree.size());
-        // A leaf of many keys has no names.
-        for name in search.keys.clone() {
-            let key = self.ledger.read(|view| view::key(view, &Namespace::default(), &name))?;
-            search.keys.extend(key.map(|key| key.id.to_string()));
-        }
-        self.ledger.with_files(move |files| search.run(files, &shared.newest)).await
+    pub async fn search(&self, search: Search) -> Result<Found, Error> {
+        self.ledger.search(search, &self.scope).await
     }
 
     /// The newest checkpoint and its size, if it has at least so many leaves.

@@ -6,6 +6,7 @@ use std::sync::Mutex;
 
 use audit::{Leaf, Stamp};
 use raft_store::{AuditFiles, Unheld};
+use terms::Namespace;
 use wire::AuditEntry;
 
 use crate::summary::Summary;
@@ -25,6 +26,8 @@ pub struct Search {
     pub times: RangeInclusive<u64>,
     /// Names and ids, any of which is enough.
     pub keys: Vec<String>,
+    /// The reader sets it, by what its caller may see.
+    pub namespace: Option<Namespace>,
     pub principal: Option<String>,
     pub action: Option<String>,
     pub outcome: Option<String>,
@@ -49,6 +52,7 @@ impl Search {
             limit,
             times: 0..=u64::MAX,
             keys,
+            namespace: None,
             principal,
             action,
             outcome,
@@ -126,6 +130,7 @@ impl Search {
                 || key.id.is_some_and(|id| self.keys.contains(&hex::encode(id)))
         };
         self.times.contains(&leaf.stamp.at)
+            && self.namespace.as_ref().is_none_or(|it| *it == leaf.namespace.as_str())
             && self.action.as_ref().is_none_or(|it| *it == leaf.action)
             && self.outcome.as_ref().is_none_or(|it| it == leaf.stamp.outcome.as_str())
             && self.request_id.as_ref().is_none_or(|it| *it == leaf.request_id)

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use decision::{Counts, Error};
-use domain::Tally;
+use domain::{Principal, Tally};
 use tokio::time::Instant;
 
 use crate::ledger::{Ledger, soon};
@@ -52,7 +52,7 @@ impl Ledger {
             && tally
                 .callers
                 .iter()
-                .all(|it| it.reason.len().max(it.by.to_string().len()) <= TEXT_MAX);
+                .all(|it| it.reason.len() <= TEXT_MAX && it.by.to_string().len() <= Principal::MAX);
         if !is_bounded || self.is_early(tally.node, "counts") {
             return Err(Error::Invalid("too many counts".into()));
         }

@@ -67,6 +67,7 @@ pub(crate) fn decode(payload: &Bytes) -> Outcome {
             let location = None;
             Outcome::Answered(Reply {
                 max_age: None,
+                challenges: false,
                 refuses_codings: false,
                 status,
                 body,

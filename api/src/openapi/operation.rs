@@ -1,10 +1,9 @@
 //! One operation of the document, from its line in the table of routes.
 
 use axum::http::Method;
-use decision::{Duties, duties};
 use edge::Kind;
 use serde_json::{Map, Value, json};
-use terms::Action;
+use terms::{Action, Right, TokenRole};
 
 use super::json::refer;
 use super::schemas::Schemas;
@@ -53,27 +52,33 @@ pub(super) fn of(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> V
             "content": {media_type: {"schema": schema, "example": example}},
         });
     }
-    let Duties { roles, needs_all } = duties(route.action);
-    if needs_all {
-        operation["security"] = json!([{"bearer": roles}]);
-    } else if !roles.is_empty() {
+    if !route.action.is_public() {
         // Any of them is enough. OpenAPI 3.1 has the roles of a bearer token here.
-        operation["security"] = roles.iter().map(|role| json!({"bearer": [role]})).collect();
+        let mut roles: Vec<_> = roles(route).map(|role| json!({"bearer": [role]})).collect();
+        if roles.is_empty() {
+            roles.push(json!({"bearer": []}));
+        }
+        operation["security"] = roles.into();
     }
     operation
 }
 
 /// Who may, and what a schema can not say of the whole request.
 fn described(route: &Route) -> String {
-    let roles: Vec<String> =
-        duties(route.action).roles.iter().map(|role| format!("`{role}`")).collect();
-    let who = match &roles[..] {
-        [] => "Needs no token.".to_owned(),
-        [role] => format!("Needs the role {role}."),
-        roles if duties(route.action).needs_all => {
-            format!("Needs the roles {}.", roles.join(" and "))
+    let roles: Vec<String> = roles(route).map(|role| format!("`{role}`")).collect();
+    let who = match (route.action.right(), &roles[..]) {
+        (None, _) if route.action.is_public() => "Needs no token.".to_owned(),
+        (None, _) => "For every caller who is known.".to_owned(),
+        (Some(right), []) => format!("Needs a policy that permits `{right}`: no role has it."),
+        (Some(right), [role]) => {
+            format!("Needs the role {role}, or a policy that permits `{right}`.")
         }
-        roles => format!("Needs one of the roles {}.", roles.join(", ")),
+        (Some(right), roles) => {
+            format!(
+                "Needs one of the roles {}, or a policy that permits `{right}`.",
+                roles.join(", ")
+            )
+        }
     };
     let mut lines = vec![who];
     if route.request.is_some() {
@@ -82,10 +87,18 @@ fn described(route: &Route) -> String {
     lines.join(" ")
 }
 
+fn roles(route: &Route) -> impl Iterator<Item = TokenRole> {
+    route.action.right().into_iter().flat_map(Right::roles)
+}
+
 fn tag(path: &str) -> &'static str {
     match path.split('/').nth(2) {
         Some("sys" | "openapi.json") => "system",
         Some("cluster" | "tokens" | "audit") => "cluster",
+        Some(
+            "auth" | "principals" | "credentials" | "issuers" | "machines" | "bindings"
+            | "policies" | "explain" | "who-can" | "namespaces",
+        ) => "access",
         _ => "keys",
     }
 }
@@ -102,10 +115,7 @@ fn headers(route: &Route) -> &'static [(&'static str, &'static str)] {
                 "The same request under the same key happens once, also when it is repeated. At most 255 \
                  characters.",
             ),
-            (
-                "If-Match",
-                "The `ETag` that the resource must still have. Only keys and versions have one.",
-            ),
+            ("If-Match", "The `ETag` that the resource must still have. Not every kind has one."),
         ],
         Kind::Node | Kind::Here | Kind::Read | Kind::Use => &[],
     }
@@ -114,7 +124,10 @@ fn headers(route: &Route) -> &'static [(&'static str, &'static str)] {
 fn in_path(path: &str, name: &str) -> Value {
     let (describe, example) = match name {
         "name" => ("The name of the key", json!("payments")),
-        "ns" => ("The namespace. There is only `default`.", json!("default")),
+        "ns" => ("The namespace", json!("default")),
+        "policy" => ("The id of the policy", json!("billing-decrypts")),
+        "issuer" => ("The name of the issuer", json!("corp")),
+        "machine" => ("The name of the machine", json!("billing")),
         "leaf" => ("The index of the record", json!(1)),
         "tile" => ("The path of the tile", json!("0/000.p/1")),
         "version" => ("The number of the version", json!(1)),
@@ -167,6 +180,11 @@ fn responses(route: &Route, schemas: &Schemas, has_links: bool) -> Value {
         let mut no = done.clone();
         no["description"] = json!("Not now");
         responses.insert("503".into(), no);
+    }
+    if route.method == Method::PUT {
+        let mut created = done.clone();
+        created["description"] = json!("Created");
+        responses.insert("201".into(), created);
     }
     responses.insert(route.status.as_str().to_owned(), done);
     if route.takes_dry_run() && route.status != axum::http::StatusCode::OK {

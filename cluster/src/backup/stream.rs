@@ -70,7 +70,7 @@ impl Backups {
     ) -> Result<Backup, Error> {
         // What this node then knows is as fresh as the leader's, so it decides.
         self.messenger.follow(invocation.deadline).await?;
-        let by = self.lane.admit_here::<MakeBackup>(invocation)?.spend().principal;
+        let by = self.lane.admit_here::<MakeBackup>(invocation)?.spend().principal.clone();
         let request_id = invocation.request_id.clone();
         let recipients = parsed(recipients)?;
         let place = self.begin()?;

@@ -12,14 +12,14 @@ use std::sync::Arc;
 use crypto::key::Key as Material;
 use crypto::{Header, SecretBytes, Suite};
 use decision::{
-    Asking, ChangeKeys, Changed, Error, ExportKeys, Held, Invocation, Permit, ReadKeys, Seen,
-    Sight, TRIES, active_epoch,
+    Asking, ChangeKeys, Changed, Context, Error, ExportKeys, Held, Invocation, Permit, ReadKeys,
+    Seen, Sight, TRIES, active_epoch,
 };
 use domain::{KekEpoch, Key, KeyVersion, RestoreKey, Usage, view};
 use serde::{Deserialize, Serialize};
 use terms::limits::{KEY_BACKUP_MAX, KEY_BACKUP_VERSIONS_MAX, REASON_MAX};
 use terms::text::is_plain_line;
-use terms::{KeyName, Label, Operation, Version};
+use terms::{KeyName, Label, Operation, Right, Scope, Version};
 use wrapping::{Bound, internal};
 use zeroize::Zeroizing;
 
@@ -49,7 +49,7 @@ impl Keys {
         recipient: Option<&[u8]>,
     ) -> Result<Vec<u8>, Error> {
         let look = |sight: &Sight<'_>| {
-            let key = named(sight, invocation, name)?;
+            let key = named(sight, name)?;
             if recipient.is_some() {
                 check_export(&key, Way::Sealed)?;
             }
@@ -63,7 +63,11 @@ impl Keys {
                 );
                 return Err(Error::Invalid(why));
             }
-            let versions = (1..=latest).map(|version| version_of(sight, &key, Version(version)));
+            let whole = Arc::new(key.clone());
+            let versions = (1..=latest).map(Version).map(|version| {
+                sight.permit_use(Right::BackUpKey, &whole, version, &[])?;
+                version_of(sight, &key, version)
+            });
             Ok((versions.collect::<Result<Vec<_>, _>>()?, key))
         };
         let compute = |permit: Permit<ExportKeys>, (versions, key): (Vec<KeyVersion>, Key)| async move {
@@ -93,7 +97,7 @@ impl Keys {
             held.push(Ok(backup), None, None, 0);
             Ok(held)
         };
-        let asking = Asking { key: Some(name), ..Asking::default() };
+        let asking = Asking::default();
         self.lane.release(invocation, asking, look, compute).await?.remove(0)
     }
 
@@ -142,7 +146,7 @@ impl Keys {
         check::length("backup", backup.len(), KEY_BACKUP_MAX)?;
         let mut last = Error::OutcomeUnknown;
         for _ in 0..TRIES {
-            let (permit, epoch) =
+            let (_, epoch) =
                 self.lane.facts::<ChangeKeys, _>(invocation, |sight| active_epoch(sight)).await?;
             let lineage = self.lineage_key(invocation.deadline).await?;
             let mut change = self.opened(&lineage, backup, &epoch.value).await?;
@@ -150,6 +154,8 @@ impl Keys {
             if let Some(name) = name {
                 change.key.name = name.clone();
             }
+            let look = |sight: &Sight<'_>| permit_restored(sight, &change.key);
+            let (permit, _) = self.lane.facts::<ChangeKeys, _>(invocation, look).await?;
             match self.lane.propose(invocation, permit, change).await? {
                 Ok(done) => return self.changed_key(done),
                 Err(reject) => last = again(invocation, reject, &mut None)?,
@@ -225,4 +231,15 @@ fn parse(plain: &[u8]) -> Option<(Contents, Vec<Option<Material>>)> {
         });
     }
     (is_sound && rest.is_empty()).then_some((contents, materials))
+}
+
+/// A restore creates a key, or adds versions to one: what policies say of that holds for it too.
+fn permit_restored(sight: &Sight<'_>, key: &Key) -> Result<(), Error> {
+    if sight.key(&key.name)?.is_some_and(|present| present.id == key.id) {
+        let scope = Scope::Key(key.namespace.clone(), key.name.clone());
+        return sight.permit(Right::ImportKey, &scope, sight.context());
+    }
+    let making = Some((key.algorithm, key.purpose, key.traits.export));
+    let scope = Scope::Namespace(key.namespace.clone());
+    sight.permit(Right::CreateKey, &scope, Context { making, ..sight.context() })
 }

@@ -125,7 +125,7 @@ impl Keys {
     ) -> Result<Changed<StoredChain>, Error> {
         let look = |sight: &Sight<'_>| {
             let chain = Chain::parse_pem(pem).map_err(invalid)?;
-            Ok((certified(sight, &named(sight, invocation, name)?, &chain)?, chain))
+            Ok((certified(sight, &named(sight, name)?, &chain)?, chain))
         };
         let (version, chain) = self.lane.facts::<ChangeKeys, _>(invocation, look).await?.1.value;
         let change = |target| StoreChain { target, version, chain: chain.der.clone() }.into();
@@ -142,7 +142,7 @@ impl Keys {
         page: &Page,
     ) -> Result<Seen<(Vec<StoredChain>, Option<String>)>, Error> {
         let look = |sight: &Sight<'_>| {
-            let (key, mut found) = (named(sight, invocation, name)?, Vec::new());
+            let (key, mut found) = (named(sight, name)?, Vec::new());
             let mut after = version_after(page)?.unwrap_or(Version(0));
             while let Some((version, der)) = view::next_chain(sight, key.id, after)? {
                 if found.len() == page.size.min(CHAINS_A_PAGE) {

@@ -132,7 +132,7 @@ impl Keys {
         is_forced: bool,
     ) -> Result<Changed<SeenKey>, Error> {
         let look = |sight: &Sight<'_>| {
-            if is_forced { Ok(()) } else { check_unused(sight, invocation, name, None) }
+            if is_forced { Ok(()) } else { check_unused(sight, name, None) }
         };
         let change = |target| ScheduleKeyDestruction { target, after }.into();
         self.changed_key(read(self.change(invocation, name, &look, &change).await?)?)
@@ -146,7 +146,7 @@ impl Keys {
         is_forced: bool,
     ) -> Result<Changed<SeenVersion>, Error> {
         let look = |sight: &Sight<'_>| {
-            if is_forced { Ok(()) } else { check_unused(sight, invocation, name, Some(version)) }
+            if is_forced { Ok(()) } else { check_unused(sight, name, Some(version)) }
         };
         let change = |target| ScheduleVersionDestruction { target, version, after }.into();
         self.changed_version(read(self.change(invocation, name, &look, &change).await?)?)
@@ -173,13 +173,8 @@ impl Keys {
 }
 
 /// It guards against a mistake, so a use that comes between this look and the commit is of no matter.
-fn check_unused(
-    sight: &Sight<'_>,
-    invocation: &Invocation,
-    name: &KeyName,
-    version: Option<Version>,
-) -> Result<(), Error> {
-    let key = named(sight, invocation, name)?;
+fn check_unused(sight: &Sight<'_>, name: &KeyName, version: Option<Version>) -> Result<(), Error> {
+    let key = named(sight, name)?;
     let of_cluster = view::key_settings(sight)?.destruction_unused_for;
     let usage = match version {
         Some(version) => view::usage(sight, key.id, version)?,

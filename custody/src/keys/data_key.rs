@@ -6,7 +6,7 @@ use crypto::SecretBytes;
 use crypto::key::Key;
 use decision::{Asking, DrawRandom, Error, Held, Invocation, Permit, Sight, UseKeys};
 use terms::limits::RANDOM_MAX;
-use terms::{Algorithm, HashAlgorithm, KeyFormat, KeyName, KeyUse};
+use terms::{Algorithm, HashAlgorithm, KeyFormat, KeyName, KeyUse, Right};
 use tokio::sync::OnceCell;
 use wrapping::internal;
 
@@ -76,8 +76,13 @@ impl Keys {
         }
         self.check_draft(algorithm)?;
         let look = |sight: &Sight<'_>| {
-            let key = Arc::new(named(sight, invocation, name)?);
-            Finder::new(sight).find(&key, KeyUse::MakeDataKey, Choice::default())
+            let key = Arc::new(named(sight, name)?);
+            Finder::new(sight).find(
+                &key,
+                KeyUse::MakeDataKey,
+                Choice::default(),
+                (Right::MakeDataKeyPair, aad),
+            )
         };
         // A decision that got too old while RSA was made is taken again, for the same pair.
         let pair = &OnceCell::new();
@@ -93,7 +98,7 @@ impl Keys {
             held.push(Ok(output.by(usable)), None, Some(usable.id()), bytes);
             Ok(held)
         };
-        let asking = Asking { key: Some(name), aad: vec![aad], bytes: 0 };
+        let asking = Asking { aad: vec![aad], bytes: 0 };
         self.lane.release(invocation, asking, look, compute).await?.remove(0)
     }
 

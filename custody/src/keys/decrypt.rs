@@ -11,7 +11,7 @@ use terms::limits::AAD_MAX;
 use terms::{KeyId, KeyName, KeyUse, Scheme, Version};
 
 use super::encrypt::suite;
-use super::find::{Choice, Finder, Found, Usable, check_key};
+use super::find::{Choice, Finder, Found, Usable, check_key, right_of};
 use super::perform::{Job, Output, Results, each};
 use super::{Keys, check, dated, named};
 
@@ -42,13 +42,13 @@ impl Keys {
         let aad = items.iter().map(|item| &item.aad[..]).collect();
         let bytes = items.iter().map(|item| item.ciphertext.len()).sum();
         let look = |sight: &Sight<'_>| {
-            let key = name.map(|name| named(sight, invocation, name)).transpose()?.map(Arc::new);
+            let key = name.map(|name| named(sight, name)).transpose()?.map(Arc::new);
             let finder = Finder::new(sight);
             each(invocation, items.iter().map(|item| item.find(&finder, invocation, key.as_ref())))
         };
         let compute =
             |permit: Permit<UseKeys>, found| self.uses(permit, invocation).run_all(&jobs, found);
-        self.lane.release(invocation, Asking { key: name, aad, bytes }, look, compute).await
+        self.lane.release(invocation, Asking { aad, bytes }, look, compute).await
     }
 }
 
@@ -62,12 +62,14 @@ impl DecryptItem {
         key: Option<&Arc<domain::Key>>,
     ) -> Result<Found, Error> {
         check::length("aad", self.aad.len(), AAD_MAX)?;
+        let asked = (right_of(invocation)?, &self.aad[..]);
         if let Some(key) = key.filter(|key| suite(key).is_none() || !decrypts(key)) {
             check_key(key, KeyUse::Decrypt, self.accept_compromised)?;
             self.check(key)?;
-            return finder.find(key, KeyUse::Decrypt, self.choice());
+            return finder.find(key, KeyUse::Decrypt, self.choice(), asked);
         }
         let header = Header::parse(&self.ciphertext).map_err(|_| Error::Cryptographic)?;
+        let is_named = key.is_some();
         let key = match key {
             Some(key) => Some(Arc::clone(key)),
             None => view::key_by_id(finder.sight, KeyId(header.key))?
@@ -78,9 +80,17 @@ impl DecryptItem {
         let key = key
             .filter(|key| key.id.0 == header.key && self.version.is_none_or(|it| it == version))
             .ok_or(Error::Cryptographic)?;
+        let found = finder.find(
+            &key,
+            KeyUse::Decrypt,
+            Choice { version: Some(version), ..self.choice() },
+            asked,
+        );
+        if !is_named && matches!(found, Err(Error::Forbidden)) {
+            return Err(Error::Cryptographic);
+        }
         self.check(&key)?;
-        match finder.find(&key, KeyUse::Decrypt, Choice { version: Some(version), ..self.choice() })
-        {
+        match found {
             Ok(_) if suite(&key) != Some(header.suite) => Err(Error::Cryptographic),
             // A version that never was: the ciphertext is not ours.
             Err(Error::NotFound(_)) => Err(Error::Cryptographic),

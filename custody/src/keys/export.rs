@@ -5,12 +5,12 @@ use std::sync::Arc;
 use decision::{Asking, Error, ExportKeys, Held, Invocation, Permit, Sight};
 use domain::Key;
 use serde::{Deserialize, Serialize};
-use terms::{Export, KeyFormat, KeyName, KeyUse, Scheme, Version};
+use terms::{Export, KeyFormat, KeyName, KeyUse, Right, Scheme, Version};
 
 use super::find::{Choice, Finder, Found};
 use super::perform::{Job, Output, Performed};
 use super::wrap::{WrapItem, scheme_of};
-use super::{Keys, named};
+use super::{Keys, named, second};
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -39,14 +39,15 @@ impl Keys {
         way: Way<'_>,
     ) -> Result<Performed, Error> {
         let look = |sight: &Sight<'_>| {
-            let (key, finder) = (Arc::new(named(sight, invocation, name)?), Finder::new(sight));
+            let (key, finder) = (Arc::new(named(sight, name)?), Finder::new(sight));
             check_export(&key, way)?;
             let choice =
                 Choice { accepts_compromised: item.accept_compromised, ..Choice::of(item.version) };
-            let found = finder.find(&key, KeyUse::Export, choice)?;
+            let found = finder.find(&key, KeyUse::Export, choice, (Right::ExportKey, &[]))?;
             let Way::Wrapped(under, scheme) = way else { return Ok((found, None)) };
-            let under = Arc::new(named(sight, invocation, under)?);
-            let wrapping = finder.find(&under, KeyUse::Wrap, Choice::default())?;
+            let under = second(sight, invocation, under, (Right::Wrap, &[]))?;
+            let wrapping =
+                finder.find(&under, KeyUse::Wrap, Choice::default(), (Right::Wrap, &[]))?;
             Ok((found, Some((wrapping, scheme_of(&under, scheme)?))))
         };
         let compute = |permit: Permit<ExportKeys>,
@@ -80,7 +81,7 @@ impl Keys {
             }
             Ok(held)
         };
-        let asking = Asking { key: Some(name), ..Asking::default() };
+        let asking = Asking::default();
         self.lane.release(invocation, asking, look, compute).await?.remove(0)
     }
 }

@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crypto::key::PublicKey;
-use decision::{Error, Sight};
+use decision::{Error, Invocation, Sight};
 use domain::{Key, KeyState, KeyVersion, Wrapped, view};
 use terms::limits::TRIED_VERSIONS_MAX;
-use terms::{KeyId, KeyUse, Operation, Rule, State, Time, Version};
+use terms::{KeyId, KeyUse, Operation, Right, Rule, State, Time, Version};
 
 /// A version that may be used, as one view showed it.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Usable {
     pub(super) key: Arc<Key>,
     pub(super) version: Version,
@@ -53,7 +53,8 @@ pub(super) type Found = Arc<[Usable]>;
 
 type Question = (KeyId, KeyUse, Choice);
 
-/// The items of a batch mostly ask for the same, which is looked up once.
+/// The only way to a version that can be used, so it asks for the right to each. The items of a batch mostly ask
+/// for the same, which is looked up once.
 pub(super) struct Finder<'a> {
     pub(super) sight: &'a Sight<'a>,
     known: RefCell<BTreeMap<Question, Result<Found, Error>>>,
@@ -69,7 +70,31 @@ impl<'a> Finder<'a> {
         key: &Arc<Key>,
         what: KeyUse,
         choice: Choice,
+        (right, aad): (Right, &[u8]),
     ) -> Result<Found, Error> {
+        let permit = |version| self.sight.permit_use(right, key, version, aad);
+        // What is wrong with a key is told to those who may use it.
+        let found = self
+            .versions(key, what, choice)
+            .or_else(|refusal| permit(choice.version.unwrap_or(key.primary)).and(Err(refusal)))?;
+        if let [only] = &*found {
+            return permit(only.version).map(|()| found);
+        }
+        let permitted: Found =
+            found.iter().filter(|it| permit(it.version).is_ok()).cloned().collect();
+        if permitted.is_empty() {
+            permit(found[0].version).and(Err(Error::Forbidden))
+        } else {
+            Ok(permitted)
+        }
+    }
+
+    /// Refuses what no item could do with this key.
+    pub(super) fn check(&self, key: &Arc<Key>, what: KeyUse) -> Result<(), Error> {
+        self.versions(key, what, Choice::default()).map(drop)
+    }
+
+    fn versions(&self, key: &Arc<Key>, what: KeyUse, choice: Choice) -> Result<Found, Error> {
         let mut known = self.known.borrow_mut();
         known.entry((key.id, what, choice)).or_insert_with(|| self.all(key, what, choice)).clone()
     }
@@ -119,6 +144,11 @@ impl<'a> Finder<'a> {
         let wrapped = held.wrapped.ok_or_else(missing)?;
         Ok(Usable { key: Arc::clone(key), version, wrapped, is_compromised })
     }
+}
+
+/// The right of a use, for which its caller was let in.
+pub(super) fn right_of(invocation: &Invocation) -> Result<Right, Error> {
+    invocation.action.right().ok_or_else(|| Error::Internal("a use needs no right".into()))
 }
 
 /// Whether the key as a whole allows it.

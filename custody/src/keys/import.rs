@@ -46,8 +46,7 @@ impl Keys {
         let algorithm =
             if scheme == Scheme::HpkeX25519 { Algorithm::X25519 } else { Algorithm::Rsa3072 };
         let (mut last, mut revision) = (Error::OutcomeUnknown, invocation.precondition.first());
-        let look =
-            |sight: &Sight<'_>| Ok((external(sight, invocation, name)?, active_epoch(sight)?));
+        let look = |sight: &Sight<'_>| Ok((external(sight, name)?, active_epoch(sight)?));
         for _ in 0..TRIES {
             let (permit, (key, epoch)) =
                 self.lane.facts_to_commit::<ChangeKeys, _>(invocation, look).await?;
@@ -95,7 +94,7 @@ impl Keys {
     ) -> Result<Changed<SeenKey>, Error> {
         let (mut last, mut revision) = (Error::OutcomeUnknown, invocation.precondition.first());
         let look = |sight: &Sight<'_>| {
-            let key = external(sight, invocation, name)?;
+            let key = external(sight, name)?;
             let import_key = view::import_key(sight, key.id, item.id, sight.now())?;
             Ok((key, import_key, active_epoch(sight)?))
         };
@@ -176,8 +175,8 @@ impl Keys {
     }
 }
 
-fn external(sight: &Sight<'_>, invocation: &Invocation, name: &KeyName) -> Result<Key, Error> {
-    let key = named(sight, invocation, name)?;
+fn external(sight: &Sight<'_>, name: &KeyName) -> Result<Key, Error> {
+    let key = named(sight, name)?;
     if key.traits.is_imported() {
         return Ok(key);
     }

@@ -7,7 +7,7 @@ use crypto::key::Key;
 use decision::{Asking, Error, Held, Invocation, Permit, Sight, UseKeys};
 use terms::{KeyName, KeyUse, Operation, Scheme, Version};
 
-use super::find::{Choice, Finder, Found, Usable, check_key};
+use super::find::{Choice, Finder, Found, Usable, check_key, right_of};
 use super::unwrapped::Uses;
 use super::{Keys, check, named};
 
@@ -86,24 +86,24 @@ impl Keys {
         let aad = jobs.iter().map(|job| job.aad()).collect();
         let bytes = jobs.iter().map(|job| job.bytes()).sum();
         let look = |sight: &Sight<'_>| {
-            let (key, finder) = (Arc::new(named(sight, invocation, name)?), Finder::new(sight));
+            let (key, finder) = (Arc::new(named(sight, name)?), Finder::new(sight));
             // Where the key or its primary version refuses all, that is the answer to the request.
             check_key(&key, jobs[0].what(), true)?;
             if jobs.iter().all(|job| job.choice() == Choice::default()) {
-                finder.find(&key, jobs[0].what(), Choice::default())?;
+                finder.check(&key, jobs[0].what())?;
             }
             if invocation.dry_run && jobs[0].what().operation() == Operation::Protect {
                 check_limits(sight, &key, jobs.len(), bytes)?;
             }
             let find = |job: &&dyn Job| {
                 job.check(&key)?;
-                finder.find(&key, job.what(), job.choice())
+                finder.find(&key, job.what(), job.choice(), (right_of(invocation)?, job.aad()))
             };
             each(invocation, jobs.iter().map(find))
         };
         let compute =
             |permit: Permit<UseKeys>, found| self.uses(permit, invocation).run_all(jobs, found);
-        self.lane.release(invocation, Asking { key: Some(name), aad, bytes }, look, compute).await
+        self.lane.release(invocation, Asking { aad, bytes }, look, compute).await
     }
 }
 

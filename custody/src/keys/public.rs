@@ -4,7 +4,7 @@ use decision::{Error, Invocation, ReadKeys, Seen, Sight};
 use domain::{Key, KeyVersion, view};
 use serde::{Deserialize, Serialize};
 use terms::limits::PUBLISHED_VERSIONS_MAX;
-use terms::{Algorithm, KeyName, Operation, Purpose, State, Time, Version};
+use terms::{Algorithm, KeyName, Namespace, Operation, Purpose, State, Time, Version};
 
 use super::find::{state_at, version_of};
 use super::{Keys, named};
@@ -27,7 +27,7 @@ impl Keys {
         version: Option<Version>,
     ) -> Result<Seen<PublicVersion>, Error> {
         let look = |sight: &Sight<'_>| {
-            let key = named(sight, invocation, name)?;
+            let key = named(sight, name)?;
             check_public(&key)?;
             if !key.state.word().allows(Operation::ShowPublicKey) {
                 return Err(Error::of_key_state(key.state));
@@ -38,12 +38,12 @@ impl Keys {
     }
 
     /// What anybody may rely on, by this node's own state: nothing that is compromised or too old.
-    pub fn published(&self) -> Result<Vec<PublicVersion>, Error> {
+    pub fn published(&self, namespace: &Namespace) -> Result<Vec<PublicVersion>, Error> {
         let is_trusted =
             |state: State| state.allows(Operation::ShowPublicKey) && state != State::Compromised;
         let (now, mut found) = (self.lane.now(), Vec::new());
         self.lane.replica().read(|view| {
-            let keys = view::published(view)?.into_iter().map(|key| key.at(now));
+            let keys = view::published(view, namespace)?.into_iter().map(|key| key.at(now));
             for key in keys.filter(|key| is_trusted(key.state.word())) {
                 let newest = (key.decrypt_from().0..=key.latest().0).rev();
                 let newest = newest.take(PUBLISHED_VERSIONS_MAX as usize).map(Version);

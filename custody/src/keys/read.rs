@@ -46,7 +46,7 @@ impl Keys {
         invocation: &Invocation,
         name: &KeyName,
     ) -> Result<Seen<SeenKey>, Error> {
-        let look = |sight: &Sight<'_>| SeenKey::of(sight, named(sight, invocation, name)?);
+        let look = |sight: &Sight<'_>| SeenKey::of(sight, named(sight, name)?);
         self.lane.look::<ReadKeys, _>(invocation, look).await
     }
 
@@ -58,7 +58,7 @@ impl Keys {
     ) -> Result<Seen<(Vec<SeenVersion>, Option<String>)>, Error> {
         let after = version_after(page)?;
         let look = |sight: &Sight<'_>| {
-            let key = named(sight, invocation, name)?;
+            let key = named(sight, name)?;
             let mut versions = view::versions(sight, key.id, after, page.size + 1)?;
             let more = versions.len() > page.size;
             versions.truncate(page.size);

@@ -6,14 +6,14 @@ use decision::{Asking, Error, Held, Invocation, Permit, Sight, UseKeys};
 use domain::Key;
 use serde::{Deserialize, Serialize};
 use terms::limits::AAD_MAX;
-use terms::{KeyName, KeyUse};
+use terms::{KeyName, KeyUse, Right};
 
 use super::decrypt::DecryptItem;
 use super::encrypt::encrypt_under;
 use super::find::{Choice, Finder, Found, Usable};
 use super::perform::{Job, Output, Performed, Results, each};
 use super::unwrapped::Uses;
-use super::{Keys, check, named};
+use super::{Keys, check, named, second};
 
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -36,7 +36,7 @@ impl Keys {
         let aad = items.iter().flat_map(|item| [&item.from.aad[..], item.aad()]).collect();
         let bytes = items.iter().map(|item| item.from.ciphertext.len()).sum();
         let look = |sight: &Sight<'_>| {
-            let (key, finder) = (Arc::new(named(sight, invocation, name)?), Finder::new(sight));
+            let (key, finder) = (Arc::new(named(sight, name)?), Finder::new(sight));
             each(invocation, items.iter().map(|item| item.way(&finder, invocation, &key)))
         };
         let compute = |permit: Permit<UseKeys>, found: Vec<Result<(Found, Found), Error>>| async move {
@@ -54,7 +54,7 @@ impl Keys {
             }
             Ok(held)
         };
-        self.lane.release(invocation, Asking { key: Some(name), aad, bytes }, look, compute).await
+        self.lane.release(invocation, Asking { aad, bytes }, look, compute).await
     }
 }
 
@@ -71,12 +71,13 @@ impl ReencryptItem {
         key: &Arc<Key>,
     ) -> Result<(Found, Found), Error> {
         let from = self.from.find(finder, invocation, Some(key))?;
+        let asked = (Right::ReencryptTo, self.aad());
         let to = match self.to_key.as_deref().map(KeyName::new) {
-            Some(Ok(to)) => Arc::new(named(finder.sight, invocation, &to)?),
+            Some(Ok(to)) => second(finder.sight, invocation, &to, asked)?,
             Some(Err(_)) => return Err(Error::Invalid("`to_key` is no name of a key".into())),
             None => Arc::clone(key),
         };
-        let found = finder.find(&to, KeyUse::Encrypt, Choice::default())?;
+        let found = finder.find(&to, KeyUse::Encrypt, Choice::default(), asked)?;
         check::length("to_aad", self.aad().len(), AAD_MAX)?;
         check::encryption_scheme(&to, None, self.aad())?;
         Ok((from, found))

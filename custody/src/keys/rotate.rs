@@ -15,7 +15,7 @@ impl Keys {
         name: &KeyName,
     ) -> Result<Changed<SeenKey>, Error> {
         let (mut last, mut revision) = (Error::OutcomeUnknown, invocation.precondition.first());
-        let look = |sight: &Sight<'_>| Ok((named(sight, invocation, name)?, active_epoch(sight)?));
+        let look = |sight: &Sight<'_>| Ok((named(sight, name)?, active_epoch(sight)?));
         for _ in 0..TRIES {
             let (permit, (key, epoch)) =
                 self.lane.facts_to_commit::<ChangeKeys, _>(invocation, look).await?;

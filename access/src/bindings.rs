@@ -1,0 +1,102 @@
+//! Roles are given to principals and groups, at the cluster or in a namespace.
+
+use decision::{Caller, Changed, Error, Invocation, Page, Sight};
+use domain::{Binding, CreateBinding, DeleteBinding, Holder, Principal, view};
+use terms::{BindingId, Right, Scope, TokenRole};
+
+use crate::ceiling::Ceiling;
+use crate::given::{self, invalid};
+use crate::service::{Access, Listed, paged};
+use crate::shown;
+
+/// Records that are looked at for one page of one role.
+const LOOKED_AT: usize = 10_000;
+
+impl Access {
+    pub async fn create_binding(
+        &self,
+        invocation: &Invocation,
+        wire::CreateBinding { subject, role }: &wire::CreateBinding,
+    ) -> Result<Changed<wire::Binding>, Error> {
+        let id = BindingId(self.lane.seams().id()?);
+        let decide = |sight: &Sight<'_>| {
+            let (holder, scope) = (given::holder(sight, "subject", subject)?, invocation.scope());
+            if *role == TokenRole::Operator && scope != Scope::Cluster {
+                return Err(invalid(
+                    "`operator` is a role of the cluster: bind it at /v1/cluster/bindings",
+                ));
+            }
+            given::check_exists(sight, "subject", &holder)?;
+            Ceiling::of(sight)?.check_binding(&holder, *role, &scope)?;
+            Ok(CreateBinding { id, holder, role: *role, scope })
+        };
+        Ok(self.change_rules(invocation, decide).await?.map(|made| shown::binding(&made)))
+    }
+
+    /// In the order of their ids. With a role, a page may be short though more follow.
+    pub async fn bindings(
+        &self,
+        invocation: &Invocation,
+        (subject, role): (Option<&str>, Option<TokenRole>),
+        page: &Page,
+    ) -> Result<Listed<wire::Binding>, Error> {
+        let look = |sight: &Sight<'_>| {
+            let foreign = || invalid("`page_token` is not one that this list gave");
+            let after = page.after.as_deref().map(|id| BindingId::parse(id).ok_or_else(foreign));
+            let (after, scope) = (after.transpose()?, invocation.scope());
+            let most = if role.is_some() { LOOKED_AT } else { page.size + 1 };
+            let mut found = match subject {
+                Some(text) => view::bindings_of(sight, &given::holder(sight, "subject", text)?)?,
+                None => view::bindings(sight, &scope, after, most)?,
+            };
+            let reached = found.get(LOOKED_AT - 1).map(|last| last.id.to_string());
+            found.retain(|it| {
+                it.scope == scope && Some(it.id) > after && role.is_none_or(|role| role == it.role)
+            });
+            found.sort_by_key(|binding| binding.id);
+            let (found, next) = paged(found, page, |binding| binding.id.to_string());
+            Ok((found.iter().map(shown::binding).collect(), next.or(reached)))
+        };
+        self.read(invocation, look).await
+    }
+
+    pub async fn delete_binding(
+        &self,
+        invocation: &Invocation,
+        id: BindingId,
+    ) -> Result<Changed<()>, Error> {
+        let decide = |sight: &Sight<'_>| {
+            let scope = invocation.scope();
+            let revision = view::binding(sight, &scope, id)?.map(|it| it.revision);
+            Ok(DeleteBinding { scope, id, expected: invocation.precondition.expected(revision) })
+        };
+        self.change_rules(invocation, decide).await
+    }
+}
+
+/// Those of a caller and of his groups.
+pub(crate) fn of_caller(sight: &Sight<'_>, caller: &Caller) -> Result<Vec<Binding>, Error> {
+    let groups =
+        caller.subject.groups().iter().filter_map(|id| Holder::parse(&format!("group:{id}")));
+    let mut all = Vec::new();
+    for holder in [Holder::Principal(caller.principal.clone())].into_iter().chain(groups) {
+        all.extend(view::bindings_of(sight, &holder)?);
+    }
+    Ok(all)
+}
+
+/// Those of a token or a machine that is to be ended or renewed. With a role at the cluster that takes the right
+/// there: an admin of `default` must not end the cluster's admins.
+pub(crate) fn in_reach(
+    sight: &Sight<'_>,
+    principal: Principal,
+    right: Right,
+) -> Result<Vec<Binding>, Error> {
+    // Its revision stands for them.
+    view::account(sight, &principal)?;
+    let bindings = view::bindings_of(sight, &Holder::Principal(principal))?;
+    if bindings.iter().any(|binding| binding.scope == Scope::Cluster) {
+        sight.permit(right, &Scope::Cluster, sight.context())?;
+    }
+    Ok(bindings)
+}

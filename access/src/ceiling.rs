@@ -1,0 +1,207 @@
+//! The ceiling: nobody gives to his own person what he does not hold.
+//!
+//! Who makes a token or a secret sees it, so it is his. Each of them keeps the *persons* that may have it: the
+//! principals at the beginning of its line of makers. Two principals are one person if they have one of those in
+//! common. The line is cut behind a maker who holds every role at the cluster, or all tokens would be one person
+//! with the bootstrap token.
+
+use std::collections::BTreeSet;
+
+use decision::{Caller, Error, Sight, Site, principal_of};
+use domain::{Holder, Principal, view};
+use policy::{Effect, Kind, Policy, Principals, Statement};
+use terms::{MachineId, Minting, Right, Scope, TokenRole};
+
+pub(crate) struct Ceiling<'a> {
+    sight: &'a Sight<'a>,
+    is_open: bool,
+    /// The caller holds every role at the cluster.
+    holds_all: bool,
+    /// The caller among them.
+    persons: BTreeSet<Principal>,
+}
+
+impl<'a> Ceiling<'a> {
+    pub(crate) fn of(sight: &'a Sight<'a>) -> Result<Self, Error> {
+        let (cluster, caller) = (sight.site_of(&Scope::Cluster)?, sight.caller());
+        Ok(Self {
+            sight,
+            is_open: view::minting(sight)? == Minting::Open,
+            holds_all: TokenRole::ALL.iter().all(|role| has_role(&cluster, caller, *role)),
+            persons: origin(sight, &caller.principal)?.0,
+        })
+    }
+
+    /// Those of a token or a secret that the caller makes.
+    pub(crate) fn heirs(&self) -> BTreeSet<Principal> {
+        let maker = &self.sight.caller().principal;
+        // A token in the middle of a line says nothing that its beginning does not.
+        let is_passed = matches!(maker, Principal::Token(_)) && self.persons.len() > 1;
+        let is_heir = |person: &&Principal| !(self.holds_all || (is_passed && *person == maker));
+        self.persons.iter().filter(is_heir).cloned().collect()
+    }
+
+    /// For a role of a credential whose secret the caller sees.
+    pub(crate) fn check_role(&self, role: TokenRole, scope: &Scope) -> Result<(), Error> {
+        let site = self.sight.site_of(scope)?;
+        if self.is_lifted(&site) {
+            return Ok(());
+        }
+        if !has_role(&site, self.sight.caller(), role) {
+            return Err(above(format_args!("the role `{role}` in {scope}")));
+        }
+        self.check_forbids(&site, &|right| role.has(right))
+    }
+
+    /// A child is held back by its parent at each use, so forbids need no look.
+    pub(crate) fn check_child(&self, role: TokenRole, scope: &Scope) -> Result<(), Error> {
+        if has_role(&self.sight.site_of(scope)?, self.sight.caller(), role) {
+            return Ok(());
+        }
+        Err(Error::AboveCeiling(format!("the parent does not hold the role `{role}` in {scope}")))
+    }
+
+    pub(crate) fn check_binding(
+        &self,
+        holder: &Holder,
+        role: TokenRole,
+        scope: &Scope,
+    ) -> Result<(), Error> {
+        if self.is_own(holder)? { self.check_role(role, scope) } else { Ok(()) }
+    }
+
+    pub(crate) fn check_policy(&self, policy: &Policy) -> Result<(), Error> {
+        for permit in permits(policy) {
+            if self.may_be_own(permit.principals())? {
+                self.check_permit(permit, self.sight.site())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Who has a secret of a machine has all that the machine has.
+    pub(crate) fn check_secret(&self, id: MachineId) -> Result<(), Error> {
+        let principal = Principal::Machine(id);
+        // It reads the account, whose revision stands for the rest.
+        let machine = self.sight.imagine(&principal, &[], None, false)?;
+        let Some(machine) = machine.filter(|_| !self.holds_all) else { return Ok(()) };
+        for binding in view::bindings_of(self.sight, &Holder::Principal(principal))? {
+            self.check_role(binding.role, &binding.scope)?;
+        }
+        for (scope, id) in view::policies_naming(self.sight, id)? {
+            let site = self.sight.site_of(&scope)?;
+            let naming = site.policies().filter(|it| (it.scope(), it.id()) == (&scope, &id));
+            for permit in naming.flat_map(|policy| permits(policy)) {
+                if permit.is_about(&machine.subject) {
+                    self.check_permit(permit, &site)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// What policies permit the caller does not count: their conditions may be narrower.
+    fn check_permit(&self, permit: &Statement, site: &Site) -> Result<(), Error> {
+        if self.is_lifted(site) {
+            return Ok(());
+        }
+        let applies = |right: Right| {
+            permit.has(right) && right.levels().iter().any(|level| *level >= site.scope.level())
+        };
+        let is_held = |right: &Right| {
+            (self.holds_all || !site.is_policy_only() || right.outlasts_policy_only())
+                && right.roles().any(|role| has_role(site, self.sight.caller(), role))
+        };
+        match permit.rights().filter(|right| applies(*right)).find(|right| !is_held(right)) {
+            Some(right) => Err(above(format_args!("`{right}` in {}", site.scope))),
+            None => self.check_forbids(site, &applies),
+        }
+    }
+
+    /// A forbid that singles the caller out would not hold for his new token.
+    fn check_forbids(&self, site: &Site, is_given: &dyn Fn(Right) -> bool) -> Result<(), Error> {
+        let singles_out = |forbid: &Statement, caller: &Caller| {
+            forbid.is_about(&caller.subject)
+                && (*forbid.principals() != Principals::Any || forbid.names(&caller.subject))
+                && !caller.details().is_some_and(|it| it.is_recovery)
+        };
+        let forbids = site.policies().flat_map(|policy| policy.statements());
+        let mut forbids =
+            forbids.filter(|it| it.effect() == Effect::Forbid && it.rights().any(is_given));
+        if forbids
+            .any(|forbid| self.sight.caller().line().any(|caller| singles_out(forbid, caller)))
+        {
+            return Err(above(format_args!("all of that in {}", site.scope)));
+        }
+        Ok(())
+    }
+
+    fn is_lifted(&self, site: &Site) -> bool {
+        let has = |role| has_role(site, self.sight.caller(), role);
+        self.is_open && (has(TokenRole::Admin) || has(TokenRole::Operator))
+    }
+
+    /// Tokens and machines that do not exist yet count too.
+    fn may_be_own(&self, principals: &Principals) -> Result<bool, Error> {
+        let holder = match principals {
+            Principals::Any | Principals::All(Kind::Token | Kind::Service) => return Ok(true),
+            Principals::All(Kind::User) => {
+                return Ok(self.persons.iter().any(|it| matches!(it, Principal::User(..))));
+            }
+            Principals::One(kind, id) => principal_of(*kind, id).map(Holder::Principal),
+            Principals::Group(_, id) => Holder::parse(&format!("group:{id}")),
+            Principals::Nobody => None,
+        };
+        holder.map_or(Ok(false), |holder| self.is_own(&holder))
+    }
+
+    fn is_own(&self, holder: &Holder) -> Result<bool, Error> {
+        let caller = self.sight.caller();
+        match holder {
+            Holder::Principal(principal) => {
+                let (persons, owner) = origin(self.sight, principal)?;
+                Ok(!persons.is_disjoint(&self.persons) || owner.as_ref() == Some(&caller.principal))
+            }
+            Holder::Group(issuer, name) => {
+                // A token does not know the groups of its maker, so it counts as in all of that issuer.
+                let is_of_issuer =
+                    |it: &Principal| *it != caller.principal && it.issuer() == Some(issuer);
+                Ok(caller.subject.groups().contains(&format!("{issuer}/{name}"))
+                    || self.persons.iter().any(is_of_issuer))
+            }
+        }
+    }
+}
+
+/// The persons of a principal, itself among them, and who made it.
+fn origin(
+    sight: &Sight<'_>,
+    principal: &Principal,
+) -> Result<(BTreeSet<Principal>, Option<Principal>), Error> {
+    let found = match principal {
+        Principal::Token(id) => view::token_details(sight, *id)?.map(|it| (it.persons, it.owner)),
+        Principal::Machine(id) => view::machine(sight, *id)?.map(|it| (it.persons, Some(it.owner))),
+        Principal::User(..)
+        | Principal::Service(..)
+        | Principal::Cluster
+        | Principal::Recorded(_) => None,
+    };
+    let (mut persons, owner) = found.unwrap_or_default();
+    persons.insert(principal.clone());
+    Ok((persons, owner))
+}
+
+fn has_role(site: &Site, caller: &Caller, role: TokenRole) -> bool {
+    caller.line().all(|it| site.roles_of(it).contains(role))
+}
+
+fn permits(policy: &Policy) -> impl Iterator<Item = &Statement> {
+    policy.statements().iter().filter(|statement| statement.effect() == Effect::Permit)
+}
+
+fn above(what: std::fmt::Arguments<'_>) -> Error {
+    Error::AboveCeiling(format!(
+        "you do not hold {what}, and nobody gives to his own person (himself, his groups, tokens and machines) \
+         what he does not hold: another admin can give it, or you can give it to another person by name"
+    ))
+}

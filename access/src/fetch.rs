@@ -1,0 +1,242 @@
+//! What the leader asks of issuers: their keys, and of Kubernetes whether a token is good.
+//!
+//! Admins choose where that goes, so it is bounded: in time, in size, by `[access] hosts`, and for a JWT with an
+//! unknown key, which anybody can send, to once a minute.
+
+use std::sync::{Arc, PoisonError};
+use std::time::Duration;
+
+use decision::{Credential, Error, digests};
+use domain::{Fetch, Issuer, IssuerBody, IssuerConfig, JwtIssuer, NoteKeys, view};
+use identity::Jwt;
+use outbound::{Hosts, Undelivered, Url};
+use terms::Name;
+use terms::issuer::{IssuerKind, JwtKey};
+use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::time::Instant;
+use wire::LoginMethod;
+use zeroize::Zeroizing;
+
+use crate::metrics::{FETCH_FAILURES, FETCHES};
+use crate::service::{Access, Fetches, Kubernetes};
+use crate::sessions::Shown;
+
+const UNKNOWN_KEY_EVERY: Duration = Duration::from_mins(1);
+/// After a failure, unless `refresh` is shorter.
+const AGAIN_AFTER: Duration = Duration::from_mins(1);
+const COMMIT: Duration = Duration::from_secs(5);
+/// Characters of an error that are kept.
+const ERROR_MAX: usize = 256;
+const REVIEWS: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
+
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Unfetched {
+    #[error(transparent)]
+    Url(#[from] outbound::Unfit),
+    #[error(transparent)]
+    Answer(#[from] Undelivered),
+    #[error(transparent)]
+    Keys(#[from] identity::Unfit),
+    #[error(transparent)]
+    File(#[from] files::Unread),
+    #[error("its keys are on another host: name them in `jwks_url`")]
+    OtherHost,
+}
+
+impl Access {
+    pub(crate) fn fetches_of(&self, issuer: &Name) -> Arc<Mutex<Fetches>> {
+        let mut all = self.fetches.lock().unwrap_or_else(PoisonError::into_inner);
+        Arc::clone(all.entry(issuer.clone()).or_default())
+    }
+
+    /// After a JWT with a key that the state does not know. Returns whether there are other keys now.
+    pub async fn look_for_key(&self, issuer: &Name) -> bool {
+        let Ok(mut held) = self.fetches_of(issuer).try_lock_owned() else { return false };
+        if !self.lane.is_leader()
+            || held.for_unknown_key.is_some_and(|at| at.elapsed() < UNKNOWN_KEY_EVERY)
+        {
+            return false;
+        }
+        held.for_unknown_key = Some(Instant::now());
+        // A caller who goes away must not use up the fetch of this minute.
+        let (access, issuer) = (self.clone(), issuer.clone());
+        tokio::spawn(async move { access.renew_keys(&issuer, &held).await }).await.unwrap_or(false)
+    }
+
+    pub(crate) fn take_if_due(
+        &self,
+        issuer: &Issuer,
+    ) -> Result<Option<OwnedMutexGuard<Fetches>>, Error> {
+        let (body, last) = self.lane.replica().read(|view| {
+            Ok::<_, Error>((
+                view::issuer_body(view, issuer)?,
+                view::keys_fetched(view, &issuer.name)?,
+            ))
+        })?;
+        let Some(fetching) = body.config.fetching() else { return Ok(None) };
+        let refresh = Duration::from_millis(fetching.refresh.0);
+        let again = refresh.min(AGAIN_AFTER);
+        let age = Duration::from_millis(self.lane.now().0.saturating_sub(last.tried_at.0));
+        let held = self.fetches_of(&issuer.name).try_lock_owned().ok();
+        // Its own memory counts too: what it fetched may not have been committed.
+        let held = held.filter(|it| it.when_due.is_none_or(|at| at.elapsed() >= again));
+        let mut held = held.filter(|_| age >= if last.error.is_some() { again } else { refresh });
+        if let Some(held) = &mut held {
+            held.when_due = Some(Instant::now());
+        }
+        Ok(held)
+    }
+
+    /// As the cluster. Returns whether the keys changed.
+    pub(crate) async fn renew_keys(&self, issuer: &Name, _: &Fetches) -> bool {
+        let renewing = async {
+            let note = self.fetch_for(issuer).await?;
+            let has_changed = note.keys.is_some();
+            self.lane.change_cluster(note, Instant::now() + COMMIT).await.map(|()| has_changed)
+        };
+        renewing.await.unwrap_or_else(|error: Error| {
+            tracing::debug!(%issuer, %error, "the keys of an issuer stay as they are");
+            false
+        })
+    }
+
+    pub(crate) async fn fetch_for(&self, name: &Name) -> Result<NoteKeys, Error> {
+        let (issuer, body) = self.stored_issuer(name)?;
+        if body.config.fetching().is_none() {
+            return Err(Error::WrongState(format!(
+                "the issuer {name} has no keys that are fetched"
+            )));
+        }
+        let (keys, fetch) = self.fetch(name, &body.config).await;
+        let keys = keys.filter(|keys| *keys != body.keys);
+        Ok(NoteKeys { name: issuer.name, configured: issuer.configured, keys, fetch })
+    }
+
+    pub(crate) fn stored_issuer(&self, name: &Name) -> Result<(Issuer, IssuerBody), Error> {
+        self.lane.replica().read(|view| {
+            let issuer = view::issuer(view, name)?
+                .ok_or_else(|| Error::NotFound(format!("the issuer {name}")))?;
+            let body = view::issuer_body(view, &issuer)?;
+            Ok((issuer, body))
+        })
+    }
+
+    pub(crate) async fn fetch(
+        &self,
+        issuer: &Name,
+        config: &IssuerConfig,
+    ) -> (Option<Vec<JwtKey>>, Fetch) {
+        let by = self.lane.node_id();
+        let Some(of) = config.jwts() else { return (None, Fetch { by, error: None }) };
+        FETCHES.inc();
+        let fetched = self.keys(config.kind, of).await;
+        let error = fetched.as_ref().err().map(|error| {
+            FETCH_FAILURES.inc();
+            tracing::warn!(%issuer, %error, "the keys of an issuer could not be fetched");
+            error.to_string().chars().take(ERROR_MAX).collect()
+        });
+        (fetched.ok(), Fetch { by, error })
+    }
+
+    async fn keys(&self, kind: IssuerKind, of: &JwtIssuer) -> Result<Vec<JwtKey>, Unfetched> {
+        let jwks = if let Some(own) = self.own_kubernetes(kind, of) {
+            let (url, token) = own.at("/openid/v1/jwks")?;
+            url.get_json(Some(token.trim())).await?
+        } else if let Some(url) = of.fetching.as_ref().and_then(|it| it.jwks_url.as_ref()) {
+            self.url(of, url, "")?.get_json(None).await?
+        } else {
+            let discovery = self.url(of, &of.rules.url, "/.well-known/openid-configuration")?;
+            let uri = identity::jwks_uri(&discovery.get_json(None).await?, &of.rules.url)?;
+            let url = Some(self.url(of, &uri, "")?).filter(|url| url.host() == discovery.host());
+            url.ok_or(Unfetched::OtherHost)?.get_json(None).await?
+        };
+        Ok(identity::read_keys(&jwks, &of.rules.algorithms)?)
+    }
+
+    /// Refuses an issuer that could never be asked.
+    pub(crate) fn check_reach(&self, config: &IssuerConfig) -> Result<(), Error> {
+        let is_asked = |of: &&JwtIssuer| of.review || of.fetching.is_some();
+        let Some(of) = config
+            .jwts()
+            .filter(is_asked)
+            .filter(|of| self.own_kubernetes(config.kind, of).is_none())
+        else {
+            return Ok(());
+        };
+        let jwks_url = of.fetching.as_ref().and_then(|it| it.jwks_url.as_ref());
+        let (field, url) = jwks_url.map_or(("url", &of.rules.url), |url| ("jwks_url", url));
+        self.url(of, url, "").map(drop).map_err(|why| Error::Invalid(format!("`{field}`: {why}")))
+    }
+
+    /// What Kubernetes says of the token of a login, where its issuer wants that asked.
+    pub(crate) async fn review(&self, shown: &Shown) -> Result<Option<Credential>, Error> {
+        let jwt = Jwt::parse(shown.text.as_bytes())
+            .ok()
+            .filter(|_| shown.method == LoginMethod::Kubernetes);
+        let Some(jwt) = jwt else { return Ok(None) };
+        self.lane.barrier().await?;
+        for issuer in self.lane.replica().read(|view| view::issuers(view))? {
+            if issuer.kind != IssuerKind::Kubernetes
+                || shown.of.as_deref().is_some_and(|of| issuer.name != of)
+            {
+                continue;
+            }
+            let (issuer, IssuerBody { config, .. }) = self.stored_issuer(&issuer.name)?;
+            let is_its =
+                |of: &&JwtIssuer| of.review && (shown.of.is_some() || of.rules.url == jwt.issuer());
+            let Some(of) = config.jwts().filter(is_its) else { continue };
+            let _place = self.reviews.acquire().await.map_err(|_| Error::ShuttingDown)?;
+            let answer = self.ask_kubernetes(of, &shown.text).await.map_err(|error| {
+                tracing::debug!(issuer = %issuer.name, %error, "a token could not be reviewed");
+                Error::Unauthenticated
+            })?;
+            let identity =
+                identity::reviewed(&answer, &of.rules.audiences, &config.patterns, self.lane.now());
+            return Ok(Some(Credential::Reviewed {
+                issuer: issuer.name,
+                revision: issuer.revision,
+                digests: digests(shown.text.as_bytes(), jwt.twin()),
+                identity: Arc::new(identity.map_err(|_| Error::Unauthenticated)?),
+            }));
+        }
+        Ok(None)
+    }
+
+    /// Another cluster is asked with the token itself.
+    async fn ask_kubernetes(&self, of: &JwtIssuer, token: &str) -> Result<Vec<u8>, Unfetched> {
+        let (url, reviewer) = match self.own_kubernetes(IssuerKind::Kubernetes, of) {
+            Some(own) => own.at(REVIEWS)?,
+            None => (self.url(of, &of.rules.url, REVIEWS)?, token.to_owned().into()),
+        };
+        let request = identity::review_request(token, &of.rules.audiences);
+        Ok(url.post_json(Some(reviewer.trim()), request).await?.into())
+    }
+
+    /// An issuer that says where or whom to trust means another cluster.
+    fn own_kubernetes(&self, kind: IssuerKind, of: &JwtIssuer) -> Option<&Kubernetes> {
+        let is_elsewhere =
+            of.ca_pem.is_some() || of.fetching.as_ref().is_some_and(|it| it.jwks_url.is_some());
+        self.options.kubernetes.as_ref().filter(|_| kind == IssuerKind::Kubernetes && !is_elsewhere)
+    }
+
+    fn url(&self, of: &JwtIssuer, base: &str, path: &str) -> Result<Url, outbound::Unfit> {
+        Url::parse(&joined(base, path), of.ca_pem.as_deref(), &self.options.hosts)?.private()
+    }
+}
+
+impl Kubernetes {
+    /// The files are read each time: the kubelet replaces the token.
+    fn at(&self, path: &str) -> Result<(Url, Zeroizing<String>), Unfetched> {
+        let ca = self.ca_file.as_deref().map(files::read_text).transpose()?;
+        let url = Url::parse(
+            &joined(&self.url, path),
+            ca.as_ref().map(|it| it.as_str()),
+            &Hosts::default(),
+        )?;
+        Ok((url.private()?, files::read_text(&self.token_file)?.as_str().to_owned().into()))
+    }
+}
+
+fn joined(base: &str, path: &str) -> String {
+    if path.is_empty() { base.to_owned() } else { format!("{}{path}", base.trim_end_matches('/')) }
+}

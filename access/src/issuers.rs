@@ -1,0 +1,148 @@
+//! Issuers are put, shown and deleted.
+
+mod config;
+mod show;
+
+use decision::{ChangeAccess, Changed, Error, Invocation, Page, Seen, Sight};
+use domain::{DeleteIssuer, Issuer, PutIssuer, view};
+use terms::issuer::IssuerKind;
+use terms::{Name, Revision};
+
+use self::show::show;
+use crate::service::{Access, Listed, begun, paged};
+
+impl Access {
+    /// Says whether it is new. If its keys can not be fetched it is put all the same, and says why.
+    pub async fn put_issuer(
+        &self,
+        invocation: &Invocation,
+        name: &Name,
+        asked: &wire::PutIssuer,
+    ) -> Result<Changed<(wire::Issuer, bool)>, Error> {
+        self.admit_to_fetch(invocation).await?;
+        let (config, mut keys) = config::read(name, asked)?;
+        self.check_reach(&config)?;
+        let _fetches = self.fetches_of(name).lock_owned().await;
+        let mut fetch = None;
+        if config.fetching().is_some() && !invocation.dry_run {
+            let (fetched, how) = self.fetch(name, &config).await;
+            (keys, fetch) = (fetched, Some(how));
+        }
+        let decide = |sight: &Sight<'_>| {
+            Ok(PutIssuer {
+                name: name.clone(),
+                config,
+                keys,
+                fetch,
+                expected: expected(sight, invocation, name)?,
+            })
+        };
+        self.change_rules(invocation, decide)
+            .await?
+            .try_map(|put| Ok((self.shown_issuer(name)?, put.is_new)))
+    }
+
+    pub async fn refresh_issuer(
+        &self,
+        invocation: &Invocation,
+        name: &Name,
+    ) -> Result<Changed<wire::Issuer>, Error> {
+        self.admit_to_fetch(invocation).await?;
+        if invocation.dry_run {
+            return self.stored_issuer(name).and(Err(Error::DryRun));
+        }
+        let _fetches = self.fetches_of(name).lock_owned().await;
+        let note = self.fetch_for(name).await?;
+        self.change(invocation, |_| Ok(note)).await?.try_map(|()| self.shown_issuer(name))
+    }
+
+    /// Its bindings stay, and hold for the next issuer of this name.
+    pub async fn delete_issuer(
+        &self,
+        invocation: &Invocation,
+        name: &Name,
+    ) -> Result<Changed<()>, Error> {
+        let decide = |sight: &Sight<'_>| {
+            Ok(DeleteIssuer { name: name.clone(), expected: expected(sight, invocation, name)? })
+        };
+        self.change_rules(invocation, decide).await
+    }
+
+    pub async fn issuer(
+        &self,
+        invocation: &Invocation,
+        name: &Name,
+    ) -> Result<Seen<wire::Issuer>, Error> {
+        let look = |sight: &Sight<'_>| {
+            let issuer = view::issuer(sight, name)?
+                .ok_or_else(|| Error::NotFound(format!("the issuer {name}")))?;
+            seen(sight, &issuer)
+        };
+        self.read(invocation, look).await
+    }
+
+    pub async fn issuers(
+        &self,
+        invocation: &Invocation,
+        page: &Page,
+    ) -> Result<Listed<wire::Issuer>, Error> {
+        let look = |sight: &Sight<'_>| {
+            let mut all = view::issuers(sight)?;
+            all.retain(|it| Some(it.name.as_str()) > page.after.as_deref());
+            let (found, next) = paged(all, page, |it| it.name.to_string());
+            Ok((found.iter().map(|it| seen(sight, it)).collect::<Result<_, _>>()?, next))
+        };
+        self.read(invocation, look).await
+    }
+
+    /// For everybody, by this node's own state.
+    pub fn login_issuers(&self) -> Result<wire::LoginIssuers, Error> {
+        self.lane.replica().read(|view| {
+            let mut all = Vec::new();
+            for issuer in view::issuers(view)?.iter().filter(|it| it.kind == IssuerKind::Jwt) {
+                let config = view::issuer_body(view, issuer)?.config;
+                let Some((of, (client_id, scopes))) =
+                    config.jwts().and_then(|of| Some((of, of.login.clone()?)))
+                else {
+                    continue;
+                };
+                let (name, kind, url) =
+                    (issuer.name.to_string(), issuer.kind.into(), of.rules.url.clone());
+                all.push(wire::LoginIssuer { name, kind, url, client_id, scopes });
+            }
+            Ok(wire::LoginIssuers(all))
+        })
+    }
+
+    /// Whether a client's certificate could name somebody. Without that none is asked for, or browsers would prompt.
+    pub fn wants_certificates(&self) -> bool {
+        let issuers = self.lane.replica().read(|view| view::issuers(view)).unwrap_or_default();
+        issuers.iter().any(|issuer| issuer.kind == IssuerKind::Certificate)
+    }
+
+    /// Nothing is fetched for one who may not.
+    async fn admit_to_fetch(&self, invocation: &Invocation) -> Result<(), Error> {
+        self.lane.begin_access(invocation.deadline).await?;
+        self.lane
+            .facts::<ChangeAccess, _>(invocation, begun)
+            .await
+            .map(|(permit, _)| drop(permit.spend()))
+    }
+
+    fn shown_issuer(&self, name: &Name) -> Result<wire::Issuer, Error> {
+        let (issuer, body) = self.stored_issuer(name)?;
+        Ok(show(&issuer, &body, self.lane.replica().read(|view| view::keys_fetched(view, name))?))
+    }
+}
+
+fn seen(sight: &Sight<'_>, issuer: &Issuer) -> Result<wire::Issuer, Error> {
+    Ok(show(issuer, &*sight.issuer_body(issuer)?, view::keys_fetched(sight, &issuer.name)?))
+}
+
+fn expected(
+    sight: &Sight<'_>,
+    invocation: &Invocation,
+    name: &Name,
+) -> Result<Option<Revision>, Error> {
+    Ok(invocation.precondition.expected(view::issuer(sight, name)?.map(|it| it.revision)))
+}

@@ -1,0 +1,220 @@
+//! An issuer as an admin describes it, checked and completed.
+
+use std::collections::BTreeSet;
+
+use decision::{Error, MACHINES};
+use domain::{Fetching, IssuerConfig, JwtIssuer, Vouches};
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
+use terms::issuer::{
+    CertificateRules, IssuerKind, JwtAlgorithm, JwtKey, JwtRules, SubjectSource, SubjectType,
+};
+use terms::limits::{GROUPS_MAX, ISSUER_KEYS_MAX, SINK_TEXT_MAX, SUBJECT_NAME_MAX};
+use terms::text::is_plain_line;
+use terms::{Name, Span};
+use wire::PutIssuer;
+
+use crate::given::{self, invalid};
+
+const HOUR: Span = Span::from_hours(1);
+const DAY: Span = Span::from_hours(24);
+const REFRESH: Span = Span(15 * 60_000);
+/// Entries of a list of words.
+const WORDS_MAX: usize = 16;
+/// What Kubernetes calls itself unless it is told otherwise.
+const KUBERNETES: &str = "https://kubernetes.default.svc.cluster.local";
+
+/// With the keys that were pasted.
+pub(super) fn read(
+    name: &Name,
+    asked: &PutIssuer,
+) -> Result<(IssuerConfig, Option<Vec<JwtKey>>), Error> {
+    if *name == MACHINES {
+        return Err(invalid(format!("`{MACHINES}` names machines in policies, and no issuer")));
+    }
+    check_fields(asked)?;
+    let subject = asked.subject.clone().unwrap_or_default();
+    let patterns = asked.groups.clone().unwrap_or_default().patterns;
+    if patterns.len() > GROUPS_MAX {
+        return Err(invalid(format!("`groups.patterns` has at most {GROUPS_MAX} entries")));
+    }
+    for text in patterns.keys().chain(patterns.values()) {
+        line("groups.patterns", text, SUBJECT_NAME_MAX)?;
+    }
+    let (vouches, keys) = match asked.kind {
+        IssuerKind::Certificate => (Vouches::Certificates(certificates(asked)?), None),
+        IssuerKind::Jwt | IssuerKind::Kubernetes => {
+            let of = jwts(asked)?;
+            let keys = keys(asked, &of.rules)?;
+            (Vouches::Jwts(Box::new(of)), keys)
+        }
+    };
+    let are_people = asked.kind == IssuerKind::Jwt || subject.from == Some(SubjectSource::Email);
+    let usual = if are_people { SubjectType::User } else { SubjectType::Service };
+    Ok((
+        IssuerConfig {
+            kind: asked.kind,
+            subject_type: subject.r#type.unwrap_or(usual),
+            patterns,
+            vouches,
+        },
+        keys,
+    ))
+}
+
+/// A field that would do nothing is refused: its author believes that it protects something.
+fn check_fields(it: &PutIssuer) -> Result<(), Error> {
+    let (subject, groups) =
+        (it.subject.clone().unwrap_or_default(), it.groups.clone().unwrap_or_default());
+    let (certificates, jwts) =
+        (it.kind == IssuerKind::Certificate, it.kind != IssuerKind::Certificate);
+    let (reads_claims, fetches) = (jwts && !it.review, jwts && !it.review && it.keys.is_none());
+    let fields = [
+        ("url", it.url.is_some(), jwts),
+        ("audiences", !it.audiences.is_empty(), jwts),
+        ("keys", it.keys.is_some(), jwts),
+        ("ca_pem", it.ca_pem.is_some(), jwts),
+        ("max_age", it.max_age.is_some(), jwts),
+        ("algorithms", !it.algorithms.is_empty(), jwts),
+        ("jwks_url", it.jwks_url.is_some(), fetches),
+        ("subject.claim", subject.claim.is_some(), jwts),
+        ("groups.claim", groups.claim.is_some(), reads_claims),
+        ("mfa", it.mfa.is_some(), reads_claims),
+        ("login", it.login.is_some(), it.kind == IssuerKind::Jwt),
+        ("review", it.review, it.kind == IssuerKind::Kubernetes),
+        ("subject.from", subject.from.is_some(), certificates),
+        ("roots_pem", it.roots_pem.is_some(), certificates),
+        ("trust_domain", it.trust_domain.is_some(), certificates),
+    ];
+    match fields.into_iter().find(|(_, is_given, applies)| *is_given && !applies) {
+        Some((field, ..)) => {
+            Err(invalid(format!("`{field}` would do nothing for this issuer: leave it out")))
+        }
+        None => Ok(()),
+    }
+}
+
+fn jwts(asked: &PutIssuer) -> Result<JwtIssuer, Error> {
+    let usual = |text: &str| (asked.kind == IssuerKind::Kubernetes).then(|| text.to_owned());
+    let url = asked.url.clone().or(usual(KUBERNETES));
+    let mut audiences = words("audiences", &asked.audiences)?;
+    audiences.extend(usual("strongroom").filter(|_| asked.audiences.is_empty()));
+    if audiences.is_empty() {
+        return Err(invalid(
+            "`audiences` needs an entry: else a JWT for any other service would do",
+        ));
+    }
+    let (mfa, subject) =
+        (asked.mfa.clone().unwrap_or_default(), asked.subject.clone().unwrap_or_default());
+    let groups_claim = asked.groups.as_ref().and_then(|it| it.claim.as_deref());
+    let algorithms =
+        if asked.algorithms.is_empty() { JwtAlgorithm::ALL } else { &asked.algorithms };
+    let rules = JwtRules {
+        url: line("url", &url.unwrap_or_default(), SINK_TEXT_MAX)?,
+        audiences,
+        algorithms: algorithms.iter().copied().collect(),
+        max_age: given::span("max_age", asked.max_age, HOUR, Span::from_hours(24 * 366))?,
+        subject_claim: line(
+            "subject.claim",
+            subject.claim.as_deref().unwrap_or("sub"),
+            SUBJECT_NAME_MAX,
+        )?,
+        groups_claim: groups_claim
+            .map(|it| line("groups.claim", it, SUBJECT_NAME_MAX))
+            .transpose()?,
+        mfa_amr: words("mfa.amr", &mfa.amr)?,
+        mfa_acr: words("mfa.acr", &mfa.acr)?,
+    };
+    let stale_for = given::span("stale_for", asked.stale_for, DAY, Span::from_hours(24 * 30))?;
+    let fetching = Fetching {
+        jwks_url: asked
+            .jwks_url
+            .as_deref()
+            .map(|it| line("jwks_url", it, SINK_TEXT_MAX))
+            .transpose()?,
+        refresh: given::span(
+            "refresh",
+            asked.refresh,
+            REFRESH.min(Span((stale_for.0 / 2).max(1_000))),
+            stale_for,
+        )?,
+        stale_for,
+    };
+    let login = asked.login.as_ref().map(|login| {
+        words("login.scopes", &login.scopes)?;
+        let scopes =
+            if login.scopes.is_empty() { vec!["openid".to_owned()] } else { login.scopes.clone() };
+        Ok::<_, Error>((line("login.client_id", &login.client_id, SUBJECT_NAME_MAX)?, scopes))
+    });
+    let ca_pem = asked.ca_pem.as_deref().map(|pem| pem_of("ca_pem", pem)).transpose()?;
+    let fetching = (asked.keys.is_none() && !asked.review).then_some(fetching);
+    Ok(JwtIssuer { rules, fetching, ca_pem, review: asked.review, login: login.transpose()? })
+}
+
+fn keys(asked: &PutIssuer, rules: &JwtRules) -> Result<Option<Vec<JwtKey>>, Error> {
+    let Some(keys) = &asked.keys else { return Ok(None) };
+    if keys.len() > ISSUER_KEYS_MAX {
+        return Err(invalid(format!("`keys` has at most {ISSUER_KEYS_MAX} entries")));
+    }
+    let read = |(at, jwk)| {
+        identity::read_key(jwk, &rules.algorithms)
+            .map_err(|why| invalid(format!("`keys[{at}]`: {why}")))
+    };
+    Ok(Some(
+        keys.iter()
+            .enumerate()
+            .map(read)
+            .collect::<Result<BTreeSet<_>, _>>()?
+            .into_iter()
+            .collect(),
+    ))
+}
+
+fn certificates(asked: &PutIssuer) -> Result<CertificateRules, Error> {
+    let pem = pem_of("roots_pem", asked.roots_pem.as_deref().unwrap_or_default())?;
+    let roots: Vec<_> =
+        CertificateDer::pem_slice_iter(pem.as_bytes()).flatten().map(|it| it.to_vec()).collect();
+    if !(1..=ISSUER_KEYS_MAX).contains(&roots.len()) {
+        return Err(invalid(format!("`roots_pem` has 1 to {ISSUER_KEYS_MAX} certificates")));
+    }
+    for (at, root) in (1..).zip(&roots) {
+        identity::check_root(root)
+            .map_err(|why| invalid(format!("`roots_pem`, certificate {at}: {why}")))?;
+    }
+    let subject_from = asked.subject.as_ref().and_then(|it| it.from).unwrap_or(SubjectSource::Uri);
+    let trust_domain =
+        asked.trust_domain.as_deref().map(|it| it.strip_prefix("spiffe://").unwrap_or(it));
+    let is_plain = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit() || ".-_".contains(it);
+    if trust_domain
+        .is_some_and(|it| subject_from != SubjectSource::Uri || !it.chars().all(is_plain))
+    {
+        return Err(invalid(
+            "`trust_domain` is small letters, digits, `.`, `-` and `_`, and its subjects are URIs",
+        ));
+    }
+    let trust_domain =
+        trust_domain.map(|it| line("trust_domain", it, SUBJECT_NAME_MAX)).transpose()?;
+    Ok(CertificateRules { roots, subject_from, trust_domain })
+}
+
+/// The certificates alone: a private key that was pasted with them is not kept.
+fn pem_of(field: &str, text: &str) -> Result<String, Error> {
+    let pem = files::pem::certificates(text.as_bytes());
+    pem.map(|it| it.as_str().to_owned()).map_err(|why| invalid(format!("`{field}`: {why}")))
+}
+
+fn words(field: &str, given: &[String]) -> Result<BTreeSet<String>, Error> {
+    if given.len() > WORDS_MAX {
+        return Err(invalid(format!("`{field}` has at most {WORDS_MAX} entries")));
+    }
+    given.iter().map(|word| line(field, word, SUBJECT_NAME_MAX)).collect()
+}
+
+fn line(field: &str, text: &str, most: usize) -> Result<String, Error> {
+    if (1..=most).contains(&text.len()) && is_plain_line(text) {
+        return Ok(text.to_owned());
+    }
+    Err(invalid(format!(
+        "`{field}` takes 1 to {most} bytes without control or invisible characters"
+    )))
+}

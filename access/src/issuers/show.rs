@@ -1,0 +1,68 @@
+//! An issuer as answers have it.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use domain::{Issuer, IssuerBody, KeysFetched, Vouches};
+use wire::{IssuerGroups, IssuerLogin, IssuerMfa, IssuerSubject, KeysState, Span};
+
+use crate::shown;
+
+pub(super) fn show(
+    issuer: &Issuer,
+    IssuerBody { config, keys }: &IssuerBody,
+    fetched: KeysFetched,
+) -> wire::Issuer {
+    let (jwts, fetching) = (config.jwts(), config.fetching());
+    let rules = jwts.map(|it| &it.rules);
+    let certificates =
+        if let Vouches::Certificates(it) = &config.vouches { Some(it) } else { None };
+    let groups = IssuerGroups {
+        claim: rules.and_then(|it| it.groups_claim.clone()),
+        patterns: config.patterns.clone(),
+    };
+    let mfa = rules.map(|it| IssuerMfa {
+        amr: it.mfa_amr.iter().cloned().collect(),
+        acr: it.mfa_acr.iter().cloned().collect(),
+    });
+    let KeysFetched { succeeded_at, by, error, .. } = fetched;
+    wire::Issuer {
+        name: issuer.name.to_string(),
+        kind: issuer.kind.into(),
+        url: rules.map(|it| it.url.clone()),
+        jwks_url: fetching.and_then(|it| it.jwks_url.clone()),
+        audiences: rules.into_iter().flat_map(|it| it.audiences.iter().cloned()).collect(),
+        keys: keys.iter().map(identity::write_key).collect(),
+        keys_state: fetching.map(|_| KeysState {
+            fetched_at: succeeded_at.map(shown::time),
+            by: by.0,
+            error,
+        }),
+        refresh: fetching.map(|it| Span(it.refresh.0)),
+        stale_for: fetching.map(|it| Span(it.stale_for.0)),
+        max_age: rules.map(|it| Span(it.max_age.0)),
+        algorithms: rules
+            .into_iter()
+            .flat_map(|it| it.algorithms.iter().copied().map(Into::into))
+            .collect(),
+        subject: IssuerSubject {
+            r#type: Some(config.subject_type),
+            claim: rules.map(|it| it.subject_claim.clone()),
+            from: certificates.map(|it| it.subject_from),
+        },
+        groups: Some(groups).filter(|it| *it != IssuerGroups::default()),
+        mfa: mfa.filter(|it| *it != IssuerMfa::default()),
+        roots_pem: certificates.map(|it| it.roots.iter().map(|der| pem(der)).collect()),
+        trust_domain: certificates.and_then(|it| it.trust_domain.clone()),
+        ca_pem: jwts.and_then(|it| it.ca_pem.clone()),
+        review: jwts.is_some_and(|it| it.review),
+        login: jwts
+            .and_then(|it| it.login.clone())
+            .map(|(client_id, scopes)| IssuerLogin { client_id, scopes }),
+        revision: issuer.revision.0,
+    }
+}
+
+fn pem(der: &[u8]) -> String {
+    let lines: Vec<_> = der.chunks(48).map(|line| STANDARD.encode(line)).collect();
+    format!("-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n", lines.join("\n"))
+}

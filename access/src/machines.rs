@@ -1,0 +1,154 @@
+//! Machines: workloads without an issuer, which log in with a secret, `srm.<id>.<secret>`.
+
+use decision::{Changed, Error, Invocation, Minted, Page, Seen, Sight, mint};
+use domain::{
+    CreateMachine, CreateSecret, Machine, MachineSecret, Principal, RevokeMachine, RevokeSecret,
+    view,
+};
+use terms::{MachineId, Name, Right, Span, TokenId};
+use zeroize::Zeroizing;
+
+use crate::bindings::in_reach;
+use crate::ceiling::Ceiling;
+use crate::given::{self, invalid};
+use crate::service::{Access, Listed, paged};
+use crate::sessions::SESSION_MAX;
+use crate::shown;
+
+const SECRET_USUAL: Span = Span::from_hours(24);
+const SECRET_MAX: Span = Span::from_hours(24 * 366);
+
+impl Access {
+    pub async fn create_machine(
+        &self,
+        invocation: &Invocation,
+        new: &wire::CreateMachine,
+    ) -> Result<Changed<wire::Machine>, Error> {
+        let id = MachineId(self.lane.seams().id()?);
+        let decide = |sight: &Sight<'_>| {
+            Ok(CreateMachine {
+                id,
+                namespace: invocation.namespace.clone(),
+                name: given::name("name", &new.name)?,
+                session_ttl: given::span("session_ttl", new.session_ttl, SESSION_MAX, SESSION_MAX)?,
+                source: given::sources(&new.source)?,
+                persons: Ceiling::of(sight)?.heirs(),
+            })
+        };
+        Ok(self.change(invocation, decide).await?.map(|machine| show(&machine, &[])))
+    }
+
+    pub async fn machines(
+        &self,
+        invocation: &Invocation,
+        page: &Page,
+    ) -> Result<Listed<wire::Machine>, Error> {
+        let look = |sight: &Sight<'_>| {
+            let found =
+                view::machines(sight, &invocation.namespace, page.after.as_deref(), page.size + 1)?;
+            Ok(paged(found.iter().map(|it| show(it, &[])).collect(), page, |it: &wire::Machine| {
+                it.name.clone()
+            }))
+        };
+        self.read(invocation, look).await
+    }
+
+    pub async fn machine(
+        &self,
+        invocation: &Invocation,
+        name: &Name,
+    ) -> Result<Seen<wire::Machine>, Error> {
+        let look = |sight: &Sight<'_>| {
+            let machine = named(sight, invocation, name)?;
+            Ok(show(&machine, &view::secrets(sight, machine.id)?))
+        };
+        self.read(invocation, look).await
+    }
+
+    pub async fn revoke_machine(
+        &self,
+        invocation: &Invocation,
+        name: &Name,
+    ) -> Result<Changed<()>, Error> {
+        let decide = |sight: &Sight<'_>| {
+            let machine = view::machine_named(sight, &invocation.namespace, name)?;
+            if let Some(machine) = &machine {
+                in_reach(sight, Principal::Machine(machine.id), Right::RevokeMachine)?;
+            }
+            let expected = invocation.precondition.expected(machine.map(|it| it.revision));
+            Ok(RevokeMachine {
+                namespace: invocation.namespace.clone(),
+                name: name.clone(),
+                expected,
+            })
+        };
+        self.change(invocation, decide).await
+    }
+
+    pub async fn create_secret(
+        &self,
+        invocation: &Invocation,
+        name: &Name,
+        new: &wire::CreateMachineSecret,
+    ) -> Result<Changed<(TokenId, Zeroizing<String>)>, Error> {
+        let Minted { id, text, digest } = mint(self.lane.seams(), "srm", "")?;
+        let decide = |sight: &Sight<'_>| {
+            let (machine, ceiling) = (named(sight, invocation, name)?, Ceiling::of(sight)?);
+            ceiling.check_secret(machine.id)?;
+            if new.uses == Some(0) {
+                return Err(invalid("`uses` is at least 1"));
+            }
+            Ok(CreateSecret {
+                id,
+                machine: machine.id,
+                digest,
+                ttl: given::span("ttl", new.ttl, SECRET_USUAL, SECRET_MAX)?,
+                uses: new.uses,
+                source: given::sources(&new.source)?,
+                persons: ceiling.heirs(),
+                expected: invocation.precondition.expected(Some(machine.revision)),
+            })
+        };
+        Ok(self.change(invocation, decide).await?.map(|id| (id, text)))
+    }
+
+    pub async fn revoke_secret(
+        &self,
+        invocation: &Invocation,
+        name: &Name,
+        id: TokenId,
+    ) -> Result<Changed<()>, Error> {
+        let decide = |sight: &Sight<'_>| {
+            let machine = named(sight, invocation, name)?.id;
+            in_reach(sight, Principal::Machine(machine), Right::RevokeMachine)?;
+            Ok(RevokeSecret { machine, id })
+        };
+        self.change(invocation, decide).await
+    }
+}
+
+fn named(sight: &Sight<'_>, invocation: &Invocation, name: &Name) -> Result<Machine, Error> {
+    view::machine_named(sight, &invocation.namespace, name)?
+        .ok_or_else(|| Error::NotFound(format!("the machine {name}")))
+}
+
+fn show(machine: &Machine, secrets: &[MachineSecret]) -> wire::Machine {
+    let secret = |it: &MachineSecret| wire::MachineSecret {
+        id: it.id.to_string(),
+        uses_left: it.uses_left,
+        source: shown::networks(&it.source),
+        created_at: shown::time(it.created_at),
+        expires_at: shown::time(it.expires_at),
+    };
+    wire::Machine {
+        id: machine.id.to_string(),
+        name: machine.name.to_string(),
+        namespace: machine.namespace.to_string(),
+        principal: Principal::Machine(machine.id).to_string(),
+        session_ttl: wire::Span(machine.session_ttl.0),
+        source: shown::networks(&machine.source),
+        secrets: secrets.iter().map(secret).collect(),
+        created_at: shown::time(machine.created_at),
+        revision: machine.revision.0,
+    }
+}

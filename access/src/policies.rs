@@ -1,0 +1,139 @@
+//! Policies of the cluster, of a namespace and of a key.
+
+use decision::{ChangeAccess, Changed, Error, Invocation, Page, Seen, Sight};
+use domain::{DeletePolicy, PutPolicy, view};
+use policy::{Effect, Policy};
+use terms::limits::POLICY_DESCRIPTION_MAX;
+use terms::text::is_plain;
+use terms::{Name, Scope};
+
+use crate::ceiling::Ceiling;
+use crate::given::invalid;
+use crate::service::{Access, Listed, paged};
+
+impl Access {
+    /// Says whether it is new.
+    pub async fn put_policy(
+        &self,
+        invocation: &Invocation,
+        id: &Name,
+        wire::PutPolicy { text, description }: &wire::PutPolicy,
+    ) -> Result<Changed<(wire::Policy, bool)>, Error> {
+        // Validating takes milliseconds, so it is done for those who may, and holds up nobody.
+        self.lane.facts::<ChangeAccess, _>(invocation, check_key).await?.0.spend();
+        if *id == "schema" {
+            return Err(invalid("`schema` is the path of the schema, and no id of a policy"));
+        }
+        if description.len() > POLICY_DESCRIPTION_MAX || !is_plain(description) {
+            return Err(invalid(format!(
+                "`description` is at most {POLICY_DESCRIPTION_MAX} bytes of visible text"
+            )));
+        }
+        let policy = validated(invocation.scope(), id.clone(), text.clone()).await?;
+        let decide = |sight: &Sight<'_>| {
+            Ceiling::of(sight)?.check_policy(&policy)?;
+            let revision = view::policy(sight, policy.scope(), id)?.map(|it| it.revision);
+            Ok(PutPolicy {
+                scope: policy.scope().clone(),
+                id: id.clone(),
+                text: text.clone(),
+                description: description.clone(),
+                only_forbids: policy.statements().iter().all(|it| it.effect() == Effect::Forbid),
+                expected: invocation.precondition.expected(revision),
+            })
+        };
+        Ok(self.change_rules(invocation, decide).await?.map(|put| {
+            let (text, description) = (text.clone(), description.clone());
+            let stored = domain::Policy { revision: put.revision, text, description };
+            (show(policy.scope(), id, stored), put.is_new)
+        }))
+    }
+
+    pub async fn policy(
+        &self,
+        invocation: &Invocation,
+        id: &Name,
+    ) -> Result<Seen<wire::Policy>, Error> {
+        let look = |sight: &Sight<'_>| {
+            check_key(sight)?;
+            let stored = view::policy(sight, &sight.site().scope, id)?;
+            Ok(show_in(
+                sight,
+                id,
+                stored.ok_or_else(|| Error::NotFound(format!("the policy {id}")))?,
+            ))
+        };
+        self.read(invocation, look).await
+    }
+
+    pub async fn policies(
+        &self,
+        invocation: &Invocation,
+        page: &Page,
+    ) -> Result<Listed<wire::Policy>, Error> {
+        let look = |sight: &Sight<'_>| {
+            check_key(sight)?;
+            let found =
+                view::policies(sight, &sight.site().scope, page.after.as_deref(), page.size + 1)?;
+            let found = found.into_iter().map(|(id, stored)| show_in(sight, &id, stored)).collect();
+            Ok(paged(found, page, |it: &wire::Policy| it.id.clone()))
+        };
+        self.read(invocation, look).await
+    }
+
+    pub async fn delete_policy(
+        &self,
+        invocation: &Invocation,
+        id: &Name,
+    ) -> Result<Changed<()>, Error> {
+        let decide = |sight: &Sight<'_>| {
+            check_key(sight)?;
+            let scope = invocation.scope();
+            let revision = view::policy(sight, &scope, id)?.map(|it| it.revision);
+            Ok(DeletePolicy {
+                scope,
+                id: id.clone(),
+                expected: invocation.precondition.expected(revision),
+            })
+        };
+        self.change_rules(invocation, decide).await
+    }
+
+    pub async fn policy_schema(
+        &self,
+        invocation: &Invocation,
+    ) -> Result<wire::PolicySchema, Error> {
+        self.authenticate(invocation).await?;
+        Ok(wire::PolicySchema { schema: policy::SCHEMA.into(), roles: policy::ROLES.into() })
+    }
+}
+
+pub(crate) async fn validated(scope: Scope, id: Name, text: String) -> Result<Policy, Error> {
+    let validating = tokio::task::spawn_blocking(move || {
+        policy::check(&scope, &text).map(|()| Policy::parse(scope, id, &text)).map_err(|faults| {
+            Error::InvalidPolicy(faults.into_iter().map(|it| (it.offset, it.message)).collect())
+        })
+    });
+    validating.await.map_err(|error| Error::Internal(error.to_string()))?
+}
+
+/// Where the request is about a key, that has to exist.
+pub(crate) fn check_key(sight: &Sight<'_>) -> Result<(), Error> {
+    match (&sight.site().scope, &sight.site().key) {
+        (Scope::Key(_, name), None) => Err(Error::NotFound(format!("the key {name}"))),
+        _ => Ok(()),
+    }
+}
+
+fn show_in(sight: &Sight<'_>, id: &Name, stored: domain::Policy) -> wire::Policy {
+    let scope = &sight.site().scope;
+    let is_unreadable =
+        sight.site().policies().any(|it| (it.scope(), it.id()) == (scope, id) && !it.is_readable());
+    wire::Policy { is_unreadable, ..show(scope, id, stored) }
+}
+
+fn show(scope: &Scope, id: &Name, stored: domain::Policy) -> wire::Policy {
+    let domain::Policy { revision, text, description } = stored;
+    let (id, scope) = (id.to_string(), scope.to_string());
+    wire::Policy { id, scope, text, description, is_unreadable: false, revision: revision.0 }
+}

@@ -1,0 +1,61 @@
+//! The way back in when nobody has access: the operators sign for one token with every role.
+
+use decision::{Consent, Error, Invocation, Minted, mint};
+use domain::{RecoverAccess, Reject, view};
+use terms::{ClusterId, Span, TokenId};
+use trust::{Loosening, Pinned};
+use zeroize::Zeroizing;
+
+use crate::given;
+use crate::service::Access;
+
+const TTL_MAX: Span = Span::from_hours(24);
+
+/// What the operators have to sign for.
+#[derive(Clone, Debug)]
+pub struct Recovery {
+    pub cluster: ClusterId,
+    pub pinned: Pinned,
+    pub number: u32,
+}
+
+impl Access {
+    /// By this node's own state.
+    pub fn next_recovery(&self) -> Result<Recovery, Error> {
+        let found = self
+            .lane
+            .replica()
+            .read(|view| Ok::<_, Error>(view::cluster(view)?.zip(view::access(view)?)));
+        let (cluster, access) = found?.ok_or_else(Reject::no_access)?;
+        Ok(Recovery {
+            cluster: cluster.id,
+            pinned: (self.operators)(),
+            number: access.recoveries + 1,
+        })
+    }
+
+    pub async fn recover(
+        &self,
+        invocation: &Invocation,
+        consent: &Consent,
+        ttl: Span,
+    ) -> Result<(TokenId, Zeroizing<String>), Error> {
+        self.lane.barrier().await?;
+        let ttl = given::span("ttl", None, ttl, TTL_MAX)?;
+        let Recovery { cluster, pinned, number } = self.next_recovery()?;
+        let now = self.lane.now().max(self.lane.replica().read(|view| view::now(view))?);
+        Consent::check(
+            Some(consent),
+            &[Loosening::RecoverAccess { number }],
+            &pinned,
+            cluster,
+            now,
+        )?;
+        let Minted { id, text, digest } = mint(self.lane.seams(), "sr", "")?;
+        self.lane.has_log(invocation.deadline).await?;
+        self.lane
+            .change_cluster(RecoverAccess { number, id, digest, ttl }, invocation.deadline)
+            .await?;
+        Ok((id, text))
+    }
+}

@@ -1,0 +1,173 @@
+//! Tries a draft of policies on calls that the audit log has recorded: each is decided as today, and as it would be.
+
+use std::sync::Arc;
+
+use decision::{Context, Error, Invocation, Permit, Place, ReadAccess, Seen, Sight};
+use domain::{Holder, Principal, view};
+use policy::{Mentions, Policy, Rules, Verdict};
+use terms::limits::{NAMESPACE_POLICIES_MAX, TESTED_CALLS_MAX};
+use terms::{Action, KeyName, Namespace, Revision, Right, Time};
+use wire::{AuditEntry, ChangedCall, PolicyTest};
+
+use crate::explain::last_groups;
+use crate::given::{self, invalid};
+use crate::policies::validated;
+use crate::service::{Access, begun};
+use crate::shown;
+
+const TESTED_USUALLY: u32 = 1_000;
+const EXAMPLES_MAX: usize = 100;
+/// Nothing is applied while so many are decided.
+const AT_ONCE: usize = 50;
+
+impl Access {
+    /// `recorded` finds the newest entries of the permit's scope since a time that [`Access::is_call`] takes.
+    pub async fn test_policies<F: Future<Output = Result<Vec<AuditEntry>, Error>>>(
+        &self,
+        invocation: &Invocation,
+        asked: &wire::TestPolicy,
+        recorded: impl FnOnce(Permit<ReadAccess>, (Time, usize)) -> F,
+    ) -> Result<Seen<PolicyTest>, Error> {
+        self.note_groups_for(invocation).await;
+        let look = |sight: &Sight<'_>| {
+            let scope = &sight.site().scope;
+            let present = sight.site().policies().filter(|it| it.scope() == scope).cloned();
+            begun(sight).and(Ok((present.collect::<Vec<_>>(), view::group_bindings(sight, scope)?)))
+        };
+        let (permit, Seen { value: (present, groups), index }) =
+            self.lane.facts::<ReadAccess, _>(invocation, look).await?;
+        let last = asked.last.unwrap_or(TESTED_USUALLY);
+        if !(1..=TESTED_CALLS_MAX).contains(&last) {
+            return Err(invalid(format!("`last` is from 1 to {TESTED_CALLS_MAX}")));
+        }
+        let groups = groups.into_iter().filter_map(|it| {
+            let Holder::Group(issuer, name) = it.holder else { return None };
+            Some((format!("{issuer}/{name}"), it.role))
+        });
+        let draft = Arc::new(Rules::new(
+            Revision(0),
+            drafted(invocation, present, asked).await?,
+            groups.collect(),
+        ));
+        let calls =
+            recorded(permit, (Time(asked.since.map_or(0, |it| it.0)), last as usize)).await?;
+        let mut test = PolicyTest::default();
+        for calls in calls.chunks(AT_ONCE) {
+            self.lane.look_again(invocation, |sight| {
+                calls.iter().try_for_each(|call| replay(sight, &draft, call, &mut test))
+            })?;
+            tokio::task::yield_now().await;
+        }
+        Ok(Seen { value: test, index })
+    }
+
+    /// Whether an entry records a call that a right was asked for, and its last attempt.
+    pub fn is_call(entry: &AuditEntry) -> bool {
+        right_of(entry).is_some()
+            && Principal::parse(&entry.principal).is_some()
+            && entry.outcome != "superseded"
+            && entry.edge != 0
+            && !entry.details.contains_key("count")
+    }
+}
+
+async fn drafted(
+    invocation: &Invocation,
+    mut policies: Vec<Arc<Policy>>,
+    asked: &wire::TestPolicy,
+) -> Result<Vec<Arc<Policy>>, Error> {
+    if asked.put.len().max(asked.delete.len()) > NAMESPACE_POLICIES_MAX as usize {
+        return Err(invalid(format!(
+            "`put` and `delete` have at most {NAMESPACE_POLICIES_MAX} entries"
+        )));
+    }
+    for id in &asked.delete {
+        let id = given::name("delete", id)?;
+        let at = policies.iter().position(|it| *it.id() == id);
+        policies.remove(at.ok_or_else(|| Error::NotFound(format!("the policy {id}")))?);
+    }
+    for wire::DraftPolicy { id, text } in &asked.put {
+        let policy = validated(invocation.scope(), given::name("id", id)?, text.clone()).await?;
+        policies.retain(|it| it.id() != policy.id());
+        policies.push(Arc::new(policy));
+    }
+    Ok(policies)
+}
+
+fn right_of(entry: &AuditEntry) -> Option<Right> {
+    entry.action.parse().ok().and_then(Action::right)
+}
+
+fn replay(
+    sight: &Sight<'_>,
+    draft: &Arc<Rules>,
+    call: &AuditEntry,
+    test: &mut PolicyTest,
+) -> Result<(), Error> {
+    let Some((before, after)) = verdicts(sight, draft, call)? else {
+        test.undecidable += 1;
+        return Ok(());
+    };
+    test.decided += 1;
+    test.changed += u32::from(before.is_allowed != after.is_allowed);
+    if before.is_allowed != after.is_allowed && test.examples.len() < EXAMPLES_MAX {
+        let deciding = after.forbids().chain(after.permits().filter(|_| after.is_allowed));
+        let roles = after
+            .roles
+            .iter()
+            .filter(|role| after.is_allowed && right_of(call).is_some_and(|it| role.has(it)));
+        let by = deciding
+            .map(|it| it.policy.recorded().to_owned())
+            .chain(roles.map(|role| format!("role.{role}")));
+        test.examples.push(ChangedCall {
+            position: call.leaf,
+            principal: call.principal.clone(),
+            action: call.action.clone(),
+            key: call.keys.first().and_then(|key| key.name.clone()),
+            before: shown::decision(before.is_allowed),
+            after: shown::decision(after.is_allowed),
+            by: by.collect(),
+        });
+    }
+    Ok(())
+}
+
+/// `None` where the record does not say enough, or its caller is gone: nothing is guessed.
+fn verdicts(
+    sight: &Sight<'_>,
+    draft: &Arc<Rules>,
+    call: &AuditEntry,
+) -> Result<Option<(Verdict, Verdict)>, Error> {
+    let Some((right, principal)) = right_of(call).zip(Principal::parse(&call.principal)) else {
+        return Ok(None);
+    };
+    let (groups, mfa) = (last_groups(sight, &principal)?, call.details.contains_key("mfa"));
+    let Some(caller) = sight.imagine(&principal, &groups, None, mfa)? else { return Ok(None) };
+    let (key, namespace) = (call.keys.first(), Namespace::new(&call.namespace).ok());
+    let place =
+        match (key.map(|key| KeyName::new(key.name.clone().unwrap_or_default())), &namespace) {
+            (Some(Ok(name)), Some(_)) => Place::Key(name),
+            (None, Some(_)) if right.levels() != [terms::Level::Key] => Place::Namespace,
+            (_, None) => Place::Cluster,
+            (Some(Err(_)) | None, Some(_)) => return Ok(None),
+        };
+    let mut site = sight.site_of(&place.scope(right, &namespace.unwrap_or_default()))?;
+    let version = key.map_or(0, |key| key.version);
+    let context = Context {
+        source: call.source.parse().ok(),
+        now: Time(call.decided_at.0),
+        version,
+        ..Context::default()
+    };
+    let mut known =
+        Mentions::PRINCIPAL | Mentions::METHOD | Mentions::MFA | Mentions::SOURCE | Mentions::NOW;
+    if version > 0 {
+        known = known | Mentions::VERSION;
+    }
+    let before = policy::decide(&site.question(&caller, right, context));
+    if sight.site().scope.contains(&site.scope) {
+        site.rules[sight.site().scope.level() as usize] = Some(Arc::clone(draft));
+    }
+    let after = policy::decide(&site.question(&caller, right, context));
+    Ok(known.contains(before.mentions | after.mentions).then_some((before, after)))
+}

@@ -1,0 +1,36 @@
+//! Ends what others have issued, which no list of the cluster has.
+
+use decision::{Changed, Error, Invocation, Sight};
+use domain::{Holder, RefuseCredential, RevokePrincipal};
+use terms::Time;
+
+use crate::given::{self, invalid};
+use crate::service::Access;
+
+impl Access {
+    pub async fn revoke_principal(
+        &self,
+        invocation: &Invocation,
+        asked: &wire::RevokePrincipal,
+    ) -> Result<Changed<()>, Error> {
+        let decide = |sight: &Sight<'_>| {
+            let principal = given::principal(sight, "principal", &asked.principal)?;
+            given::check_exists(sight, "principal", &Holder::Principal(principal.clone()))?;
+            Ok(RevokePrincipal { principal, not_before: asked.not_before.map(|at| Time(at.0)) })
+        };
+        self.change_rules(invocation, decide).await
+    }
+
+    pub async fn refuse_credential(
+        &self,
+        invocation: &Invocation,
+        asked: &wire::RefuseCredential,
+    ) -> Result<Changed<()>, Error> {
+        let decide = |_: &Sight<'_>| {
+            let digest = hex::FromHex::from_hex(&asked.sha256);
+            let digest = digest.map_err(|_| invalid("`sha256` must be 64 hexadecimal digits"))?;
+            Ok(RefuseCredential { digest, until: Time(asked.until.0) })
+        };
+        self.change(invocation, decide).await
+    }
+}

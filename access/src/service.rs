@@ -1,0 +1,130 @@
+//! The service, and what its verbs share.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use decision::{
+    ChangeAccess, Changed, Error, Invocation, Lane, Page, Permits, ReadAccess, Seen, Sight,
+};
+use domain::{Asks, Change, ReceiptOf, Reject, view};
+use outbound::Hosts;
+use terms::Name;
+use tokio::sync::{Mutex, Semaphore};
+use tokio::time::Instant;
+use trust::Pinned;
+
+/// Logins for which Kubernetes is asked at one time. Anybody can cause one.
+const REVIEWS_MAX: usize = 32;
+
+/// A page of a list, and where the next one begins.
+pub type Listed<T> = Seen<(Vec<T>, Option<String>)>;
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Options {
+    /// From where keys may be fetched.
+    pub hosts: Hosts,
+    pub kubernetes: Option<Kubernetes>,
+}
+
+/// The API server of the Kubernetes cluster in which this node runs. Its token goes nowhere else.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Kubernetes {
+    pub url: String,
+    pub token_file: PathBuf,
+    pub ca_file: Option<PathBuf>,
+}
+
+/// Clones are the same service.
+#[derive(Clone)]
+pub struct Access {
+    pub(crate) lane: Lane,
+    pub(crate) options: Arc<Options>,
+    pub(crate) operators: Arc<dyn Fn() -> Pinned + Send + Sync>,
+    /// One for each issuer, held from a fetch to its commit: older keys must not land behind newer ones.
+    pub(crate) fetches: Arc<std::sync::Mutex<BTreeMap<Name, Arc<Mutex<Fetches>>>>>,
+    pub(crate) reviews: Arc<Semaphore>,
+}
+
+/// When this node last fetched the keys of an issuer.
+#[derive(Debug, Default)]
+pub(crate) struct Fetches {
+    pub(crate) when_due: Option<Instant>,
+    pub(crate) for_unknown_key: Option<Instant>,
+}
+
+impl fmt::Debug for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Access").field("options", &self.options).finish_non_exhaustive()
+    }
+}
+
+impl Access {
+    pub fn new(
+        lane: Lane,
+        options: Options,
+        operators: Arc<dyn Fn() -> Pinned + Send + Sync>,
+    ) -> Self {
+        let reviews = Arc::new(Semaphore::new(REVIEWS_MAX));
+        Self { lane, options: Arc::new(options), operators, fetches: Arc::default(), reviews }
+    }
+
+    /// A read of what older formats do not have.
+    pub(crate) async fn read<T>(
+        &self,
+        invocation: &Invocation,
+        look: impl FnOnce(&Sight<'_>) -> Result<T, Error>,
+    ) -> Result<Seen<T>, Error> {
+        self.lane.begin_access(invocation.deadline).await?;
+        self.lane
+            .look::<ReadAccess, T>(invocation, |sight| begun(sight).and_then(|()| look(sight)))
+            .await
+    }
+
+    /// Commits the change that `decide` makes of one view. All that it read is compared at the commit.
+    pub(crate) async fn change<C>(
+        &self,
+        invocation: &Invocation,
+        decide: impl FnOnce(&Sight<'_>) -> Result<C, Error>,
+    ) -> Result<Changed<C::Receipt>, Error>
+    where
+        C: Asks<Receipt: ReceiptOf> + Into<Change>,
+        ChangeAccess: Permits<C::Group>,
+    {
+        self.lane.begin_access(invocation.deadline).await?;
+        let look = |sight: &Sight<'_>| begun(sight).and_then(|()| decide(sight));
+        let (permit, seen) = self.lane.facts::<ChangeAccess, C>(invocation, look).await?;
+        self.lane.commit(invocation, permit, seen.value).await
+    }
+
+    /// The same for a change that supersedes the decisions of others.
+    pub(crate) async fn change_rules<C>(
+        &self,
+        invocation: &Invocation,
+        decide: impl FnOnce(&Sight<'_>) -> Result<C, Error>,
+    ) -> Result<Changed<C::Receipt>, Error>
+    where
+        C: Asks<Receipt: ReceiptOf> + Into<Change>,
+        ChangeAccess: Permits<C::Group>,
+    {
+        let _turn = self.lane.turn(invocation).await?;
+        self.change(invocation, decide).await
+    }
+}
+
+pub(crate) fn begun(sight: &Sight<'_>) -> Result<(), Error> {
+    Ok(view::access(sight)?.map(drop).ok_or_else(Reject::no_access)?)
+}
+
+/// One page of `found`, which has more than that if more follow.
+pub(crate) fn paged<T>(
+    mut found: Vec<T>,
+    page: &Page,
+    place: impl Fn(&T) -> String,
+) -> (Vec<T>, Option<String>) {
+    let has_more = found.len() > page.size;
+    found.truncate(page.size);
+    let next = found.last().filter(|_| has_more).map(place);
+    (found, next)
+}

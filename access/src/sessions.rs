@@ -1,0 +1,167 @@
+//! A login exchanges a credential for a token that acts as the same principal, and rests on all that the
+//! credential rested on.
+
+use std::collections::BTreeSet;
+
+use decision::{
+    BeKnown, Caller, Changed, Credential, Error, Invocation, Minted, Seen, Sight, mint,
+};
+use domain::{IssueToken, Principal, RevokeToken, Session, TokenDetails, view};
+use serde::{Deserialize, Serialize};
+use terms::{Scope, Span, TokenId};
+use wire::LoginMethod;
+use zeroize::Zeroizing;
+
+use crate::given::invalid;
+use crate::service::Access;
+use crate::{bindings, shown};
+
+pub(crate) const SESSION_MAX: Span = Span::from_hours(1);
+
+/// What a login shows, and what it asks for.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Shown {
+    pub method: LoginMethod,
+    /// A JWT or a secret. A certificate comes with the request.
+    pub text: Zeroizing<String>,
+    /// The issuer or the machine that it must be of.
+    pub of: Option<String>,
+    pub ttl: Option<Span>,
+}
+
+impl Shown {
+    /// `None` for a certificate.
+    pub fn credential(&self) -> Option<Credential> {
+        match self.method {
+            LoginMethod::Jwt | LoginMethod::Kubernetes => {
+                Some(Credential::bearer(self.text.as_bytes()))
+            }
+            LoginMethod::Machine => Some(Credential::secret(self.text.as_bytes())),
+            LoginMethod::Certificate => None,
+        }
+    }
+}
+
+impl std::fmt::Debug for Shown {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Shown").field("method", &self.method).finish_non_exhaustive()
+    }
+}
+
+impl Access {
+    /// The answer has no token yet: that is the second value.
+    pub async fn log_in(
+        &self,
+        invocation: &Invocation,
+        shown: &Shown,
+    ) -> Result<Changed<(wire::Session, Zeroizing<String>)>, Error> {
+        let credential = match self.review(shown).await? {
+            Some(reviewed) => reviewed,
+            None => shown.credential().unwrap_or_else(|| invocation.credential.clone()),
+        };
+        let invocation = &Invocation { credential, idempotency: None, ..invocation.clone() };
+        let Minted { id, text, digest } = mint(self.lane.seams(), "sr", "")?;
+        let mut begun = None;
+        let decide = |sight: &Sight<'_>| {
+            let token = session(sight, &invocation.credential, shown, (id, digest))?;
+            begun.clone_from(&token.details.session);
+            Ok(token)
+        };
+        let made = self.lane.change_own(invocation, decide).await?;
+        let (Some(Session { principal, groups, .. }), Some(end)) = (begun, made.value.expires_at)
+        else {
+            return Err(Error::Internal("a login made no session".into()));
+        };
+        let session = wire::Session {
+            id: id.to_string(),
+            token: None,
+            sealed: None,
+            expires_at: shown::time(end),
+            groups: shown::groups(&principal, &groups),
+            principal: principal.to_string(),
+        };
+        Ok(made.map(|_| (session, text)))
+    }
+
+    pub async fn log_out(&self, invocation: &Invocation) -> Result<Changed<()>, Error> {
+        let decide = |sight: &Sight<'_>| match &sight.caller().token {
+            Some((id, details)) if details.session.is_some() => Ok(RevokeToken { id: *id }),
+            Some(_) | None => Err(invalid("this credential is no session: only a login makes one")),
+        };
+        self.lane.change_own(invocation, decide).await
+    }
+
+    pub async fn caller(&self, invocation: &Invocation) -> Result<Seen<wire::Caller>, Error> {
+        let look = |sight: &Sight<'_>| {
+            let Caller { principal, subject, expires_at, .. } = &**sight.caller();
+            Ok(wire::Caller {
+                principal: principal.to_string(),
+                method: subject.method().into(),
+                mfa: subject.mfa(),
+                groups: subject.groups().iter().map(|id| format!("group:{id}")).collect(),
+                expires_at: expires_at.map(shown::time),
+                bindings: bindings::of_caller(sight, sight.caller())?
+                    .iter()
+                    .map(shown::binding)
+                    .collect(),
+            })
+        };
+        self.lane.look::<BeKnown, _>(invocation, look).await
+    }
+}
+
+fn session(
+    sight: &Sight<'_>,
+    credential: &Credential,
+    shown: &Shown,
+    (id, digest): (TokenId, [u8; 32]),
+) -> Result<IssueToken, Error> {
+    let Caller { principal, subject, verified, .. } = &**sight.caller();
+    let (method, mfa) = (subject.method(), subject.mfa());
+    let mut session = Session {
+        principal: principal.clone(),
+        groups: Vec::new(),
+        method,
+        mfa,
+        vouched: None,
+        secret: None,
+    };
+    let mut details = TokenDetails::default();
+    let is_of = |name: &str| shown.of.as_deref().is_none_or(|of| of == name);
+    let (longest, until) = match (verified, principal, credential) {
+        (Some(verified), ..)
+            if is_of(&verified.vouched.issuer) && verified.identity.session_until > sight.now() =>
+        {
+            session.groups.clone_from(&verified.identity.groups);
+            session.vouched = Some(verified.vouched.clone());
+            (SESSION_MAX, Some(verified.identity.session_until))
+        }
+        (_, Principal::Machine(machine), Credential::Secret { digest }) => {
+            let found = view::machine(sight, *machine)?.zip(view::secret_by_digest(sight, digest)?);
+            let found = found.filter(|(it, _)| is_of(&it.name) || is_of(&it.id.to_string()));
+            let (machine, secret) = found.ok_or(Error::Unauthenticated)?;
+            if sight.site_of(&Scope::Namespace(machine.namespace.clone()))?.is_frozen() {
+                return Err(Error::Frozen);
+            }
+            (session.secret, details.namespace, details.source) =
+                (Some(secret.id), machine.namespace, secret.source);
+            (machine.session_ttl, None)
+        }
+        // A token is no ground for a session: that would outlive it.
+        _ => return Err(Error::Unauthenticated),
+    };
+    if shown.ttl == Some(Span(0)) {
+        return Err(invalid("`ttl` must be longer than nothing"));
+    }
+    (details.ttl, details.session) =
+        (Some(shown.ttl.unwrap_or(longest).min(longest)), Some(session));
+    Ok(IssueToken {
+        id,
+        name: principal.to_string(),
+        digest,
+        details,
+        until,
+        roles: BTreeSet::new(),
+    })
+}

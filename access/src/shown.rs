@@ -1,0 +1,33 @@
+//! Records as answers have them.
+
+use domain::{Binding, BindingOrigin, Principal};
+use terms::{Network, Time};
+
+pub(crate) fn time(time: Time) -> wire::Time {
+    wire::Time(time.0).min(wire::Time::MAX)
+}
+
+pub(crate) fn networks(networks: &[Network]) -> Vec<String> {
+    networks.iter().map(Network::to_string).collect()
+}
+
+pub(crate) fn groups(of: &Principal, groups: &[String]) -> Vec<String> {
+    let issued = |issuer| groups.iter().map(move |group| format!("group:{issuer}/{group}"));
+    of.issuer().into_iter().flat_map(issued).collect()
+}
+
+pub(crate) fn binding(binding: &Binding) -> wire::Binding {
+    wire::Binding {
+        id: binding.id.to_string(),
+        subject: binding.holder.to_string(),
+        role: binding.role.into(),
+        scope: binding.scope.to_string(),
+        inherited: binding.origin == BindingOrigin::Inherited,
+        created_at: time(binding.created_at),
+        revision: binding.revision.0,
+    }
+}
+
+pub(crate) fn decision(is_allowed: bool) -> String {
+    if is_allowed { "allow" } else { "deny" }.to_owned()
+}

@@ -1,0 +1,68 @@
+//! What the leader does without being asked.
+
+use std::time::Duration;
+
+use decision::Error;
+use domain::{CountKeys, NoteGroups, Principal, view};
+use terms::Span;
+use tokio::task::JoinSet;
+use tokio::time::{Instant, sleep};
+
+use crate::service::Access;
+
+const LOOK: Duration = Duration::from_millis(500);
+const LIMIT: Duration = Duration::from_secs(5);
+/// Principals in one entry.
+const NOTED_AT_ONCE: usize = 32;
+/// The same groups are written down again after this time.
+const SEEN_AGAIN: Span = Span::from_hours(24);
+
+impl Access {
+    pub async fn keep(self) {
+        // An issuer that is slow holds up no other.
+        let mut fetches = JoinSet::new();
+        loop {
+            sleep(LOOK).await;
+            while fetches.try_join_next().is_some() {}
+            if self.lane.is_leader()
+                && let Err(error) = self.lead(&mut fetches).await
+            {
+                tracing::debug!(%error, "the upkeep of access control waits");
+            }
+        }
+    }
+
+    async fn lead(&self, fetches: &mut JoinSet<()>) -> Result<(), Error> {
+        self.lane.begin_access(Instant::now() + LIMIT).await?;
+        for issuer in self.lane.replica().read(|view| view::issuers(view))? {
+            if let Some(held) = self.take_if_due(&issuer)? {
+                let access = self.clone();
+                fetches.spawn(async move {
+                    access.renew_keys(&issuer.name, &held).await;
+                });
+            }
+        }
+        while self.lane.replica().read(|view| view::has_uncounted_keys(view))? {
+            self.lane.change_cluster(CountKeys, Instant::now() + LIMIT).await?;
+        }
+        self.note_groups().await
+    }
+
+    /// Writes down the groups that are new of the credentials that were seen.
+    pub(crate) async fn note_groups(&self) -> Result<(), Error> {
+        let (now, mut seen) = (self.lane.now(), Vec::from_iter(self.lane.sightings().take()));
+        let is_news = |(principal, groups): &(Principal, Vec<String>)| match self
+            .lane
+            .replica()
+            .read(|view| view::sighting(view, principal))
+        {
+            Ok(Some(last)) => last.groups != *groups || last.at.plus(SEEN_AGAIN) < now,
+            Ok(None) | Err(_) => !groups.is_empty(),
+        };
+        seen.retain(is_news);
+        for some in seen.chunks(NOTED_AT_ONCE) {
+            self.lane.change_cluster(NoteGroups(some.to_vec()), Instant::now() + LIMIT).await?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,305 @@
+//! From a credential to a caller, on one view.
+//!
+//! Every failure is the same to whoever showed it. Signatures are checked once and remembered; all that can be
+//! revoked is read anew each time, and so becomes an anchor.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use domain::{
+    Broken, Issuer, IssuerBody, Principal, Session, Token, TokenDetails, Vouched, Vouches, view,
+};
+use identity::{Identity, Jwt, Refused};
+use sha2::{Digest, Sha256};
+use terms::issuer::{IssuerKind, SubjectType};
+use terms::{AuthMethod, MachineId, Name, Network, Time};
+
+use crate::caller::{Caller, Verified, subject};
+use crate::credential::{Credential, digests};
+use crate::derived::Derived;
+use crate::noting::Noting;
+
+#[derive(Debug)]
+pub(crate) enum Stranger {
+    Unknown,
+    /// This issuer may have a newer key than the state knows.
+    KeyOf(Name),
+    Broken(Broken),
+}
+
+impl From<Broken> for Stranger {
+    fn from(broken: Broken) -> Self {
+        Self::Broken(broken)
+    }
+}
+
+pub(crate) struct Authenticating<'a> {
+    pub(crate) derived: &'a Derived,
+    pub(crate) view: &'a Noting<'a>,
+    pub(crate) source: Source,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Source {
+    /// A credential that is bound to networks is refused where nobody knows the address.
+    At(Option<IpAddr>),
+    /// Nothing is granted on the answer.
+    Anywhere,
+}
+
+/// What a signature says, and the fingerprint of the key that made it.
+type Checked = Result<(Identity, Option<[u8; 16]>), Refused>;
+
+impl Authenticating<'_> {
+    pub(crate) fn caller(&self, credential: &Credential) -> Result<Caller, Stranger> {
+        let verified = match credential {
+            Credential::None => return Err(Stranger::Unknown),
+            Credential::Bearer { digest } => {
+                return self.of_token(&known(view::token_by_digest(self.view, digest)?)?);
+            }
+            Credential::Secret { digest } => return self.of_secret(digest),
+            Credential::Jwt { digest, text } => self.remembered(*digest, || self.jwt(text))?,
+            Credential::Certificates { chain } => {
+                let each = chain.iter().map(Sha256::digest);
+                let digest = each.fold(Sha256::new(), Digest::chain_update).finalize().into();
+                self.remembered(digest, || self.certificate(chain))?
+            }
+            Credential::Reviewed { issuer, revision, digests, identity } => {
+                let issuer = view::issuer(self.view, issuer)?.filter(|it| it.revision == *revision);
+                let issuer = known(issuer)?;
+                let body = self.derived.issuer(&self.view.covered(), &issuer)?;
+                Arc::new(verified(&issuer, &body, ((**identity).clone(), None), digests.clone()))
+            }
+        };
+        self.of_verified(verified)
+    }
+
+    pub(crate) fn of_token(&self, token: &Token) -> Result<Caller, Stranger> {
+        self.check_end(token.expires_at)?;
+        let (details, subject) = match self.derived.tokens.get(&token.id) {
+            Some(known) => known,
+            None => match view::token_details(self.view, token.id)? {
+                Some(details) => {
+                    let subject = subject_of(token, &details);
+                    self.derived.tokens.put(token.id, (Arc::new(details), subject))
+                }
+                None => return Ok(before_bindings(token)),
+            },
+        };
+        self.check_source(&details.source)?;
+        let (principal, issued_at) = match &details.session {
+            Some(session) => (session.principal.clone(), self.check_session(session, token)?),
+            None => (Principal::Token(token.id), token.created_at),
+        };
+        let parent = match details.parents.last() {
+            Some(id) => Some(Arc::new(self.of_token(&known(view::token(self.view, *id)?)?)?)),
+            None => None,
+        };
+        let (token, expires_at) = (Some((token.id, details)), token.expires_at);
+        Ok(Caller {
+            token,
+            parent,
+            expires_at,
+            ..self.of_principal(principal, subject, issued_at)?
+        })
+    }
+
+    pub(crate) fn of_principal(
+        &self,
+        principal: Principal,
+        subject: Arc<policy::Caller>,
+        issued_at: Time,
+    ) -> Result<Caller, Stranger> {
+        let account = view::account(self.view, &principal)?;
+        require(issued_at >= account.not_before)?;
+        let holdings = self.derived.holdings(&self.view.covered(), &principal, account)?;
+        let (token, verified, parent, expires_at) = Default::default();
+        Ok(Caller { principal, subject, token, verified, parent, expires_at, holdings })
+    }
+
+    fn of_secret(&self, digest: &[u8; 32]) -> Result<Caller, Stranger> {
+        // The entry that makes the session uses it up, and so compares it.
+        let secret = known(view::secret_by_digest(&self.view.covered(), digest)?)?;
+        self.check_end(Some(secret.expires_at))?;
+        self.check_source(&secret.source)?;
+        self.check_machine(secret.machine)?;
+        let principal = Principal::Machine(secret.machine);
+        let subject = subject(&principal, ("", &[]), AuthMethod::Machine, false);
+        self.of_principal(principal, subject, secret.created_at)
+    }
+
+    fn of_verified(&self, verified: Arc<Verified>) -> Result<Caller, Stranger> {
+        let Verified { identity, vouched, principal, subject, .. } = &*verified;
+        require(identity.valid_from <= self.view.now)?;
+        self.check_end(Some(identity.valid_until))?;
+        for digest in &vouched.digests {
+            require(view::refused(self.view, digest)?.is_none_or(|it| it.until <= self.view.now))?;
+        }
+        let (_, body) = self.issuer(&vouched.issuer)?;
+        if let Some(fetching) = body.config.fetching() {
+            let fetched = view::keys_fetched(self.view, &vouched.issuer)?.succeeded_at;
+            self.check_end(Some(known(fetched)?.plus(fetching.stale_for)))?;
+        }
+        let caller = self.of_principal(principal.clone(), subject.clone(), identity.issued_at)?;
+        Ok(Caller { expires_at: Some(identity.valid_until), verified: Some(verified), ..caller })
+    }
+
+    /// Returns when the credential of its login was issued.
+    fn check_session(&self, session: &Session, token: &Token) -> Result<Time, Stranger> {
+        if let Principal::Machine(id) = session.principal {
+            self.check_machine(id)?;
+        }
+        let Some(vouched) = &session.vouched else { return Ok(token.created_at) };
+        let (issuer, body) = self.issuer(&vouched.issuer)?;
+        require(issuer.configured == vouched.configured)?;
+        let is_in_force = |key| body.keys.iter().any(|it| identity::fingerprint(it) == key);
+        require(vouched.key.is_none_or(is_in_force))?;
+        for digest in &vouched.digests {
+            let refused = view::refused(self.view, digest)?;
+            require(refused.is_none_or(|it| it.until <= token.created_at))?;
+        }
+        Ok(vouched.issued_at.min(token.created_at))
+    }
+
+    fn check_machine(&self, id: MachineId) -> Result<(), Stranger> {
+        self.check_source(&known(view::machine(self.view, id)?)?.source)
+    }
+
+    fn check_end(&self, end: Option<Time>) -> Result<(), Stranger> {
+        self.view.holds_until(end);
+        require(end.is_none_or(|end| end > self.view.now))
+    }
+
+    fn check_source(&self, networks: &[Network]) -> Result<(), Stranger> {
+        let Source::At(source) = self.source else { return Ok(()) };
+        let is_in = |network: &Network| source.is_some_and(|source| network.contains(source));
+        require(networks.is_empty() || networks.iter().any(is_in))
+    }
+
+    fn issuer(&self, name: &Name) -> Result<(Issuer, Arc<IssuerBody>), Stranger> {
+        let issuer = known(view::issuer(self.view, name)?)?;
+        let body = self.derived.issuer(&self.view.covered(), &issuer)?;
+        Ok((issuer, body))
+    }
+
+    fn remembered(
+        &self,
+        digest: [u8; 32],
+        verify: impl FnOnce() -> Result<Verified, Stranger>,
+    ) -> Result<Arc<Verified>, Stranger> {
+        if let Some(known) = self.derived.credentials.get(&digest) {
+            let issuer = view::issuer(&self.view.covered(), &known.vouched.issuer)?;
+            if issuer.is_some_and(|issuer| issuer.revision == known.revision) {
+                return Ok(known);
+            }
+        }
+        Ok(self.derived.credentials.put(digest, Arc::new(verify()?)))
+    }
+
+    fn jwt(&self, text: &[u8]) -> Result<Verified, Stranger> {
+        let jwt = Jwt::parse(text).map_err(|why| refused(None, why))?;
+        let check = |body: &IssuerBody| {
+            let of = body.config.jwts().filter(|it| !it.review && it.rules.url == jwt.issuer())?;
+            let checked = jwt.verify(&of.rules, &body.keys, &body.config.patterns, self.view.now);
+            Some(checked.and_then(|(mut identity, key)| {
+                if body.config.kind == IssuerKind::Kubernetes {
+                    identity = identity::service_account(identity)?;
+                }
+                Ok((identity, Some(identity::fingerprint(&body.keys[key]))))
+            }))
+        };
+        self.vouched(&check, &|| digests(text, jwt.twin()))
+    }
+
+    fn certificate(&self, chain: &[Vec<u8>]) -> Result<Verified, Stranger> {
+        let leaf = known(chain.first())?;
+        let check = |IssuerBody { config, .. }: &IssuerBody| {
+            let Vouches::Certificates(rules) = &config.vouches else { return None };
+            let checked = identity::verify_chain(chain, rules, &config.patterns, self.view.now);
+            Some(checked.map(|identity| (identity, None)))
+        };
+        self.vouched(&check, &|| digests(leaf, identity::certificate_twin(leaf)))
+    }
+
+    /// By the first issuer that does, in the order of their names. `check` passes over those of another kind.
+    fn vouched(
+        &self,
+        check: &dyn Fn(&IssuerBody) -> Option<Checked>,
+        digests: &dyn Fn() -> Vec<[u8; 32]>,
+    ) -> Result<Verified, Stranger> {
+        let (records, mut failure) = (self.view.covered(), Stranger::Unknown);
+        for issuer in view::issuers(&records)? {
+            let body = self.derived.issuer(&records, &issuer)?;
+            match check(&body) {
+                None => {}
+                Some(Ok(checked)) => return Ok(verified(&issuer, &body, checked, digests())),
+                Some(Err(why)) => {
+                    refused(Some(&issuer.name), why);
+                    if why == Refused::UnknownKey && body.config.fetching().is_some() {
+                        failure = Stranger::KeyOf(issuer.name);
+                    }
+                }
+            }
+        }
+        Err(failure)
+    }
+}
+
+fn verified(
+    issuer: &Issuer,
+    IssuerBody { config, .. }: &IssuerBody,
+    (identity, key): (Identity, Option<[u8; 16]>),
+    digests: Vec<[u8; 32]>,
+) -> Verified {
+    let Issuer { revision, name, kind, configured } = issuer.clone();
+    let principal = match config.subject_type {
+        SubjectType::User => Principal::User(name.clone(), identity.subject.clone()),
+        SubjectType::Service => Principal::Service(name.clone(), identity.subject.clone()),
+    };
+    let subject = subject(&principal, ("", &identity.groups), method_of(kind), identity.mfa);
+    let vouched = Vouched { issuer: name, configured, key, digests, issued_at: identity.issued_at };
+    Verified { identity, vouched, principal, subject, revision, is_sighted: false.into() }
+}
+
+pub(crate) fn method_of(kind: IssuerKind) -> AuthMethod {
+    match kind {
+        IssuerKind::Jwt | IssuerKind::Kubernetes => AuthMethod::Jwt,
+        IssuerKind::Certificate => AuthMethod::Certificate,
+    }
+}
+
+fn subject_of(token: &Token, details: &TokenDetails) -> Arc<policy::Caller> {
+    match &details.session {
+        Some(it) => subject(&it.principal, ("", &it.groups), it.method, it.mfa),
+        None => subject(&Principal::Token(token.id), (&token.name, &[]), AuthMethod::Token, false),
+    }
+}
+
+/// It holds what it will be bound to.
+fn before_bindings(token: &Token) -> Caller {
+    let details = TokenDetails::default();
+    let held = token.first_bindings().into_iter().map(|(scope, role, _)| (scope, role));
+    Caller {
+        principal: Principal::Token(token.id),
+        subject: subject_of(token, &details),
+        token: Some((token.id, Arc::new(details))),
+        verified: None,
+        parent: None,
+        expires_at: token.expires_at,
+        holdings: Arc::new(held.collect()),
+    }
+}
+
+/// Only the log of the node says why, and only when asked to: a stranger must not fill it.
+fn refused(issuer: Option<&Name>, why: Refused) -> Stranger {
+    tracing::debug!(issuer = issuer.map(Name::as_str), %why, "a credential is refused");
+    Stranger::Unknown
+}
+
+fn known<T>(found: Option<T>) -> Result<T, Stranger> {
+    found.ok_or(Stranger::Unknown)
+}
+
+fn require(holds: bool) -> Result<(), Stranger> {
+    known(holds.then_some(()))
+}

@@ -1,0 +1,118 @@
+//! Somebody who is known, and the roles that he holds himself.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use domain::{Principal, TokenDetails, Vouched};
+use identity::Identity;
+use policy::Kind;
+use terms::{AuthMethod, Namespace, Revision, Roles, Scope, Time, TokenId, TokenRole};
+
+#[derive(Clone, Debug)]
+pub struct Caller {
+    pub principal: Principal,
+    /// As policies see him.
+    pub subject: Arc<policy::Caller>,
+    /// The token that he showed, a session too.
+    pub token: Option<(TokenId, Arc<TokenDetails>)>,
+    /// The JWT or the certificate that he showed.
+    pub verified: Option<Arc<Verified>>,
+    /// A child may nothing that its parent may not.
+    pub parent: Option<Arc<Caller>>,
+    /// The end of his credential.
+    pub expires_at: Option<Time>,
+    pub(crate) holdings: Arc<Holdings>,
+}
+
+/// A credential for which an issuer vouches.
+#[derive(Debug)]
+pub struct Verified {
+    pub identity: Identity,
+    pub vouched: Vouched,
+    pub(crate) principal: Principal,
+    pub(crate) subject: Arc<policy::Caller>,
+    /// Of the issuer, when the signature was checked.
+    pub(crate) revision: Revision,
+    pub(crate) is_sighted: AtomicBool,
+}
+
+/// The bindings of one principal.
+#[derive(Debug, Default)]
+pub(crate) struct Holdings {
+    cluster: Roles,
+    namespaces: BTreeMap<Namespace, Roles>,
+}
+
+impl Caller {
+    /// By his own bindings: at the cluster, and in the namespace.
+    pub(crate) fn held(&self, namespace: Option<&Namespace>) -> [Roles; 2] {
+        let there = namespace.and_then(|it| self.holdings.namespaces.get(it));
+        [self.holdings.cluster, there.copied().unwrap_or_default()]
+    }
+
+    pub fn details(&self) -> Option<&TokenDetails> {
+        self.token.as_ref().map(|(_, details)| &**details)
+    }
+
+    /// He, his parent, and so on.
+    pub fn line(&self) -> impl Iterator<Item = &Self> {
+        std::iter::successors(Some(self), |caller| caller.parent.as_deref())
+    }
+
+    /// What his leaves say of him besides his name.
+    pub(crate) fn recorded(&self) -> Vec<(String, String)> {
+        let session = self.token.as_ref().filter(|(_, details)| details.session.is_some());
+        let session = session.map(|(id, _)| ("session".to_owned(), id.to_string()));
+        let mfa = self.subject.mfa().then(|| ("mfa".to_owned(), "true".to_owned()));
+        session.into_iter().chain(mfa).collect()
+    }
+}
+
+impl FromIterator<(Scope, TokenRole)> for Holdings {
+    fn from_iter<I: IntoIterator<Item = (Scope, TokenRole)>>(bindings: I) -> Self {
+        let mut holdings = Self::default();
+        for (scope, role) in bindings {
+            let held = match scope {
+                Scope::Cluster => &mut holdings.cluster,
+                Scope::Namespace(name) => holdings.namespaces.entry(name).or_default(),
+                Scope::Key(..) => continue,
+            };
+            *held = *held | Roles::from_iter([role]);
+        }
+        holdings
+    }
+}
+
+/// The issuer that machines have in policies. No other may take this name.
+pub const MACHINES: &str = "machine";
+
+/// A principal as policies name it. `groups` come without the name of their issuer.
+pub(crate) fn subject(
+    principal: &Principal,
+    (name, groups): (&str, &[String]),
+    method: AuthMethod,
+    mfa: bool,
+) -> Arc<policy::Caller> {
+    let (kind, id) = match principal {
+        Principal::Token(id) => (Kind::Token, id.to_string()),
+        Principal::User(issuer, subject) => (Kind::User, format!("{issuer}/{subject}")),
+        Principal::Service(issuer, subject) => (Kind::Service, format!("{issuer}/{subject}")),
+        Principal::Machine(id) => (Kind::Service, format!("{MACHINES}/{id}")),
+        Principal::Cluster | Principal::Recorded(_) => (Kind::Token, String::new()),
+    };
+    let issued = |issuer| groups.iter().map(move |group| format!("{issuer}/{group}"));
+    let groups = principal.issuer().into_iter().flat_map(issued).collect();
+    Arc::new(policy::Caller::new(kind, id, name.to_owned(), groups, method, mfa))
+}
+
+/// The other way round.
+pub fn principal_of(kind: Kind, id: &str) -> Option<Principal> {
+    let machine = id.strip_prefix(MACHINES).and_then(|rest| rest.strip_prefix('/'));
+    Principal::parse(&match (kind, machine) {
+        (Kind::Token, _) => format!("token:{id}"),
+        (Kind::User, _) => format!("user:{id}"),
+        (Kind::Service, Some(id)) => format!("machine:{id}"),
+        (Kind::Service, None) => format!("service:{id}"),
+    })
+}

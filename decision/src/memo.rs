@@ -1,0 +1,56 @@
+//! A bounded memory of what was derived from the state.
+//!
+//! Nothing is ever invalidated: whoever finds a value compares its revision with that in his own view.
+
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::sync::{Mutex, PoisonError};
+
+/// Two generations. When the younger is full the older goes, so what is asked for often stays.
+#[derive(Debug)]
+pub(crate) struct Memo<K, V> {
+    generations: Mutex<[HashMap<K, V>; 2]>,
+    most: usize,
+}
+
+impl<K: Eq + Hash, V: Clone> Memo<K, V> {
+    pub(crate) fn new(most: usize) -> Self {
+        Self { generations: Mutex::default(), most }
+    }
+
+    pub(crate) fn get(&self, key: &K) -> Option<V> {
+        let mut generations = self.generations.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(value) = generations[0].get(key) {
+            return Some(value.clone());
+        }
+        let (key, value) = generations[1].remove_entry(key)?;
+        drop(generations);
+        Some(self.put(key, value))
+    }
+
+    pub(crate) fn put(&self, key: K, value: V) -> V {
+        let [young, old] = &mut *self.generations.lock().unwrap_or_else(PoisonError::into_inner);
+        if young.len() >= self.most / 2 {
+            *old = std::mem::take(young);
+        }
+        young.insert(key, value.clone());
+        value
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Memo;
+
+    #[test]
+    fn what_is_asked_for_stays_and_the_rest_goes() {
+        let memo = Memo::new(8);
+        memo.put(0, 0);
+        for number in 1..100 {
+            memo.put(number, number);
+            assert_eq!(memo.get(&0), Some(0));
+        }
+        assert_eq!(memo.get(&1), None);
+        assert!(memo.generations.lock().unwrap().iter().map(|it| it.len()).sum::<usize>() <= 8);
+    }
+}

@@ -1,0 +1,107 @@
+//! One moment of the state, and what was read of it.
+
+use std::cell::{Cell, RefCell};
+
+use domain::{Anchor, Anchored, Broken, Record, Records};
+use terms::Time;
+
+/// What becomes of a decision, and so what has to be noted of it.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Noted {
+    Nothing,
+    ForUse,
+    ForChange,
+}
+
+/// It notes what it served: whatever a decision reads is thereby compared at the commit, and nobody has to
+/// remember to name it.
+pub(crate) struct Noting<'a> {
+    records: &'a dyn Records,
+    noted: Noted,
+    anchors: RefCell<Vec<Anchor>>,
+    has_unanchored: Cell<bool>,
+    pub(crate) now: Time,
+    valid_until: Cell<Option<Time>>,
+}
+
+impl<'a> Noting<'a> {
+    pub(crate) fn new(records: &'a dyn Records, noted: Noted, now: Time) -> Self {
+        let (has_unanchored, valid_until) = Default::default();
+        let anchors = Vec::with_capacity(if noted == Noted::Nothing { 0 } else { 8 }).into();
+        Self { records, noted, anchors, has_unanchored, now, valid_until }
+    }
+
+    /// For records that change only with the revision of one that was noted.
+    pub(crate) fn covered(&self) -> Self {
+        Self::new(self.records, Noted::Nothing, self.now)
+    }
+
+    pub(crate) fn holds_until(&self, end: Option<Time>) {
+        self.valid_until.set(self.valid_until.get().into_iter().chain(end).min());
+    }
+
+    pub(crate) fn valid_until(&self) -> Option<Time> {
+        self.valid_until.get()
+    }
+
+    /// `None` if a use read something that `apply` can not compare.
+    pub(crate) fn take_anchors(&self) -> Option<Vec<Anchor>> {
+        let mut anchors = self.anchors.take();
+        anchors.sort_unstable();
+        anchors.dedup();
+        (self.noted != Noted::ForUse || !self.has_unanchored.get()).then_some(anchors)
+    }
+}
+
+impl Records for Noting<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Broken> {
+        let value = self.records.get(key)?;
+        match self.noted {
+            Noted::Nothing => {}
+            Noted::ForChange => {
+                self.anchors.borrow_mut().extend(Anchored::of_change(key, value.as_deref())?);
+            }
+            Noted::ForUse => match Anchored::of(key, value.as_deref())? {
+                Anchored::By(anchor) => self.anchors.borrow_mut().push(anchor),
+                Anchored::Implied => {}
+                Anchored::No => self.has_unanchored.set(true),
+            },
+        }
+        Ok(value)
+    }
+
+    fn scan(
+        &self,
+        prefix: &[u8],
+        after: Option<&[u8]>,
+        limit: usize,
+    ) -> Result<Vec<Record>, Broken> {
+        self.has_unanchored.set(true);
+        self.records.scan(prefix, after, limit)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use domain::view;
+    use terms::{Namespace, Time};
+
+    use super::{Noted, Noting};
+
+    #[test]
+    fn a_use_rests_on_nothing_that_is_not_compared() {
+        let anchors = |read: fn(&Noting<'_>)| {
+            let records = BTreeMap::new();
+            let noting = Noting::new(&records, Noted::ForUse, Time(0));
+            read(&noting);
+            noting.take_anchors().map(|anchors| anchors.len())
+        };
+        assert_eq!(anchors(|noting| drop(view::key(noting, &Namespace::default(), "k"))), Some(1));
+        assert_eq!(anchors(|noting| drop(view::access(noting))), Some(1));
+        assert_eq!(anchors(|noting| drop(view::now(noting))), Some(0));
+        assert_eq!(anchors(|noting| drop(view::settings(noting))), None);
+        assert_eq!(anchors(|noting| drop(view::tokens(noting))), None);
+    }
+}

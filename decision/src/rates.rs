@@ -1,0 +1,67 @@
+//! The quotas of namespaces that are rates. They are in the leader's memory, and begin anew with each leader.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+
+use domain::Quotas;
+use terms::{Namespace, Right, RightGroup, Time};
+
+use crate::Error;
+
+/// For each namespace with such a quota, of its uses and of its changes: until when all so far are paid for, in
+/// microseconds.
+#[derive(Debug, Default)]
+pub(crate) struct Rates(Mutex<HashMap<(Namespace, bool), u64>>);
+
+const SECOND: u64 = 1_000_000;
+
+impl Rates {
+    /// As many as the quota has for a second may come at once.
+    pub(crate) fn take(
+        &self,
+        namespace: &Namespace,
+        quotas: Quotas,
+        right: Right,
+        now: Time,
+    ) -> Result<(), Error> {
+        let is_use = right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys]);
+        // Whoever is to mend a quota, or to end an incident, does not wait behind the tenant.
+        let is_free = || right.outlasts_freeze() || right == Right::UpdateNamespace;
+        let (quota, name) = if is_use {
+            (quotas.uses_per_second, "uses_per_second")
+        } else {
+            (quotas.changes_per_second.filter(|_| !is_free()), "changes_per_second")
+        };
+        let Some(quota) = quota else { return Ok(()) };
+        let (now, mut all) = (now.0 * 1_000, self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let paid = all.entry((namespace.clone(), is_use)).or_default();
+        let then =
+            SECOND.checked_div(quota.into()).map(|each| (*paid).clamp(now, now + SECOND) + each);
+        *paid = then.filter(|then| *then <= now + SECOND).ok_or_else(|| {
+            Error::RateLimited(format!("the namespace has a quota of {quota} `{name}`"))
+        })?;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quota_lets_so_many_pass_each_second_and_every_revocation() {
+        let quotas =
+            Quotas { uses_per_second: Some(10), changes_per_second: Some(0), ..Quotas::default() };
+        let rates = Rates::default();
+        let passed = |right, at| {
+            let take = |_: &u32| rates.take(&Namespace::default(), quotas, right, Time(at)).is_ok();
+            (0..100).filter(take).count()
+        };
+        assert_eq!(passed(Right::Encrypt, 5_000), 10);
+        assert_eq!(passed(Right::Decrypt, 5_500), 5);
+        assert_eq!(passed(Right::Encrypt, 60_000), 10);
+        assert_eq!(passed(Right::CreateKey, 60_000), 0);
+        assert_eq!(passed(Right::DisableKey, 60_000), 100);
+        assert_eq!(passed(Right::ShowKey, 60_000), 100);
+    }
+}
