@@ -5,12 +5,18 @@
 
 mod agreement;
 mod audit_log;
+mod auth;
 mod backups;
+mod bindings;
 mod certificates;
 mod cluster;
+mod issuers;
 mod joins;
 mod keys;
 mod lifecycle;
+mod machines;
+mod namespaces;
+mod policies;
 mod signing;
 mod sinks;
 mod tokens;
@@ -33,6 +39,26 @@ type Results<T> = Vec<Result<T, Problem>>;
 
 /// A call to await. Boxed, so that it is compiled here once, and not by every crate that awaits it.
 pub type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
+
+/// Where a binding or a policy is.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub enum Place {
+    Cluster,
+    /// That of the client.
+    Namespace,
+    /// A key in the namespace of the client, by its name. It has policies and no bindings.
+    Key(String),
+}
+
+impl Place {
+    fn path(&self, rest: &str) -> String {
+        match self {
+            Self::Cluster => format!("/v1/cluster{rest}"),
+            Self::Namespace => format!("/v1{rest}"),
+            Self::Key(name) => key_path(name, rest),
+        }
+    }
+}
 
 impl Client {
     fn value<T: DeserializeOwned>(&self, request: Result<Request, Error>) -> Call<'_, T> {
@@ -121,6 +147,31 @@ impl Client {
         body: &impl serde::Serialize,
     ) -> Result<T, Error> {
         Ok(self.call(self.changing(Method::PATCH, path)?.json(body)?).await?.value)
+    }
+
+    fn putting(&self, path: String, body: &impl serde::Serialize) -> Result<Request, Error> {
+        self.changing(Method::PUT, path)?.json(body)
+    }
+
+    /// The items of every page of a list. `open` gives those of one page, and the token of the next.
+    fn all<P: DeserializeOwned + 'static, T: Send + 'static>(
+        &self,
+        request: Request,
+        open: fn(P) -> (Vec<T>, Option<String>),
+    ) -> Call<'_, Vec<T>> {
+        Box::pin(async move {
+            let mut page = Page { page_size: Some(wire::PAGE_SIZE_MAX), ..Page::default() };
+            let mut all = Vec::new();
+            loop {
+                let response = self.response(with_page(request.clone(), &page)).await?;
+                let (items, next) = open(response.json()?);
+                all.extend(items);
+                page.page_token = next;
+                if page.page_token.is_none() {
+                    return Ok(all);
+                }
+            }
+        })
     }
 
     async fn delete(&self, path: &str) -> Result<(), Error> {

@@ -34,6 +34,7 @@ pub struct Client {
     pub(crate) good: Arc<AtomicUsize>,
     pub(crate) pinned: Option<usize>,
     pub(crate) headers: HeaderMap,
+    pub(crate) namespace: Option<Arc<str>>,
     pub(crate) deadline: Duration,
     pub(crate) attempt_timeout: Duration,
 }
@@ -95,6 +96,41 @@ impl Client {
         let mut client = self.clone();
         client.headers.insert(name, value);
         Ok(client)
+    }
+
+    /// The same client with another token, session or JWT.
+    pub fn with_token(&self, token: &str) -> Result<Self, Error> {
+        let mut client = self.clone();
+        client.headers.insert(AUTHORIZATION, bearer(token)?);
+        Ok(client)
+    }
+
+    /// The same client without its token. It still shows its certificate, if it has one.
+    #[must_use]
+    pub fn without_token(&self) -> Self {
+        let mut client = self.clone();
+        client.headers.remove(AUTHORIZATION);
+        client
+    }
+
+    /// The same client for the keys, tokens, machines, bindings, policies and audit entries of a namespace.
+    /// Calls about the cluster stay as they are. This also holds for [`Client::call`] and [`Client::send`].
+    ///
+    /// The roles of a token that it creates are all bound to that namespace, even if it is `default`.
+    #[must_use]
+    pub fn in_namespace(&self, name: impl AsRef<str>) -> Self {
+        Self { namespace: Some(name.as_ref().into()), ..self.clone() }
+    }
+
+    /// The same client as it was before [`Client::in_namespace`].
+    #[must_use]
+    pub fn without_namespace(&self) -> Self {
+        Self { namespace: None, ..self.clone() }
+    }
+
+    /// What [`Client::in_namespace`] was given.
+    pub fn namespace_name(&self) -> Option<&str> {
+        self.namespace.as_deref()
     }
 
     /// The same client with another time limit for a call, all attempts included.
@@ -177,11 +213,7 @@ impl Builder {
         }
         let mut headers = HeaderMap::new();
         if let Some(token) = &self.token {
-            let bearer = Zeroizing::new(format!("Bearer {}", token.trim()));
-            let mut value = HeaderValue::from_str(&bearer)
-                .map_err(|_| Error::Local("the token is not a valid header value".to_owned()))?;
-            value.set_sensitive(true);
-            headers.insert(AUTHORIZATION, value);
+            headers.insert(AUTHORIZATION, bearer(token)?);
         }
         let mut tls = self.tls()?;
         if !self.http1_only {
@@ -201,6 +233,7 @@ impl Builder {
             good: Arc::default(),
             pinned: None,
             headers,
+            namespace: None,
             deadline: self.deadline,
             attempt_timeout: self.attempt_timeout,
         })
@@ -224,6 +257,14 @@ impl Builder {
             .with_client_auth_cert(chain, key)
             .map_err(|error| Error::Local(format!("the client certificate: {error}")))
     }
+}
+
+fn bearer(token: &str) -> Result<HeaderValue, Error> {
+    let bearer = Zeroizing::new(format!("Bearer {}", token.trim()));
+    let mut value = HeaderValue::from_str(&bearer)
+        .map_err(|_| Error::Local("the token is not a valid header value".to_owned()))?;
+    value.set_sensitive(true);
+    Ok(value)
 }
 
 /// `https://host:port`, without a path.

@@ -14,6 +14,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use http::Uri;
+use http::uri::Scheme;
 use hyper_rustls::{HttpsConnector, MaybeHttpsStream};
 use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
@@ -56,7 +57,8 @@ impl Service<Uri> for Connector {
         let connector = self.clone();
         Box::pin(async move {
             let host = node.host().unwrap_or_default().trim_matches(['[', ']']);
-            let port = node.port_u16().unwrap_or(443);
+            let usual = if node.scheme() == Some(&Scheme::HTTP) { 80 } else { 443 };
+            let port = node.port_u16().unwrap_or(usual);
             let addresses = within(connector.limit, lookup_host((host, port))).await?;
             connector.connect(&node, addresses.collect()).await
         })

@@ -55,7 +55,8 @@ impl Client {
                 }
             }
             let wake = Instant::now() + wait(refused.as_ref(), pause);
-            if wake >= give_up || self.pinned.is_some() {
+            let is_hopeless = refused.as_ref().is_some_and(Response::refuses_the_credential);
+            if wake >= give_up || self.pinned.is_some() || is_hopeless {
                 return Err(refused.map_or_else(
                     || self.unreachable(&failures, false),
                     |response| response.refusal(),

@@ -40,6 +40,12 @@
 //!
 //! Clones share their connections: make one client for a program.
 //!
+//! # Namespaces and sessions
+//!
+//! A client works in the namespace `default`, and [`Client::in_namespace`] gives one for another.
+//! [`Client::login`] exchanges a JWT, the secret of a machine or a certificate for a session, and
+//! [`Client::with_token`] gives a client that uses it. The client does not log in again when a session ends.
+//!
 //! # What is repeated
 //!
 //! The client takes the addresses of several nodes. It stays with the node that answered last and
@@ -65,13 +71,16 @@ mod connect;
 mod connector;
 mod download;
 mod error;
+mod namespace;
 mod request;
 mod retry;
 mod trust;
+mod web;
 
-pub use calls::Call;
+pub use calls::{Call, Place};
 pub use connect::{Builder, Client};
 pub use download::Download;
 pub use error::Error;
 pub use request::{Answered, Head, Repeat, Request, Response};
+pub use web::Web;
 pub use wire;

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bytes::Bytes;
-use http::header::{ETAG, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER};
+use http::header::{ETAG, HeaderMap, HeaderName, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use http::{Method, StatusCode};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -195,6 +195,11 @@ impl Response {
             Some(problem) => problem.into(),
             None => self.unexpected(format!("status {} without a problem", self.status)),
         }
+    }
+
+    /// Whether this is the 429 that a node answers in place of 401 after many failures from one address.
+    pub(crate) fn refuses_the_credential(&self) -> bool {
+        self.status == StatusCode::TOO_MANY_REQUESTS && self.headers.contains_key(WWW_AUTHENTICATE)
     }
 
     /// `Retry-After` in whole seconds.

@@ -3,6 +3,7 @@
 //! - A node that answers 503 or 429, or accepts no connection, did nothing. The client tries the next
 //!   node at once. The 502, 503 and 504 of a proxy say nothing of the node behind it. It pauses only after it has tried every node. The first pauses are shorter than
 //!   `Retry-After`, because a new leader is usually elected within a second.
+//! - A 429 that stands for a wrong credential ends the call when every node was tried.
 //! - A request without an answer is repeated when that is safe ([`Repeat`]).
 //! - One address may stand for many nodes, each behind its own connections. After no answer, or after an
 //!   answer that another node might serve, the next attempt opens a new connection.
@@ -20,7 +21,7 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep_until, timeout};
 use wire::{Code, Problem};
 
-use crate::{Answered, Client, Error, Repeat, Request, Response};
+use crate::{Answered, Client, Error, Repeat, Request, Response, namespace};
 
 pub(crate) const PAUSE_FIRST: Duration = Duration::from_millis(50);
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -54,10 +55,12 @@ impl Round {
         if self.maybe_done && barred { unknown_after_all(response) } else { response }
     }
 
-    /// Whether no node is trusted, so that waiting does not help.
+    /// Whether no node is trusted or the credential is wrong, so that waiting does not help.
     fn is_hopeless(&self) -> bool {
-        self.refused.is_none()
-            && !self.failures.is_empty()
+        if let Some(response) = &self.refused {
+            return response.refuses_the_credential();
+        }
+        !self.failures.is_empty()
             && self.failures.iter().all(|(_, failure)| matches!(failure, Failure::NotTrusted(_)))
     }
 }
@@ -194,7 +197,8 @@ impl Client {
         request: &Request,
     ) -> Result<http::Request<Full<Bytes>>, Failure> {
         let address = &self.nodes[index];
-        let uri: Uri = format!("{address}{}", request.path)
+        let path = namespace::path_in(self.namespace_name(), &request.path);
+        let uri: Uri = format!("{address}{path}")
             .parse()
             .map_err(|error| Failure::NotSent(format!("{}: {error}", request.path)))?;
         let mut message = http::Request::new(Full::new(request.body.clone()));

@@ -23,6 +23,8 @@ enum Does {
     Problem(Code),
     /// What stands before the node answers in its place.
     Proxy(u16),
+    /// The 429 after many refused credentials.
+    Shuns,
     Keys,
     HangUp,
     Hang,
@@ -129,6 +131,12 @@ async fn answer(
         ),
         Does::Problem(code) => {
             json(code.status(), serde_json::to_string(&Problem::new(code)).unwrap())
+        }
+        Does::Shuns => {
+            let mut refusal =
+                json(429, serde_json::to_string(&Problem::new(Code::RateLimited)).unwrap())?;
+            refusal.headers_mut().insert("www-authenticate", "Bearer".parse().unwrap());
+            Ok(refusal)
         }
         Does::Keys => json(200, r#"{"keys":[]}"#.to_owned()),
         Does::Nonsense => json(200, "<html>".to_owned()),
@@ -338,4 +346,48 @@ async fn no_server_and_no_trust_are_told_apart_from_no() {
     let odd = Node::start(&[Does::Nonsense]).await;
     let error = client(&[&odd], &[]).key("a").await.unwrap_err();
     assert!(matches!(error, Error::Protocol { .. }), "{error}");
+}
+
+#[tokio::test]
+async fn a_wrong_credential_is_not_waited_out_but_a_rate_is() {
+    let (one, two) = (Node::start(&[Does::Shuns]).await, Node::start(&[Does::Shuns]).await);
+    let error = client(&[&one, &two], &[]).key("a").await.unwrap_err();
+    assert_eq!(error.code(), Some(Code::RateLimited));
+    assert_eq!((one.seen().len(), two.seen().len()), (1, 1));
+
+    let busy = Node::start(&[Does::Problem(Code::RateLimited), Does::Keys]).await;
+    client(&[&busy], &[]).call::<wire::Keys>(Request::get("/v1/keys")).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_login_shows_no_token_and_spends_a_secret_once() {
+    let node = Node::start(&[Does::HangUp, Does::Problem(Code::Unauthenticated)]).await;
+    let login = r#"{"method": "machine", "secret": "srm.1.x"}"#;
+    let error = client(&[&node], &[]).login(&serde_json::from_str(login).unwrap()).await;
+    assert!(!error.unwrap_err().is_definite());
+    let [seen] = &node.seen()[..] else { panic!("it was repeated") };
+    assert!(!seen.headers.contains_key("idempotency-key"));
+    assert!(!seen.headers.contains_key("authorization"));
+}
+
+#[tokio::test]
+async fn a_client_keeps_to_its_namespace_and_its_token() {
+    let node = Node::start(&[Does::Problem(Code::Forbidden)]).await;
+    let shop = client(&[&node], &[]).in_namespace("shop").with_token("other").unwrap();
+    shop.policy(&client::Place::Key("k".into()), "p").await.unwrap_err();
+    shop.policy(&client::Place::Cluster, "p").await.unwrap_err();
+    shop.policy(&client::Place::Namespace, "schema").await.unwrap_err();
+    shop.policy_schema().await.unwrap_err();
+    shop.download(Request::get("/v1/audit/tail")).await.unwrap_err();
+    let seen = node.seen();
+    let paths: Vec<_> = seen.iter().map(|seen| seen.path.as_str()).collect();
+    let expected = [
+        "/v1/namespaces/shop/keys/k/policies/p",
+        "/v1/cluster/policies/p",
+        "/v1/namespaces/shop/policies/schema",
+        "/v1/policies/schema",
+        "/v1/namespaces/shop/audit/tail",
+    ];
+    assert_eq!(paths, expected);
+    assert_eq!(seen[0].headers["authorization"], "Bearer other");
 }

@@ -1,8 +1,8 @@
 //! Bearer tokens.
 
-use wire::{CreateToken, CreatedToken, Page, Token, Tokens};
+use wire::{CreateToken, CreatedToken, Page, RenewToken, Token, TokenKind, Tokens};
 
-use super::with_page;
+use super::{Call, with_page};
 use crate::request::encode;
 use crate::{Client, Error, Request};
 
@@ -19,19 +19,24 @@ impl Client {
 
     /// All tokens, page by page.
     pub async fn all_tokens(&self) -> Result<Vec<Token>, Error> {
-        let mut page = Page { page_size: Some(wire::PAGE_SIZE_MAX), ..Page::default() };
-        let mut all = Vec::new();
-        loop {
-            let Tokens { tokens, next_page_token } = self.tokens(&page).await?;
-            all.extend(tokens);
-            page.page_token = next_page_token;
-            if page.page_token.is_none() {
-                return Ok(all);
-            }
-        }
+        self.all(Request::get("/v1/tokens"), open).await
     }
 
+    /// All sessions, page by page.
+    pub fn sessions(&self) -> Call<'_, Vec<Token>> {
+        self.all(Request::get("/v1/tokens").query("kind", TokenKind::Session), open)
+    }
+
+    pub fn renew_token(&self, id: &str, body: &RenewToken) -> Call<'_, Token> {
+        self.value(self.posting(format!("/v1/tokens/{}/renew", encode(id)), body))
+    }
+
+    /// Also ends a session.
     pub async fn revoke_token(&self, id: &str) -> Result<(), Error> {
         self.delete(&format!("/v1/tokens/{}", encode(id))).await
     }
+}
+
+fn open(page: Tokens) -> (Vec<Token>, Option<String>) {
+    (page.tokens, page.next_page_token)
 }

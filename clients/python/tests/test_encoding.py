@@ -103,7 +103,7 @@ def test_problems_are_told_apart_and_travel() -> None:
     for other in [pickle.loads(pickle.dumps(problem)), copy.copy(problem)]:
         assert (type(other), other.idempotency_key, str(other)) == (problems.WrongState, "k", str(problem))
     # A newer cluster may have more codes.
-    newer = Problem.of({"code": "frozen", "status": 403, "title": "The namespace is frozen"})
-    assert (type(newer), newer.code) == (Problem, "frozen")
+    newer = Problem.of({"code": "sealed_off", "status": 403, "title": "It is sealed off"})
+    assert (type(newer), newer.code) == (Problem, "sealed_off")
     unreachable = pickle.loads(pickle.dumps(problems.Unreachable(["n1: refused"], maybe_done=True)))
     assert (unreachable.tried, unreachable.is_definite) == (["n1: refused"], False)

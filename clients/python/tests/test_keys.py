@@ -23,6 +23,12 @@ PRIVATE = X25519PrivateKey.generate()
 RECIPIENT = PRIVATE.public_key().public_bytes_raw()
 
 
+def permit_export(cluster: Any, key: str) -> None:
+    """No role has that right."""
+    text = 'permit(principal, action in Action::"export_keys", resource);'
+    cluster.call("PUT", f"/v1/keys/{key}/policies/export", {"text": text})
+
+
 @pytest.fixture
 def new(cluster: Any) -> New:
     """Creates a key, and gives its name."""
@@ -153,6 +159,7 @@ def test_material_comes_and_goes(cluster: Any, new: New) -> None:
     end = (datetime.now(UTC) + DAY).replace(microsecond=0)
     key = keys.import_material(name, material, material_expires_at=end)
     assert (key.state, key.material_expires_at) == ("enabled", end)
+    permit_export(cluster, name)
     assert keys.export(name).key_material == material
     assert keys.export_sealed(name, recipient=RECIPIENT).open(PRIVATE) == material
     wrapping = new(algorithm="aes-256-kwp")
@@ -171,6 +178,7 @@ def test_material_comes_and_goes(cluster: Any, new: New) -> None:
 
 def test_a_restore_loosens_nothing(cluster: Any, new: New) -> None:
     name, keys = new(export="sealed"), cluster.keys
+    permit_export(cluster, name)
     backup, foreign = keys.backup(name), keys.backup(name, recipient=keys.backup_recipient())
     keys.disable(name)
     assert keys.restore(backup, dry_run=True) is None

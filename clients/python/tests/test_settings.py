@@ -53,7 +53,7 @@ def test_variables_stand_in_for_arguments(ca: str, tmp_path: Path) -> None:
     variables = {"STRONGROOM_ADDR": "a,b:1,", "STRONGROOM_TOKEN": " t\n", "STRONGROOM_CACERT": str(file)}
     settings = Settings.of(None, None, None, variables)
     assert settings.addresses == ["https://a:8443", "https://b:1"]
-    assert settings.headers()["Authorization"] == "Bearer t"
+    assert settings.token == "t"
     assert settings.trust.cert_store_stats()["x509_ca"] == 1
     assert "Bearer" not in repr(settings)
 
@@ -63,7 +63,7 @@ def test_variables_stand_in_for_arguments(ca: str, tmp_path: Path) -> None:
     context = ssl.create_default_context()
     settings = Settings.of(None, None, context, {})
     assert (settings.addresses, settings.trust) == ([LOCAL], context)
-    assert "Authorization" not in settings.headers()
+    assert settings.token is None
 
 
 def test_a_bundle_may_have_more_than_certificates(ca: str, tmp_path: Path) -> None:

@@ -88,6 +88,8 @@ class Update(Changeable, Conditions, total=False):
     """The oldest version that may process."""
     protect_from: int | None
     """The oldest version that may protect."""
+    policy_only: bool | None
+    """From then on only its own policies permit using and changing it, this option too."""
     clear: Iterable[Clearable]
     """The options to take away."""
 

@@ -15,7 +15,12 @@ from .problems import ConfigurationError, Problem, StrongroomError, UnexpectedAn
 T = TypeVar("T")
 
 IDEMPOTENCY_KEY_MAX = 255
-UNAUTHENTICATED = 401
+UNAUTHENTICATED, TOO_MANY = 401, 429
+LOGIN = "/v1/auth/login"
+OF_A_NAMESPACE = re.compile(
+    r"/v1/(?!policies/schema$)((keys|tokens|bindings|policies|machines)(/.*)?"
+    r"|decrypt|random|hash|jwks|backup-recipient|explain|who-can|audit/tail|audit/entries(/[^/]*)?)"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +35,8 @@ class Request:
     """Every change has one: with it, the cluster makes the change once."""
     headers: Mapping[str, str] = field(default_factory=dict)
     is_dry_run: bool = False
+    is_repeated: bool = True
+    """Whether it is sent again after an attempt without an answer."""
 
     def __post_init__(self) -> None:
         # It follows the port of the address, and must not change it.
@@ -45,6 +52,11 @@ class Request:
     def use(cls, path: str, body: object) -> Self:
         """A use of a key. It changes nothing, so it may be repeated as it is."""
         return cls("POST", path, encode(body), headers={"Content-Type": "application/json"})
+
+    @classmethod
+    def login(cls, body: Mapping[str, object]) -> Self:
+        """A login has no idempotency key, and the secret of a machine may be good for one only."""
+        return replace(cls.use(LOGIN, body), is_repeated="secret" not in body)
 
     @classmethod
     def batch(cls, path: str, items: list[bytes]) -> Self:
@@ -83,7 +95,7 @@ class Request:
             yield
         except StrongroomError as error:
             error.idempotency_key = self.idempotency_key
-            error.is_definite = error.is_definite or self.idempotency_key is None
+            error.is_definite = error.is_definite or (self.idempotency_key is None and self.is_repeated)
             raise
 
 
@@ -148,6 +160,8 @@ class Answer:
     retry_after: float | None = None
     request_id: str = ""
     receipt: int | None = None
+    refuses_the_credential: bool = False
+    """It is the 429 that a node answers in place of 401 after many failures from one address."""
 
     @classmethod
     def of(cls, status: int, headers: Mapping[str, str], content: bytes) -> Self:
@@ -156,7 +170,8 @@ class Answer:
         retry_after = float(after) if after.isdecimal() else None
         leaf = headers.get("X-Strongroom-Audit", "")
         receipt = int(leaf) if re.fullmatch("[0-9]{1,20}", leaf) else None
-        return cls(status, content, retry_after, headers.get("X-Request-Id", ""), receipt)
+        refuses = status == TOO_MANY and "WWW-Authenticate" in headers
+        return cls(status, content, retry_after, headers.get("X-Request-Id", ""), receipt, refuses)
 
     def problem(self) -> dict[str, Any] | None:
         """The RFC 9457 document, when the answer is one."""
@@ -211,6 +226,13 @@ def with_receipt(result: T, receipt: int | None) -> T:
 def with_query(path: str, query: Mapping[str, str] | None) -> str:
     """A path with its query string."""
     return f"{path}?{urlencode(query)}" if query else path
+
+
+def path_in(namespace: str | None, path: str) -> str:
+    """The path of a call in a namespace. What belongs to the cluster, or names a namespace already, stays."""
+    if namespace is None or not OF_A_NAMESPACE.fullmatch(path.partition("?")[0]):
+        return path
+    return f"/v1/namespaces/{namespace}{path.removeprefix('/v1')}"
 
 
 def consistency(stale: bool) -> dict[str, str]:

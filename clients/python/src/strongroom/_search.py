@@ -5,7 +5,8 @@
   usually elected within a second.
 - The 502, 503 and 504 of a proxy say nothing of the node behind it: they count as no answer.
 - A request without an answer is repeated. A read or a use changes nothing, and a change has an `Idempotency-Key`, with
-  which the cluster makes it once.
+  which the cluster makes it once. Only a login with the secret of a machine is not repeated.
+- A 429 that stands for a wrong credential ends the call when every node was tried.
 
 Nothing here sends, waits, or reads a clock of its own.
 """
@@ -66,7 +67,13 @@ Steps = Generator[Attempt | Pause | Done, Outcome | None, None]
 
 
 def search(
-    addresses: Sequence[str], first: int, limits: Limits, *, is_change: bool, clock: Callable[[], float]
+    addresses: Sequence[str],
+    first: int,
+    limits: Limits,
+    *,
+    is_change: bool,
+    clock: Callable[[], float],
+    is_repeated: bool = True,
 ) -> Steps:
     """The steps of one call, the last of which is `Done`. Each attempt is told its outcome.
 
@@ -86,6 +93,10 @@ def search(
             if outcome is None:
                 raise TypeError("an attempt has an outcome")
             this_round[node] = outcome
+            if not is_repeated and may_have_happened(outcome):
+                if isinstance(outcome, Answer):
+                    raise unknown(outcome)
+                raise Unreachable([f"{addresses[node]}: {outcome.why}"], maybe_done=True)
             if is_change and may_have_happened(outcome):
                 maybe_done = True
             if isinstance(outcome, Answer) and outcome.status not in NOT_FINAL:
@@ -97,7 +108,8 @@ def search(
         last_round = this_round or last_round
         refused = next((it for it in reversed(last_round.values()) if isinstance(it, Answer)), None)
         seconds = wait(refused, pause)
-        if is_hopeless(last_round.values()) or clock() + seconds >= give_up:
+        is_refused = refused is not None and refused.refuses_the_credential
+        if is_refused or is_hopeless(last_round.values()) or clock() + seconds >= give_up:
             if refused is None:
                 tried = [f"{addresses[node]}: {it.why}" for node, it in last_round.items() if isinstance(it, Failure)]
                 raise Unreachable(tried, maybe_done)

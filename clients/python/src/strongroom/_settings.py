@@ -15,6 +15,7 @@ from .problems import ConfigurationError
 
 PORT = 8443
 LOCAL = f"https://127.0.0.1:{PORT}"
+NAMESPACE = re.compile("[a-z0-9][a-z0-9-]{0,62}")
 CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
 
 
@@ -31,8 +32,7 @@ class Settings:
     def headers(self) -> dict[str, str]:
         """What every request bears."""
         # A compressed answer would tell something of its content by its length.
-        headers = {"Accept-Encoding": "identity", "User-Agent": "strongroom-python"}
-        return {**headers, "Authorization": f"Bearer {self.token}"} if self.token else headers
+        return {"Accept-Encoding": "identity", "User-Agent": "strongroom-python"}
 
     @staticmethod
     def of(
@@ -55,6 +55,37 @@ class Settings:
         if cacert is None:
             source, cacert = "STRONGROOM_CACERT", environment.get("STRONGROOM_CACERT") or None
         return Settings(nodes, checked(token.strip()), trust(cacert), distrust(None if cacert is None else source))
+
+
+def checked_namespace(name: str | None, environment: Mapping[str, str] = os.environ) -> str | None:
+    """The namespace that is given, or that of the variable. `None` where both are absent or empty."""
+    name = environment.get("STRONGROOM_NAMESPACE", "") if name is None else name
+    if name and not NAMESPACE.fullmatch(name):
+        raise ConfigurationError(f"a namespace has 1 to 63 small letters, digits and hyphens, not {name!r}")
+    return name or None
+
+
+def load_certificate(
+    context: ssl.SSLContext,
+    chain: str | os.PathLike[str] | None,
+    key: str | os.PathLike[str] | None,
+    environment: Mapping[str, str] = os.environ,
+) -> bool:
+    """Has the context show a client certificate, and says whether one is given. Its file may have the key too."""
+    if chain is None:
+        chain = environment.get("STRONGROOM_CLIENT_CERT") or None
+        key = key or environment.get("STRONGROOM_CLIENT_KEY") or None
+    if chain is None:
+        if key is not None:
+            raise ConfigurationError("a client key needs `client_cert` or STRONGROOM_CLIENT_CERT")
+        return False
+    try:
+        # Without a password OpenSSL would ask for one on the terminal.
+        context.load_cert_chain(chain, key, password="")
+    except (OSError, ValueError) as error:
+        needs = "two files in PEM, with a key that is not encrypted"
+        raise ConfigurationError(f"the client certificate cannot be used; it takes {needs}: {error}") from None
+    return True
 
 
 def checked(token: str) -> str | None:

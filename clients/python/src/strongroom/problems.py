@@ -16,10 +16,12 @@ __all__ = [
     "ConfigurationError",
     "CryptographicFailure",
     "Forbidden",
+    "Frozen",
     "HsmUnavailable",
     "IdempotencyKeyReused",
     "InternalError",
     "InvalidArgument",
+    "InvalidPolicy",
     "LimitReached",
     "Malformed",
     "MethodNotAllowed",
@@ -27,6 +29,7 @@ __all__ = [
     "NotFound",
     "OutcomeUnknown",
     "Problem",
+    "QuotaExceeded",
     "RateLimited",
     "RevisionMismatch",
     "ShuttingDown",
@@ -132,9 +135,15 @@ class Unauthenticated(Problem):
 
 
 class Forbidden(Problem):
-    """403: the token does not have the duty."""
+    """403: no role and no policy permits this, or a policy forbids it."""
 
     code = "forbidden"
+
+
+class Frozen(Problem):
+    """403: the namespace is frozen."""
+
+    code = "frozen"
 
 
 class NotFound(Problem):
@@ -226,6 +235,23 @@ class CryptographicFailure(Problem):
     """422: the ciphertext does not open with this key and this `aad`. The answer is the same for every cause."""
 
     code = "cryptographic_failure"
+
+
+class InvalidPolicy(Problem):
+    """422: the text of a policy is not valid."""
+
+    code = "invalid_policy"
+
+    @property
+    def errors(self) -> list[tuple[int, str]]:
+        """Each error, after its place in bytes from the beginning of the text."""
+        return [(error["offset"], error["message"]) for error in self.args[0].get("errors", [])]
+
+
+class QuotaExceeded(Problem):
+    """422: the namespace has as many of these as its quota allows."""
+
+    code = "quota_exceeded"
 
 
 class RateLimited(Problem):

@@ -23,12 +23,13 @@ from ..problems import Problem
 from ..sealing import Sealed
 from .agreement import AsyncAgreement
 from .keys import AsyncKeys
+from .sessions import AsyncSessions
 from .signing import AsyncSigning
 from .tokens import AsyncTokens
 from .wrapping import AsyncWrapping
 
 
-class AsyncClient(AsyncSigning, AsyncAgreement, AsyncWrapping):
+class AsyncClient(AsyncSigning, AsyncAgreement, AsyncWrapping, AsyncSessions):
     """A client of one cluster, for `async` programs.
 
     It stays with the node that answered last, tries the next one when that node fails, and repeats what may be

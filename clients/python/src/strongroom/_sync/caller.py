@@ -14,9 +14,9 @@ import httpx
 from .. import _blocking
 from .._encoding import decode
 from .._failure import Failure, Happened, judge
-from .._request import Answer, DryRun, Request, with_receipt
+from .._request import LOGIN, Answer, DryRun, Request, path_in, with_receipt
 from .._search import Attempt, Done, Limits, Outcome, Pause, search
-from .._settings import Settings
+from .._settings import Settings, checked, checked_namespace, load_certificate
 from ..problems import ConfigurationError, Unreachable
 
 T = TypeVar("T")
@@ -37,19 +37,30 @@ class Caller:
         *,
         token: str | None = None,
         cacert: str | os.PathLike[str] | ssl.SSLContext | None = None,
+        namespace: str | None = None,
+        client_cert: str | os.PathLike[str] | None = None,
+        client_key: str | os.PathLike[str] | None = None,
         deadline: float = 30.0,
         attempt_timeout: float = 5.0,
     ) -> None:
-        """Take what is not given from `STRONGROOM_ADDR`, `STRONGROOM_TOKEN` and `STRONGROOM_CACERT`.
+        """Take what is not given from the variables of the command line, such as `STRONGROOM_ADDR`.
 
         - `addresses`: of some nodes, as a list or separated by commas, each as `host`, `host:port` or a URL.
         - `cacert`: a file with the CA certificates to trust, their PEM text, or a context of your own.
+        - `namespace`: where its keys and tokens are; `default` without one.
+        - `client_cert`, `client_key`: files in PEM, to authenticate with a certificate.
         - `deadline`: seconds for a call, all attempts included.
         - `attempt_timeout`: seconds for one attempt. A node that exceeds it counts as hung.
         """
         settings = Settings.of(addresses, token, cacert)
         self._addresses = settings.addresses
-        self._distrust, self._has_token = settings.distrust, settings.token is not None
+        self._distrust, self._token = settings.distrust, settings.token
+        self._namespace = checked_namespace(namespace)
+        # A context of the caller's is not changed, and may have a certificate.
+        is_foreign = isinstance(cacert, ssl.SSLContext)
+        if is_foreign and (client_cert or client_key):
+            raise ConfigurationError("with a context of your own, load the client certificate into it")
+        self._may_have_certificate = is_foreign or load_certificate(settings.trust, client_cert, client_key)
         self._limits = Limits(deadline, attempt_timeout)
         self._answered_last = [0]
         # Proxies of the environment are not used: the command line does not use them either.
@@ -64,6 +75,20 @@ class Caller:
         """The same client with another time limit for a call. Both share their connections."""
         other = copy.copy(self)
         other._limits = Limits(seconds, self._limits.attempt)
+        return other
+
+    def with_token(self, token: str) -> Self:
+        """The same client with another token, session or JWT. Both share their connections."""
+        other = copy.copy(self)
+        other._token = checked(token.strip())
+        return other
+
+    def in_namespace(self, name: str) -> Self:
+        """The same client for the keys and tokens of a namespace. Both share their connections."""
+        if not name:
+            raise ConfigurationError("the name of a namespace is not empty")
+        other = copy.copy(self)
+        other._namespace = checked_namespace(name)
         return other
 
     def close(self) -> None:
@@ -110,7 +135,14 @@ class Caller:
     def _send(self, request: Request) -> Answer:
         is_change = request.idempotency_key is not None and not request.is_dry_run
         first = self._answered_last[0]
-        steps = search(self._addresses, first, self._limits, is_change=is_change, clock=time.monotonic)
+        steps = search(
+            self._addresses,
+            first,
+            self._limits,
+            is_change=is_change,
+            clock=time.monotonic,
+            is_repeated=request.is_repeated,
+        )
         outcome: Outcome | None = None
         while True:
             match steps.send(outcome):
@@ -121,7 +153,7 @@ class Caller:
                     outcome = None
                 case Done(node, answer):
                     self._answered_last[0] = node
-                    if not self._has_token:
+                    if not (self._token or self._may_have_certificate or request.path == LOGIN):
                         answer.raise_for_no_token()
                     return answer
 
@@ -165,12 +197,13 @@ class Caller:
     def _exchange(self, node: int, limit: float, request: Request, extensions: dict[str, Any]) -> Outcome:
         until = time.monotonic() + limit
         timeout = httpx.Timeout(limit, connect=min(limit, CONNECT_SECONDS))
-        url = self._addresses[node] + request.path
+        url = self._addresses[node] + path_in(self._namespace, request.path)
+        bearer = {"Authorization": f"Bearer {self._token}"} if self._token and request.path != LOGIN else {}
         with self._http.stream(
             request.method,
             url,
             content=request.content,
-            headers=request.headers,
+            headers={**bearer, **request.headers},
             timeout=timeout,
             extensions=extensions,
         ) as response:

@@ -24,12 +24,13 @@ from ..problems import Problem
 from ..sealing import Sealed
 from .agreement import Agreement
 from .keys import Keys
+from .sessions import Sessions
 from .signing import Signing
 from .tokens import Tokens
 from .wrapping import Wrapping
 
 
-class Client(Signing, Agreement, Wrapping):
+class Client(Signing, Agreement, Wrapping, Sessions):
     """A client of one cluster.
 
     It stays with the node that answered last, tries the next one when that node fails, and repeats what may be

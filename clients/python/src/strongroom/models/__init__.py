@@ -4,6 +4,7 @@ A newer cluster may answer words that the types here do not name yet, and fields
 No `repr` shows a plaintext, a key or a token.
 """
 
+from .access import *
 from .cluster import *
 from .keys import *
 from .uses import *

@@ -1,4 +1,4 @@
-"""Tokens, and the status of the cluster and its nodes."""
+"""The status of the cluster and its nodes."""
 
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
@@ -14,27 +14,7 @@ from .words import (
     Role,
     StorageState,
     SuccessionCause,
-    TokenRole,
 )
-
-
-@dataclass(frozen=True, slots=True)
-class Token:
-    """A bearer token, without its secret text."""
-
-    id: str
-    name: str
-    roles: list[TokenRole]
-    created_at: datetime
-    expires_at: datetime | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class CreatedToken:
-    """A new token. This is the only answer that contains its text."""
-
-    id: str
-    token: str = field(repr=False)
 
 
 @dataclass(frozen=True, slots=True)

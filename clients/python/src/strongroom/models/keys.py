@@ -121,6 +121,8 @@ class Key:
     """The last 16, the oldest first."""
     remains: Remains | None = field(default=None, compare=False)
     """Only where one destroyed key is read."""
+    policy_only: bool = False
+    """Only its own policies permit using and changing it."""
 
 
 @dataclass(frozen=True, slots=True)

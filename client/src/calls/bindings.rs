@@ -1,0 +1,48 @@
+//! Who holds which role.
+
+use wire::{Binding, Bindings, CreateBinding, TokenRole};
+
+use super::{Call, Place};
+use crate::request::encode;
+use crate::{Client, Error, Request};
+
+impl Client {
+    pub async fn create_binding(
+        &self,
+        place: &Place,
+        body: &CreateBinding,
+    ) -> Result<Binding, Error> {
+        self.value(self.posting(path(place)?, body)).await
+    }
+
+    /// All bindings of a place, page by page; only those of a subject or of a role, if one is given.
+    pub fn bindings(
+        &self,
+        place: &Place,
+        subject: Option<&str>,
+        role: Option<TokenRole>,
+    ) -> Call<'_, Vec<Binding>> {
+        let mut request = match path(place) {
+            Ok(path) => Request::get(path),
+            Err(error) => return Box::pin(std::future::ready(Err(error))),
+        };
+        if let Some(subject) = subject {
+            request = request.query("subject", subject);
+        }
+        if let Some(role) = role {
+            request = request.query("role", role);
+        }
+        self.all(request, |page: Bindings| (page.bindings, page.next_page_token))
+    }
+
+    pub async fn delete_binding(&self, place: &Place, id: &str) -> Result<(), Error> {
+        self.delete(&format!("{}/{}", path(place)?, encode(id))).await
+    }
+}
+
+fn path(place: &Place) -> Result<String, Error> {
+    match place {
+        Place::Cluster | Place::Namespace => Ok(place.path("/bindings")),
+        Place::Key(_) => Err(Error::Local("a key has no bindings: give it a policy".to_owned())),
+    }
+}

@@ -1,0 +1,46 @@
+//! Those who vouch for callers.
+
+use std::time::Duration;
+
+use http::Method;
+use wire::{Issuer, Issuers, PutIssuer};
+
+use super::Call;
+use crate::request::encode;
+use crate::{Client, Error, Request};
+
+/// The least time for an attempt in which the leader asks an issuer for its keys.
+const FETCHING: Duration = Duration::from_secs(25);
+
+impl Client {
+    /// Creates or replaces an issuer. That its keys could not be fetched is no error: see `keys_state`.
+    pub async fn put_issuer(&self, name: &str, body: &PutIssuer) -> Result<Issuer, Error> {
+        self.fetching().value(self.putting(path(name, ""), body)).await
+    }
+
+    /// All issuers, page by page.
+    pub fn issuers(&self) -> Call<'_, Vec<Issuer>> {
+        self.all(Request::get("/v1/issuers"), |page: Issuers| (page.issuers, page.next_page_token))
+    }
+
+    pub fn issuer(&self, name: &str) -> Call<'_, Issuer> {
+        self.value(Ok(Request::get(path(name, ""))))
+    }
+
+    pub async fn delete_issuer(&self, name: &str) -> Result<(), Error> {
+        self.delete(&path(name, "")).await
+    }
+
+    /// Fetches its keys now.
+    pub async fn refresh_issuer(&self, name: &str) -> Result<Issuer, Error> {
+        self.fetching().value(self.changing(Method::POST, path(name, "/refresh"))).await
+    }
+
+    fn fetching(&self) -> Self {
+        Self { attempt_timeout: self.attempt_timeout.max(FETCHING), ..self.clone() }
+    }
+}
+
+fn path(name: &str, rest: &str) -> String {
+    format!("/v1/issuers/{}{rest}", encode(name))
+}

@@ -1,0 +1,47 @@
+//! Namespaces themselves. For what is in one, see [`Client::in_namespace`].
+
+use http::Method;
+use wire::{CreateNamespace, Namespace, Namespaces, UpdateNamespace};
+
+use super::Call;
+use crate::request::encode;
+use crate::{Client, Error, Request};
+
+const NAMESPACES: &str = "/v1/namespaces";
+
+impl Client {
+    pub fn create_namespace(&self, body: &CreateNamespace) -> Call<'_, Namespace> {
+        self.value(self.posting(NAMESPACES.to_owned(), body))
+    }
+
+    /// All namespaces that the caller may see, page by page.
+    pub fn namespaces(&self) -> Call<'_, Vec<Namespace>> {
+        let request = Request::get(NAMESPACES);
+        self.all(request, |page: Namespaces| (page.namespaces, page.next_page_token))
+    }
+
+    pub fn namespace(&self, name: &str) -> Call<'_, Namespace> {
+        self.value(Ok(Request::get(path(name, ""))))
+    }
+
+    pub fn update_namespace(&self, name: &str, patch: &UpdateNamespace) -> Call<'_, Namespace> {
+        self.value(self.changing(Method::PATCH, path(name, "")).and_then(|it| it.json(patch)))
+    }
+
+    /// It must be empty. Its name stays taken.
+    pub async fn delete_namespace(&self, name: &str) -> Result<(), Error> {
+        self.delete(&path(name, "")).await
+    }
+
+    pub fn freeze_namespace(&self, name: &str) -> Call<'_, Namespace> {
+        self.value(self.changing(Method::POST, path(name, "/freeze")))
+    }
+
+    pub fn thaw_namespace(&self, name: &str) -> Call<'_, Namespace> {
+        self.value(self.changing(Method::POST, path(name, "/thaw")))
+    }
+}
+
+fn path(name: &str, rest: &str) -> String {
+    format!("{NAMESPACES}/{}{rest}", encode(name))
+}

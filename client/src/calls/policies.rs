@@ -1,0 +1,64 @@
+//! Policies, and questions about what they decide.
+
+use wire::{
+    Explain, Explanation, Permitted, Policies, Policy, PolicySchema, PolicyTest, PutPolicy,
+    TestPolicy, WhoCan,
+};
+
+use super::{Call, Place};
+use crate::request::encode;
+use crate::{Client, Error, Request};
+
+impl Client {
+    /// Creates or replaces a policy. The problem `invalid_policy` has `errors` that say where.
+    pub fn put_policy(&self, place: &Place, id: &str, body: &PutPolicy) -> Call<'_, Policy> {
+        self.value(self.putting(self.policy_path(place, id), body))
+    }
+
+    pub fn policy(&self, place: &Place, id: &str) -> Call<'_, Policy> {
+        self.value(Ok(Request::get(self.policy_path(place, id))))
+    }
+
+    /// All policies of a place, page by page.
+    pub fn policies(&self, place: &Place) -> Call<'_, Vec<Policy>> {
+        let request = Request::get(place.path("/policies"));
+        self.all(request, |page: Policies| (page.policies, page.next_page_token))
+    }
+
+    pub async fn delete_policy(&self, place: &Place, id: &str) -> Result<(), Error> {
+        self.delete(&self.policy_path(place, id)).await
+    }
+
+    pub fn policy_schema(&self) -> Call<'_, PolicySchema> {
+        self.value(Ok(Request::get("/v1/policies/schema")))
+    }
+
+    /// Decides recorded calls again as if the policies of the cluster or of the namespace were changed.
+    pub fn test_policies(&self, place: &Place, body: &TestPolicy) -> Call<'_, PolicyTest> {
+        self.value(match place {
+            Place::Cluster | Place::Namespace => {
+                Request::usage(self.policy_path(place, "test")).json(body)
+            }
+            Place::Key(_) => Err(Error::Local(
+                "only policies of the cluster and of a namespace can be tested".to_owned(),
+            )),
+        })
+    }
+
+    pub fn explain(&self, body: &Explain) -> Call<'_, Explanation> {
+        self.value(Request::usage("/v1/explain").json(body))
+    }
+
+    pub fn who_can(&self, body: &WhoCan) -> Call<'_, Permitted> {
+        self.value(Request::usage("/v1/who-can").json(body))
+    }
+
+    fn policy_path(&self, place: &Place, id: &str) -> String {
+        // The short path of this one name is that of the schema.
+        if *place == Place::Namespace && id == "schema" {
+            let namespace = encode(self.namespace_name().unwrap_or("default"));
+            return format!("/v1/namespaces/{namespace}/policies/schema");
+        }
+        place.path(&format!("/policies/{}", encode(id)))
+    }
+}

@@ -1,0 +1,54 @@
+//! Which paths of the API a namespace has of its own.
+
+use std::borrow::Cow;
+
+use crate::request::encode;
+
+/// The path of a call in a namespace. What belongs to the cluster, or names a namespace already, stays.
+pub(crate) fn path_in<'a>(namespace: Option<&str>, path: &'a str) -> Cow<'a, str> {
+    match (namespace, path.strip_prefix("/v1/")) {
+        (Some(namespace), Some(rest)) if is_of_a_namespace(rest) => {
+            Cow::Owned(format!("/v1/namespaces/{}/{rest}", encode(namespace)))
+        }
+        _ => Cow::Borrowed(path),
+    }
+}
+
+fn is_of_a_namespace(rest: &str) -> bool {
+    let path = rest.split_once('?').map_or(rest, |(path, _)| path);
+    match path.split('/').collect::<Vec<_>>()[..] {
+        ["policies", "schema"] => false,
+        ["audit", "entries" | "tail"]
+        | ["audit", "entries", _]
+        | ["keys" | "tokens" | "bindings" | "policies" | "machines", ..]
+        | ["decrypt" | "random" | "hash" | "jwks" | "backup-recipient" | "explain" | "who-can"] => {
+            true
+        }
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_namespace_owns_moves_and_the_rest_stays() {
+        let moved = "keys keys?label=a keys/k/policies/p keys/restore tokens/1/renew bindings \
+                     policies/test machines/m/secrets decrypt random hash jwks backup-recipient \
+                     explain who-can audit/entries?key=k audit/entries/7 audit/tail?from=1";
+        for rest in moved.split(' ') {
+            let path = format!("/v1/{rest}");
+            assert_eq!(path_in(Some("shop"), &path), format!("/v1/namespaces/shop/{rest}"));
+            assert_eq!(path_in(None, &path), path);
+        }
+        let kept = "policies/schema cluster/policies cluster/bindings cluster/nodes/1/tokens audit \
+                    audit/entries/7/proof audit/tile/0/000 audit/sinks auth/self issuers \
+                    namespaces/other/keys sys/health principals/revoke";
+        for rest in kept.split(' ') {
+            let path = format!("/v1/{rest}");
+            assert_eq!(path_in(Some("shop"), &path), path);
+        }
+        assert_eq!(path_in(Some("a/../b"), "/v1/keys"), "/v1/namespaces/a%2F..%2Fb/keys");
+    }
+}

@@ -1,0 +1,147 @@
+//! Requests to an identity provider, for a login. They carry no credential of the cluster.
+//!
+//! Redirects are not followed, and nothing is repeated.
+
+use std::net::IpAddr;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::header::{ACCEPT, CONTENT_TYPE};
+use http::{Method, Uri};
+use http_body_util::{BodyExt, Full, Limited};
+use hyper_util::rt::TokioExecutor;
+use rustls::{ClientConfig, RootCertStore};
+use zeroize::Zeroizing;
+
+use crate::connect::Http;
+use crate::connector::Connector;
+use crate::request::encode;
+use crate::{Error, Response, trust};
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(15);
+const ANSWER_BYTES_MAX: usize = 1024 * 1024;
+
+/// A client of servers that are not nodes. It speaks https, and plain http to this machine alone.
+#[derive(Clone, Debug)]
+pub struct Web {
+    http: Http,
+    /// Why no authority is trusted. Plain http needs none.
+    without_roots: Option<Error>,
+}
+
+impl Web {
+    /// Trusts the authorities in a file, or else those of the system.
+    pub fn new(ca: Option<&Path>) -> Result<Self, Error> {
+        let (roots, without_roots) = match ca {
+            Some(path) => {
+                (trust::named_roots(&trust::read_checked(path, files::pem::certificates)?)?, None)
+            }
+            None => match trust::system_roots() {
+                Ok(roots) => (roots, None),
+                Err(error) => (RootCertStore::empty(), Some(error)),
+            },
+        };
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+        let tls = ClientConfig::builder_with_provider(provider)
+            .with_safe_default_protocol_versions()
+            .map_err(|error| Error::Local(error.to_string()))?
+            .with_root_certificates(roots)
+            .with_no_client_auth();
+        let connector = Connector { tls: Arc::new(tls), limit: CONNECT_TIMEOUT };
+        let http = hyper_util::client::legacy::Client::builder(TokioExecutor::new())
+            // Polls are seconds apart, which is when servers close idle connections.
+            .pool_max_idle_per_host(0)
+            .build(connector);
+        Ok(Self { http, without_roots })
+    }
+
+    /// Refuses a URL to which a secret must not be sent.
+    pub fn check(url: &str) -> Result<Uri, Error> {
+        let wrong = |why: &str| Error::Local(format!("{url:?} {why}"));
+        let uri: Uri = url.parse().map_err(|_| wrong("is not a URL"))?;
+        let authority = uri.authority().ok_or_else(|| wrong("has no host"))?;
+        if authority.as_str().contains('@') || url.contains('#') {
+            return Err(wrong("must have no user and no fragment"));
+        }
+        let host = authority.host().trim_matches(['[', ']']);
+        let is_here = host == "localhost" || host.parse().is_ok_and(|it: IpAddr| it.is_loopback());
+        match uri.scheme_str() {
+            Some("https") => Ok(uri),
+            Some("http") if is_here => Ok(uri),
+            _ => Err(wrong("must be https, or http to a loopback address")),
+        }
+    }
+
+    /// `name=value&…`, for a query or a form.
+    pub fn form(fields: &[(&str, &str)]) -> String {
+        let fields = fields.iter().map(|(name, value)| format!("{name}={}", encode(value)));
+        fields.collect::<Vec<_>>().join("&")
+    }
+
+    /// An answer with any status is `Ok`.
+    pub async fn get(&self, url: &str) -> Result<Response, Error> {
+        self.exchange(Method::GET, url, Bytes::new()).await
+    }
+
+    /// An answer with any status is `Ok`.
+    pub async fn post(&self, url: &str, fields: &[(&str, &str)]) -> Result<Response, Error> {
+        let body = Zeroizing::new(Self::form(fields).into_bytes());
+        self.exchange(Method::POST, url, Bytes::from_owner(body)).await
+    }
+
+    async fn exchange(&self, method: Method, url: &str, body: Bytes) -> Result<Response, Error> {
+        let uri = Self::check(url)?;
+        if let (Some("https"), Some(error)) = (uri.scheme_str(), &self.without_roots) {
+            return Err(error.clone());
+        }
+        let failed = |why: String| Error::Local(format!("{url}: {why}"));
+        let mut request = http::Request::builder().uri(uri).header(ACCEPT, "application/json");
+        if method == Method::POST {
+            request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
+        }
+        let request = request.method(method).body(Full::new(body));
+        let request = request.map_err(|error| failed(error.to_string()))?;
+        let exchange = async {
+            let answer = self.http.request(request).await.map_err(|error| failed(cause(&error)))?;
+            let (head, body) = answer.into_parts();
+            let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
+            let body = body.map_err(|error| failed(error.to_string()))?.to_bytes();
+            let (status, headers) = (head.status, head.headers);
+            Ok(Response { status, headers, body, address: url.to_owned() })
+        };
+        let late = |_| Err(failed(format!("no answer within {TIMEOUT:?}")));
+        tokio::time::timeout(TIMEOUT, exchange).await.unwrap_or_else(late)
+    }
+}
+
+fn cause(error: &dyn std::error::Error) -> String {
+    error.source().map_or_else(|| error.to_string(), cause)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plain_http_is_for_this_machine_alone() {
+        for good in
+            ["https://id.example/a?b", "http://127.0.0.1:1", "http://[::1]/", "http://localhost"]
+        {
+            assert!(Web::check(good).is_ok(), "{good}");
+        }
+        let bad = [
+            "http://id.example",
+            "http://localhost.example",
+            "http://127.0.0.1@id.example",
+            "file:///a",
+            "--help",
+            "https://id.example/#a",
+        ];
+        for bad in bad {
+            assert!(Web::check(bad).is_err(), "{bad}");
+        }
+    }
+}
