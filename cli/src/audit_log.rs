@@ -66,7 +66,7 @@ pub struct Search {
     /// The name or the id of a key
     #[arg(long)]
     key: Option<String>,
-    /// `token:<id>` or `cluster`
+    /// Such as `token:<id>`, `user:<issuer>/<subject>` or `cluster`
     #[arg(long)]
     principal: Option<String>,
     /// Such as `decrypt` or `disable_key`
@@ -125,7 +125,15 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         Command::Tag { text } => {
             global.show(&client()?.audit_tags(text).await?, |it| it.tags.join("\n"))
         }
-        Command::Export(export) => export.run(&client()?).await,
+        Command::Export(export) => {
+            let client = client()?;
+            if client.namespace_name().is_some() {
+                notice(
+                    "an export has the records of all namespaces: no part of the log can be verified alone",
+                );
+            }
+            export.run(&client.without_namespace()).await
+        }
         Command::Verify(verify) => verify.run(global),
         Command::Prune(prune) => prune.run(&client()?, global).await,
         Command::Sinks(command) => command.run(&client()?, global).await,
@@ -163,7 +171,23 @@ impl Search {
 
 /// A stream ends after some minutes, or with its node. The next one goes on behind the last whole line.
 async fn tail(client: &Client, after: Option<u64>) -> Result<(), Failure> {
-    let mut last = after.unwrap_or(client.audit().await?.size.saturating_sub(1));
+    let size = match client.namespace_name() {
+        Some(_) => None,
+        // The auditor of the namespace `default` may not ask.
+        None => match client.audit().await {
+            Err(error) if error.code() == Some(wire::Code::Forbidden) => None,
+            log => Some(log?.size),
+        },
+    };
+    let mut last = match (after, size) {
+        (Some(after), _) => after,
+        (None, Some(size)) => size.saturating_sub(1),
+        (None, None) => {
+            let query = [("page_size", Some("1".to_owned()))];
+            let newest = from_any(client, async |node| node.audit_entries(&query).await).await?;
+            newest.entries.first().map_or(0, |entry| entry.leaf)
+        }
+    };
     loop {
         let request = || Request::get("/v1/audit/tail").query("after_leaf", last);
         let mut stream = from_any(client, async |node| node.download(request()).await).await?;
@@ -173,7 +197,8 @@ async fn tail(client: &Client, after: Option<u64>) -> Result<(), Failure> {
             let whole = unread.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
             for line in String::from_utf8_lossy(unread.drain(..whole).as_slice()).lines() {
                 let leaf = serde_json::from_str::<AuditEntry>(line).map_err(Failure::local)?.leaf;
-                if leaf.saturating_sub(last) > 1 {
+                // Between the leaves of one namespace lie those of others.
+                if size.is_some() && leaf.saturating_sub(last) > 1 {
                     notice(format!("warning: leaves {} to {} were pruned", last + 1, leaf - 1));
                 }
                 last = leaf;
@@ -247,6 +272,8 @@ fn entry(it: &AuditEntry) -> Page {
                 .collect::<Vec<_>>()
                 .join("\n"),
         ),
+        ("namespace", it.namespace.clone()),
+        ("policies", it.policies.join(", ")),
     ];
     facts(all.into_iter().filter(|(_, value)| !value.is_empty()))
 }

@@ -155,10 +155,10 @@ enum Load {
 
 async fn measure(bench: Bench, global: &Global) -> Result<(Tally, Duration), Failure> {
     let builder = global.builder()?.http1_only();
-    let first = builder.clone().build()?;
+    let first = global.build(builder.clone())?;
     let load = Arc::new(prepare(&bench, &first).await?);
     let clients = (0..bench.connections.get())
-        .map(|_| builder.clone().build())
+        .map(|_| global.build(builder.clone()))
         .collect::<Result<Vec<_>, _>>()?;
 
     let start = Instant::now();

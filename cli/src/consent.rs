@@ -15,7 +15,7 @@ use crate::output::notice;
 use crate::{Failure, kit, target};
 
 /// An hour less than a cluster takes, for clocks that differ.
-const VALID: Span = Span(SettingsStatement::VALID_MAX.0 - Span::from_hours(1).0);
+pub const VALID: Span = Span(SettingsStatement::VALID_MAX.0 - Span::from_hours(1).0);
 
 #[derive(Args, Debug)]
 pub(crate) struct Signers {
@@ -81,10 +81,6 @@ pub(crate) async fn allow(
     file: Option<&Path>,
 ) -> Result<(Bytes64, Bytes64), Failure> {
     let wanted = statement(client, allows).await?;
-    let Signed { statement, mut signatures } = match file.filter(|file| file.exists()) {
-        Some(file) => read(file, &wanted)?,
-        None => Signed { statement: Bytes64(trust::encode(&wanted)), signatures: Vec::new() },
-    };
     let operators = client.operators().await?.operators;
     for key in keys {
         if !operators.iter().any(|operator| operator.0 == key.public().0) {
@@ -93,6 +89,21 @@ pub(crate) async fn allow(
                 "{key} is not an operator of this cluster: nothing is signed"
             )));
         }
+    }
+    collect(&wanted, keys, file)
+}
+
+/// Signs a statement, or the equal one in `file`. Returns it, and all signatures one after another.
+pub fn collect(
+    wanted: &SettingsStatement,
+    keys: &[OperatorKey],
+    file: Option<&Path>,
+) -> Result<(Bytes64, Bytes64), Failure> {
+    let Signed { statement, mut signatures } = match file.filter(|file| file.exists()) {
+        Some(file) => read(file, wanted)?,
+        None => Signed { statement: Bytes64(trust::encode(wanted)), signatures: Vec::new() },
+    };
+    for key in keys {
         let signature = Bytes64(key.sign(SETTINGS, &statement.0).to_vec());
         if !signatures.contains(&signature) {
             signatures.push(signature);
@@ -104,6 +115,11 @@ pub(crate) async fn allow(
     }
     let signatures = Bytes64(signed.signatures.into_iter().flat_map(|one| one.0).collect());
     Ok((signed.statement, signatures))
+}
+
+/// The statement in a file of signatures. Nothing about it is checked.
+pub fn collected(file: &Path) -> Result<SettingsStatement, Failure> {
+    Ok(open(file)?.1)
 }
 
 async fn loosened(client: &Client, patch: &SettingsPatch) -> Result<Vec<Loosening>, Failure> {
@@ -121,6 +137,11 @@ async fn loosened(client: &Client, patch: &SettingsPatch) -> Result<Vec<Loosenin
             wanted.retention.value().map(|it| it.0),
         ));
     }
+    if let Patch::Set(wanted) = patch.minting
+        && in_force.minting != Some(wanted)
+    {
+        allows.push(Loosening::Minting(wanted));
+    }
     Ok(allows)
 }
 
@@ -137,10 +158,7 @@ async fn statement(client: &Client, allows: Vec<Loosening>) -> Result<SettingsSt
 
 /// Each operator signs what they typed, whatever the file says.
 fn read(file: &Path, wanted: &SettingsStatement) -> Result<Signed, Failure> {
-    let signed: Signed =
-        serde_json::from_str(&kit::read(file)?).map_err(|error| Failure::at(file, error))?;
-    let found: SettingsStatement =
-        trust::decode(&signed.statement.0).map_err(|error| Failure::at(file, error))?;
+    let (signed, found) = open(file)?;
     let now = Time(wire::Time::now().0);
     let is_current = (now..=now.plus(SettingsStatement::VALID_MAX)).contains(&found.expires_at);
     if !is_current || *wanted != (SettingsStatement { expires_at: wanted.expires_at, ..found }) {
@@ -150,4 +168,11 @@ fn read(file: &Path, wanted: &SettingsStatement) -> Result<Signed, Failure> {
         ));
     }
     Ok(signed)
+}
+
+fn open(file: &Path) -> Result<(Signed, SettingsStatement), Failure> {
+    let signed: Signed =
+        serde_json::from_str(&kit::read(file)?).map_err(|error| Failure::at(file, error))?;
+    let found = trust::decode(&signed.statement.0).map_err(|error| Failure::at(file, error))?;
+    Ok((signed, found))
 }

@@ -63,7 +63,7 @@ impl Failure {
             && error.code() == Some(wire::Code::Unauthenticated)
         {
             notice(
-                "tip: set STRONGROOM_TOKEN or --token-file to a token that is neither expired nor revoked",
+                "tip: set STRONGROOM_TOKEN or --token-file to a token that is neither expired nor revoked, or run `strongroom login`",
             );
         }
         ExitCode::from(self.code())

@@ -97,7 +97,7 @@ pub(crate) async fn decrypt(decrypt: Decrypt, global: &Global) -> Result<(), Fai
     let body = DecryptBody { ciphertext, aad, accept_compromised, ..DecryptBody::default() };
     let opened = match &key {
         Some(key) => client.decrypt(key, &body).await?,
-        None => client.decrypt_any(&body).await?,
+        None => client.decrypt_any(&body).await.map_err(with_other_causes)?,
     };
     warn_if_compromised(opened.compromised, &opened.key);
     let data_key = SecretBytes::from_zeroizing(opened.plaintext.into_zeroizing());
@@ -107,6 +107,17 @@ pub(crate) async fn decrypt(decrypt: Decrypt, global: &Global) -> Result<(), Fai
             .map_err(Failure::local)
     })
     .await
+}
+
+/// The cluster does not tell these apart from a wrong ciphertext.
+fn with_other_causes(mut error: client::Error) -> client::Error {
+    if let client::Error::Problem(problem) = &mut error
+        && problem.code == wire::Code::CryptographicFailure
+        && let Some(detail) = &mut problem.detail
+    {
+        detail.push_str("; or the key is in another namespace, or you may not use it: --key tells");
+    }
+    error
 }
 
 /// Runs blocking work on a thread. Leaves no temporary file when the work fails or is interrupted.

@@ -6,10 +6,11 @@ use std::time::Duration;
 
 use clap::{Args, ValueHint};
 use client::{Builder, Client};
-use wire::Span;
+use wire::{Code, Span, Time};
 use zeroize::Zeroizing;
 
 use crate::format::FormatParser;
+use crate::session::{Kept, Sessions};
 use crate::{Failure, Format};
 
 #[derive(Args, Clone)]
@@ -25,7 +26,10 @@ pub struct Global {
         global = true
     )]
     pub addresses: Vec<String>,
-    /// A file with the bearer token; default: the variable `STRONGROOM_TOKEN`
+    /// The namespace of keys, tokens, machines, bindings and policies; default: `default`
+    #[arg(long, env = "STRONGROOM_NAMESPACE", value_name = "NAME", global = true)]
+    pub namespace: Option<String>,
+    /// A file with the bearer token; default: the variable `STRONGROOM_TOKEN`, else the session of `login`
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, global = true)]
     pub token_file: Option<PathBuf>,
     /// The CA certificates to trust, in PEM: a file, or the text itself
@@ -75,9 +79,51 @@ pub struct Global {
 
 impl Global {
     pub fn client(&self) -> Result<Client, Failure> {
-        Ok(self.builder()?.build()?)
+        self.build(self.builder()?)
     }
 
+    /// A client in the namespace, with the session where no other credential is given.
+    pub(crate) fn build(&self, builder: Builder) -> Result<Client, Failure> {
+        let mut client = builder.build()?;
+        if let Some(name) = self.namespace.as_deref().filter(|name| !name.is_empty()) {
+            terms::Namespace::new(name)
+                .map_err(|why| Failure::local(format_args!("the namespace {name:?} {why}")))?;
+            client = client.in_namespace(name);
+        }
+        match self.session(&client) {
+            Some(session) => Ok(client.with_token(&session.token)?),
+            None => Ok(client),
+        }
+    }
+
+    /// The session that this client is to use.
+    pub(crate) fn session(&self, client: &Client) -> Option<Kept> {
+        self.given_credential().is_none().then(Sessions::of_the_user)??.find(client.addresses())
+    }
+
+    /// What is set that a session gives way to.
+    pub(crate) fn given_credential(&self) -> Option<&'static str> {
+        let variable = Zeroizing::new(std::env::var("STRONGROOM_TOKEN").unwrap_or_default());
+        let token_file = self.token_file.as_ref().map(|_| "--token-file");
+        token_file
+            .or((!variable.trim().is_empty()).then_some("STRONGROOM_TOKEN"))
+            .or(self.client_cert.as_ref().map(|_| "the client certificate"))
+    }
+
+    /// Says what became of the session, where the cluster refused it.
+    pub(crate) fn blame_session(&self, failure: Failure) -> Failure {
+        if let Failure::Client(error) = &failure
+            && error.code() == Some(Code::Unauthenticated)
+            && self.given_credential().is_none()
+            && let Ok(Ok(client)) = self.builder().map(Builder::build)
+            && let Some(session) = self.session(&client)
+        {
+            return Failure::Unfit(session.refusal(Time::now()));
+        }
+        failure
+    }
+
+    /// Without the namespace and the session, which [`Global::build`] adds.
     pub(crate) fn builder(&self) -> Result<Builder, Failure> {
         let mut builder = Client::builder(self.addresses.iter().filter(|it| !it.trim().is_empty()))
             .deadline(Duration::from(self.timeout));

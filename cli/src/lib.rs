@@ -13,6 +13,7 @@ mod audit_log;
 pub mod backup;
 mod batches;
 mod bench;
+mod binding;
 mod brought;
 mod campaign;
 mod choice;
@@ -21,16 +22,22 @@ mod cluster;
 pub mod consent;
 mod delivery;
 mod enrolment;
+mod explain;
 mod failure;
 mod file;
 mod format;
 mod global;
 mod grant;
 mod help;
+mod issuer;
+mod jwt;
 mod kek;
 mod key;
 pub mod kit;
+mod login;
+mod machine;
 mod message;
+mod namespace;
 mod node;
 mod notice;
 mod operators;
@@ -38,12 +45,15 @@ mod operators_pem;
 mod output;
 mod overview;
 mod page;
+mod policy;
 mod printable;
 mod progress;
 mod quorum;
 mod random;
 mod remains;
 mod removal;
+mod revocation;
+mod session;
 mod settings;
 mod signing;
 mod source;
@@ -110,9 +120,40 @@ pub enum Command {
     Wrap(wrapping::Wrap),
     /// Unwrap key material
     Unwrap(wrapping::Unwrap),
-    /// Create, list and revoke bearer tokens
+    /// Log in, and keep the session for later commands; without options, in a browser
+    Login(Box<login::Login>),
+    /// End the session
+    Logout,
+    /// Show as whom you call, and with which roles
+    Whoami,
+    /// Create, list, renew and revoke bearer tokens
     #[command(subcommand)]
     Token(token::Command),
+    /// Give roles to people, groups and workloads, and take them away
+    #[command(subcommand)]
+    Binding(binding::Command),
+    /// Permit and forbid with policies in Cedar
+    #[command(subcommand)]
+    Policy(policy::Command),
+    /// Manage namespaces, which have keys, access and quotas of their own
+    #[command(subcommand)]
+    Namespace(namespace::Command),
+    /// Trust an identity provider, Kubernetes or a certificate authority
+    #[command(subcommand)]
+    Issuer(issuer::Command),
+    /// Manage workloads that log in with a secret
+    #[command(subcommand)]
+    Machine(machine::Command),
+    /// Revoke everything that was issued to somebody
+    #[command(subcommand)]
+    Principal(revocation::Principal),
+    /// Refuse one JWT or certificate
+    #[command(subcommand)]
+    Credential(revocation::Credential),
+    /// Show whether a call would be permitted, and why
+    Explain(Box<explain::Explain>),
+    /// List who may do something
+    WhoCan(Box<explain::WhoCan>),
     /// Manage members, joins, the leader, operators, the CA, the KEK and settings
     #[command(subcommand)]
     Cluster(Box<cluster::Command>),
@@ -171,7 +212,19 @@ pub fn run(command: Command, global: Global) -> Running {
             Command::Derive(derive) => agreement::derive(derive, &global).await,
             Command::Wrap(wrap) => wrapping::wrap(wrap, &global).await,
             Command::Unwrap(unwrap) => wrapping::unwrap(unwrap, &global).await,
+            Command::Login(login) => login.run(&global).await,
+            Command::Logout => login::logout(&global).await,
+            Command::Whoami => login::whoami(&global).await,
             Command::Token(command) => token::run(command, &global).await,
+            Command::Binding(command) => binding::run(command, &global).await,
+            Command::Policy(command) => policy::run(command, &global).await,
+            Command::Namespace(command) => namespace::run(command, &global).await,
+            Command::Issuer(command) => issuer::run(command, &global).await,
+            Command::Machine(command) => machine::run(command, &global).await,
+            Command::Principal(command) => command.run(&global).await,
+            Command::Credential(command) => command.run(&global).await,
+            Command::Explain(explain) => explain.run(&global).await,
+            Command::WhoCan(who_can) => who_can.run(&global).await,
             Command::Cluster(command) => cluster::run(*command, &global).await,
             Command::Operator(command) => grant::run(*command),
             Command::RecoveryKit(command) => kit::run(*command, &global).await,
@@ -196,7 +249,7 @@ pub fn status(status: Status, local_node: LocalNode, global: Global) -> Running 
 async fn end(outcome: Result<(), Failure>, global: &Global) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => quorum::explain(failure, global).await.report(),
+        Err(failure) => global.blame_session(quorum::explain(failure, global).await).report(),
     }
 }
 

@@ -64,6 +64,20 @@ pub(crate) fn or_dash<T: ToString>(value: Option<T>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
 }
 
+/// The items with commas between them, or `-` when there is none.
+pub(crate) fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
+    let items: Vec<_> = items.into_iter().map(|item| item.to_string()).collect();
+    or_dash((!items.is_empty()).then(|| items.join(", ")))
+}
+
+/// The first few names, and how many follow. `None` when there is none.
+pub(crate) fn some_of(names: &[String]) -> Option<String> {
+    const NAMED_MAX: usize = 5;
+    let more = names.len().saturating_sub(NAMED_MAX);
+    let more = if more > 0 { format!(" and {more} more") } else { String::new() };
+    (!names.is_empty()).then(|| list(names.iter().take(NAMED_MAX)) + &more)
+}
+
 /// A number of things, in words: `1 node`, `2 nodes`.
 pub(crate) fn count(number: impl Into<u64>, thing: &str) -> String {
     match number.into() {
@@ -82,6 +96,11 @@ pub(crate) fn warn_if_compromised(compromised: bool, key: &str) {
 /// Asks for a confirmation. Without a terminal, `--yes` must give it.
 pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     if yes { Ok(()) } else { confirm_by(&format!("{question} Type yes"), "yes") }
+}
+
+/// Asks a person for a confirmation, and lets a script go on.
+pub(crate) fn confirm_on_a_terminal(question: &str, yes: bool) -> Result<(), Failure> {
+    confirm(question, yes || !io::stdin().is_terminal())
 }
 
 /// Has a person at a terminal type something.

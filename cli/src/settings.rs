@@ -2,8 +2,9 @@
 
 use clap::Args;
 use client::Client;
-use wire::{Patch, Settings, SettingsPatch, Span};
+use wire::{Minting, Patch, Settings, SettingsPatch, Span};
 
+use crate::choice::one_of;
 use crate::kit::operator_keys;
 use crate::output::{facts, or_dash};
 use crate::page::Page;
@@ -55,6 +56,10 @@ pub struct SetSettings {
     /// Whether to allow algorithms that follow a draft (x-wing)
     #[arg(long, value_name = "BOOL")]
     draft_algorithms: Option<bool>,
+    /// Whether admins and operators may give themselves roles that they do not hold (`open`). To change it the
+    /// operators must sign
+    #[arg(long, value_parser = one_of!(Minting))]
+    minting: Option<Minting>,
     #[command(flatten)]
     signers: consent::Signers,
 }
@@ -105,6 +110,7 @@ impl SetSettings {
     fn may_loosen(&self) -> bool {
         self.min_destruction_after.is_some()
             || self.audit_retention.is_some()
+            || self.minting.is_some()
             || self.development == Some(true)
     }
 
@@ -127,6 +133,7 @@ impl SetSettings {
             min_rotation_period: self.min_rotation_period.into(),
             destruction_unused_for: self.destruction_unused_for.clone().unwrap_or_default(),
             draft_algorithms: self.draft_algorithms.into(),
+            minting: self.minting.into(),
             ..SettingsPatch::default()
         }
     }
@@ -160,6 +167,7 @@ fn table(settings: &Settings) -> Page {
             ("min_rotation_period", or_dash(settings.min_rotation_period)),
             ("destruction_unused_for", or_dash(settings.destruction_unused_for)),
             ("draft_algorithms", settings.draft_algorithms.to_string()),
+            ("minting", or_dash(settings.minting)),
         ]),
     )
 }

@@ -1,9 +1,9 @@
 //! `status`: the status of each node, asked one by one, and the status of the cluster.
 
+mod access;
 mod nodes;
 mod seen;
 
-use std::io::IsTerminal;
 use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
@@ -16,7 +16,7 @@ use crate::output::{facts, notice, or_dash};
 use crate::overview::{attention, describe};
 use crate::page::Page;
 use crate::quorum::Loss;
-use crate::{Failure, Global, token};
+use crate::{Failure, Global, printable};
 
 #[derive(Args, Debug)]
 pub struct Status {
@@ -53,6 +53,8 @@ struct Answer {
     loss: Option<Loss>,
     #[serde(skip_serializing_if = "Option::is_none")]
     cluster: Option<ClusterStatus>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    access_warnings: Vec<String>,
 }
 
 pub(crate) async fn run(
@@ -71,14 +73,20 @@ pub(crate) async fn run(
         None => return Err(nodes::unreachable(&nodes).into()),
     };
     let (check, loss) = (seen.check(), seen.loss());
-    let cluster = match seen {
-        Seen::Whole(cluster) => {
-            // A script has nobody to remind.
-            if std::io::stderr().is_terminal() {
-                token::remind(&client).await;
-            }
-            Some(*cluster)
+    // An admin may not see the cluster. A monitor has nobody to remind.
+    let is_known = match &seen {
+        Seen::Whole(_) => true,
+        Seen::Part(..) => false,
+        Seen::Nothing(error) => error.code() == Some(Code::Forbidden),
+    };
+    let access_warnings = match nodes::first_to_ask(&nodes) {
+        Some(first) if is_known && !asked.check => {
+            access::warnings(&client.starting_at(first)).await
         }
+        _ => Vec::new(),
+    };
+    let cluster = match seen {
+        Seen::Whole(cluster) => Some(*cluster),
         Seen::Part(cluster, _) if asked.stale => {
             nodes.extend(nodes::ask_others(&nodes, &cluster, global).await?);
             Some(*cluster)
@@ -98,14 +106,15 @@ pub(crate) async fn run(
             notice(match error.code() {
                 // The status of the nodes needs no token.
                 Some(Code::Unauthenticated | Code::Forbidden) => {
-                    format!("the status of the cluster is not shown: {error}")
+                    let why = global.blame_session(error.into());
+                    format!("the status of the cluster is not shown: {why}")
                 }
                 _ => format!("the cluster does not answer: {error}"),
             });
             None
         }
     };
-    global.show(&Answer { local_node, nodes, loss, cluster }, Answer::page)?;
+    global.show(&Answer { local_node, nodes, loss, cluster, access_warnings }, Answer::page)?;
     if asked.check { check } else { Ok(()) }
 }
 
@@ -121,6 +130,8 @@ impl Answer {
         });
         let loss = self.loss.as_ref().map(ToString::to_string).unwrap_or_default();
         let cluster = self.cluster.as_ref().map(describe).unwrap_or_default();
-        local.unwrap_or_default().and(nodes::table(&self.nodes)).and(loss).and(cluster)
+        let warning = |line: &String| format!("warning: {}", printable::line(line));
+        let access = self.access_warnings.iter().map(warning).collect::<Vec<_>>().join("\n");
+        local.unwrap_or_default().and(nodes::table(&self.nodes)).and(loss).and(cluster).and(access)
     }
 }

@@ -2,22 +2,39 @@
 
 mod remarks;
 mod revoke;
+mod which;
 
 use clap::{Args, Subcommand};
 use client::Client;
-use wire::{CreateToken, Page, Span, Time, TokenRole, Tokens};
+use terms::Network;
+use wire::{CreateToken, Patch, RenewToken, Span, Time, Token, TokenParent, TokenRole, Tokens};
 
-use crate::output::{facts, notice, or_dash, rows};
-use crate::{Failure, Global};
-use revoke::Revoke;
+pub(crate) use self::remarks::about as remarks;
+use self::revoke::Revoke;
+use self::which::Which;
+use crate::output::{facts, list, notice, or_dash, rows};
+use crate::page::Table;
+use crate::{Failure, Global, values};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Create a token and print it; it cannot be printed again
     Create(Create),
     /// List all tokens
-    List,
-    /// Revoke a token on every node at once
+    List {
+        /// List the sessions of logins instead
+        #[arg(long)]
+        sessions: bool,
+    },
+    /// Put off the end of a token
+    Renew {
+        #[command(flatten)]
+        which: Which,
+        /// It expires this long from now; default and maximum: the time that it was created with
+        #[arg(long, value_name = "DURATION")]
+        ttl: Option<Span>,
+    },
+    /// Revoke a token or a session on every node at once
     Revoke(Revoke),
 }
 
@@ -25,68 +42,103 @@ pub enum Command {
 pub struct Create {
     /// The name of the token
     name: String,
-    /// The token expires after this time; default: never
-    #[arg(long, value_name = "DURATION")]
-    ttl: Option<Span>,
+    /// The token expires after this time, or `never`; default: never, with a warning
+    #[arg(long, value_name = "DURATION", value_parser = values::span_or_none)]
+    ttl: Option<Patch<Span>>,
     /// Make a token that never expires, without a warning
     #[arg(long, conflicts_with = "ttl")]
     no_expiry: bool,
-    /// The duties of the token, comma-separated: officer, user, auditor, operator
+    /// The duties of the token, comma-separated: officer, user, auditor, operator, admin. With `--namespace`
+    /// they hold in that namespace alone
     #[arg(long = "role", value_delimiter = ',')]
     roles: Vec<TokenRole>,
     /// Make a token that may do nothing yet, without a warning
     #[arg(long, conflicts_with = "roles")]
     no_role: bool,
+    /// The networks from which it may be used, comma-separated; default: any
+    #[arg(long, value_name = "NETWORK", value_delimiter = ',')]
+    source: Vec<Network>,
+    /// Make a child of your own token: it may nothing that yours may not, and ends with it
+    #[arg(long)]
+    child: bool,
 }
 
 pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
     let client = global.client()?;
     match command {
         Command::Create(create) => create.run(&client, global).await,
-        Command::List => {
-            let tokens = client.all_tokens().await?;
-            let remarks = remarks::about(&tokens, Time::now());
+        Command::List { sessions } => {
+            let tokens =
+                if sessions { client.sessions().await? } else { client.all_tokens().await? };
+            let remarks = remarks(&tokens, Time::now());
             global.show(&Tokens { tokens, next_page_token: None }, |all| {
-                rows(
-                    ["ID", "NAME", "ROLES", "CREATED", "EXPIRES"],
-                    all.tokens.iter().map(|token| {
-                        let roles: Vec<_> = token.roles.iter().map(ToString::to_string).collect();
-                        [
-                            token.id.clone(),
-                            token.name.clone(),
-                            roles.join(","),
-                            token.created_at.to_string(),
-                            or_dash(token.expires_at),
-                        ]
-                    }),
-                )
+                table(&all.tokens, sessions)
             })?;
             warn(remarks);
             Ok(())
+        }
+        Command::Renew { which, ttl } => {
+            let tokens = if which.is_by_name() { client.all_tokens().await? } else { Vec::new() };
+            let id = which.id(&tokens, &client, global)?;
+            let renewed = client.renew_token(&id, &RenewToken { ttl }).await?;
+            global.show(&renewed, |token| table(std::slice::from_ref(token), false))
         }
         Command::Revoke(revoke) => revoke.run(&client, global).await,
     }
 }
 
-/// Warns of tokens that should not stay as they are. Says nothing to those who may not see tokens.
-pub(crate) async fn remind(client: &Client) {
-    let page = Page { page_size: Some(wire::PAGE_SIZE_MAX), ..Page::default() };
-    if let Ok(known) = client.with_deadline(remarks::PATIENCE).tokens(&page).await {
-        warn(remarks::about(&known.tokens, Time::now()));
-    }
+/// Programs read the first five columns.
+fn table(tokens: &[Token], of_sessions: bool) -> Table {
+    let row = |token: &Token| {
+        let roles: Vec<_> = remarks::roles(token).iter().map(ToString::to_string).collect();
+        [
+            token.id.clone(),
+            token.name.clone(),
+            roles.join(","),
+            token.created_at.to_string(),
+            or_dash(token.expires_at),
+            or_dash(token.principal.as_ref()),
+            or_dash(token.owner.as_ref()),
+            or_dash(token.parent.as_ref()),
+            or_dash(token.last_used_at),
+            list(&token.source),
+        ]
+    };
+    let header = [
+        "ID",
+        "NAME",
+        "ROLES",
+        "CREATED",
+        "EXPIRES",
+        "PRINCIPAL",
+        "OWNER",
+        "PARENT",
+        "USED",
+        "SOURCE",
+    ];
+    rows(header, tokens.iter().map(row)).wide(&header[if of_sessions { 6 } else { 5 }..])
 }
 
 impl Create {
     async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
-        let Self { name, ttl, no_expiry, roles, no_role } = self;
+        let Self { name, ttl, no_expiry, roles, no_role, source, child } = self;
         let mut remarks = Vec::new();
-        if ttl.is_none() && !no_expiry {
+        if ttl.is_none() && !no_expiry && !child {
             remarks.push("this token never expires: use --ttl, or say --no-expiry");
         }
         if roles.is_empty() && !no_role {
-            remarks.push("this token may do nothing: use --role, or say --no-role");
+            remarks.push(
+                "this token may do nothing until a policy permits it: use --role, or say --no-role",
+            );
         }
-        let made = client.create_token(&CreateToken { name, ttl, roles }).await?;
+        let body = CreateToken {
+            name,
+            ttl: ttl.and_then(|ttl| ttl.over(None)),
+            roles,
+            source: source.iter().map(ToString::to_string).collect(),
+            parent: child.then_some(TokenParent::Caller),
+        };
+        let made = client.create_token(&body).await?;
         global
             .show(&made, |made| facts([("id", made.id.clone()), ("token", made.token.clone())]))?;
         warn(remarks);

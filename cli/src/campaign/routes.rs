@@ -18,7 +18,7 @@ pub(super) enum Standing {
     Old(Old),
     /// `--key` names another one.
     OfOtherKey,
-    /// It names no key of this cluster.
+    /// It names no key of this cluster and namespace.
     Foreign,
 }
 

@@ -56,7 +56,9 @@ impl Campaign<'_> {
             Ok(Standing::Current) => self.report.current += 1,
             Ok(Standing::OfOtherKey) => self.report.other_keys += 1,
             Ok(Standing::Foreign) => {
-                return Err(Why::local("it is no ciphertext of a key of this cluster"));
+                return Err(Why::local(
+                    "it is no ciphertext of a key of this cluster and namespace",
+                ));
             }
             Err(error) => {
                 self.halt = Some(error);

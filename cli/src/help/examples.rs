@@ -134,7 +134,79 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     ("derive", &["strongroom derive --key tenants --context tenant-17"]),
     ("wrap", &["strongroom wrap --key transport secret.key --out secret.wrapped"]),
     ("unwrap", &["strongroom unwrap --key transport secret.wrapped --out secret.key"]),
-    ("token create", &["strongroom token create billing --role user --ttl 90d"]),
+    (
+        "login",
+        &[
+            "strongroom login",
+            "strongroom login --device --issuer corp",
+            "strongroom login --machine --secret-file secret",
+            "strongroom login --kubernetes --jwt-file /var/run/secrets/strongroom/token",
+            "strongroom login --jwt-file id.jwt --print-token -o name",
+        ],
+    ),
+    (
+        "token create",
+        &[
+            "strongroom token create billing --role user --ttl 90d",
+            "strongroom token create billing --namespace shop --role user --ttl 90d --source 10.2.0.0/16",
+            "strongroom token create job --child --role user --ttl 15m",
+        ],
+    ),
+    ("token renew", &["strongroom token renew billing", "strongroom token renew --self --ttl 1h"]),
+    (
+        "binding create",
+        &[
+            "strongroom binding create group:corp/security --role officer --namespace shop",
+            "strongroom binding create user:corp/ann --role auditor --cluster",
+        ],
+    ),
+    ("binding list", &["strongroom binding list --cluster --role admin"]),
+    (
+        "policy put",
+        &[
+            "strongroom policy put office-only office.cedar",
+            "strongroom policy put readers readers.cedar --key orders",
+        ],
+    ),
+    ("policy show", &["strongroom policy show office-only --text > office.cedar"]),
+    (
+        "policy test",
+        &[
+            "strongroom policy test --put office-only=office.cedar --since 7d",
+            "strongroom policy test --delete legacy --cluster",
+        ],
+    ),
+    (
+        "namespace create",
+        &["strongroom namespace create shop --label team=sales --quota keys=1000"],
+    ),
+    (
+        "namespace update",
+        &["strongroom namespace update shop --quota uses_per_second=500 --quota keys=none"],
+    ),
+    (
+        "issuer put",
+        &[
+            "strongroom issuer put corp --url https://id.example --client-id strongroom --groups-claim groups",
+            "strongroom issuer put k8s --kind kubernetes --url https://kubernetes.default.svc --audience strongroom --keys-file jwks.json",
+            "strongroom issuer put mesh --roots-file bundle.pem --trust-domain example.org",
+        ],
+    ),
+    ("machine create", &["strongroom machine create invoices --source 10.2.0.0/16"]),
+    (
+        "machine secret create",
+        &["strongroom machine secret create invoices --uses 1 --ttl 10m -o name"],
+    ),
+    ("principal revoke", &["strongroom principal revoke user:corp/ann"]),
+    ("credential refuse", &["strongroom credential refuse leaked.pem"]),
+    (
+        "explain",
+        &[
+            "strongroom explain decrypt --key orders",
+            "strongroom explain decrypt --key orders --principal user:corp/ann --source 10.2.0.7",
+        ],
+    ),
+    ("who-can", &["strongroom who-can decrypt --key orders --seen"]),
     ("token revoke", &["strongroom token revoke 0f3a6c1be0d94a5f8a7d2c4b6e801357"]),
     (
         "cluster join-token",
@@ -161,6 +233,7 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
             "strongroom cluster settings --kek-rotation-period 30d",
             "strongroom cluster settings --allow-name kms.example",
             "strongroom cluster settings --min-destruction-after 1h --operator-key operator.pem",
+            "strongroom cluster settings --minting within --operator-key operator.pem",
         ],
     ),
     (

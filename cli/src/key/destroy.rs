@@ -64,6 +64,8 @@ impl Destroy {
             notice(format!("warning: it was last used at {at}"));
         }
         if let Some(at) = destroy_at {
+            let namespace = client.namespace_name().map(|name| format!(" --namespace {name}"));
+            let what = what + &namespace.unwrap_or_default();
             notice(format!("until {at}, `strongroom key cancel-destruction {what}` prevents this"));
         }
         Ok(())

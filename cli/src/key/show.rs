@@ -82,6 +82,7 @@ fn details(key: &Key) -> Vec<(&'static str, Option<String>)> {
         ("bytes", text(used.and(Some(key.usage.bytes)))),
         ("last used", text(used)),
         ("wrapped material", key.remains.as_ref().map(crate::remains::describe)),
+        ("policy only", text(key.policy_only.then_some(true))),
     ]
 }
 

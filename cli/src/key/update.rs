@@ -64,6 +64,9 @@ pub struct Update {
     /// Destroy what was used within this time only with `--force`; or `none`
     #[arg(long, value_name = "DURATION", value_parser = values::span_or_none)]
     destruction_unused_for: Option<Patch<Span>>,
+    /// Whether only the key's own policies permit using and changing it; roles still permit reading and revoking
+    #[arg(long, value_name = "true|false", num_args = 0..=1, default_missing_value = "true")]
+    policy_only: Option<bool>,
     /// Change the key only if it still has this `ETag`
     #[arg(long, value_name = "ETAG")]
     if_match: Option<String>,
@@ -107,6 +110,7 @@ impl Update {
             protect_from: self.protect_from.into(),
             limits: unless_empty(limits),
             destruction_unused_for: self.destruction_unused_for.unwrap_or_default(),
+            policy_only: self.policy_only.into(),
         }
     }
 }
@@ -126,6 +130,8 @@ mod tests {
     fn a_patch_names_only_what_was_typed() {
         for (words, patch) in [
             ("a", json!({})),
+            ("a --policy-only", json!({"policy_only": true})),
+            ("a --policy-only false", json!({"policy_only": false})),
             (
                 "a --no-rotation --label b=c --remove-label d",
                 json!({"rotation": null, "labels": {"b": "c", "d": null}}),

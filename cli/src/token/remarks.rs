@@ -2,15 +2,14 @@
 
 use std::time::Duration;
 
-use wire::{Time, Token, TokenRole};
+use wire::{Time, Token, TokenRole, Word};
+
+use crate::output::some_of;
 
 /// How long a look at the tokens may take that nobody asked for.
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 
-/// How many names a remark has.
-const NAMED_MAX: usize = 5;
-
-pub(super) fn about(tokens: &[Token], now: Time) -> Vec<String> {
+pub(crate) fn about(tokens: &[Token], now: Time) -> Vec<String> {
     let mut remarks = Vec::new();
     let endless = tokens.iter().filter(|token| token.expires_at.is_none());
     let (first, others): (Vec<&Token>, Vec<&Token>) = endless.partition(|token| is_first(token));
@@ -22,23 +21,34 @@ pub(super) fn about(tokens: &[Token], now: Time) -> Vec<String> {
             token.id
         ));
     }
-    if !others.is_empty() {
-        let names: Vec<String> =
-            others.iter().take(NAMED_MAX).map(|token| format!("{:?}", token.name)).collect();
-        let more = others.len().saturating_sub(NAMED_MAX);
-        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        remarks.push(format!("these tokens never expire: {}{more}", names.join(", ")));
-    }
+    // A child ends with its parent.
+    let others = others.iter().filter(|token| token.parent.is_none());
+    let names = some_of(&others.map(|token| format!("{:?}", token.name)).collect::<Vec<_>>());
+    remarks.extend(names.map(|names| format!("these tokens never expire: {names}")));
     remarks
 }
 
 /// Whether nobody can make tokens any more when this one is revoked.
 pub(super) fn is_last_maker(tokens: &[Token], id: &str, now: Time) -> bool {
+    let makes = |role: &Word<TokenRole>| *role == TokenRole::Operator || *role == TokenRole::Admin;
     let mut makers = tokens
         .iter()
-        .filter(|token| token.roles.contains(&TokenRole::Operator.into()) && is_alive(token, now))
+        .filter(|token| roles(token).iter().any(makes) && is_alive(token, now))
         .peekable();
     makers.peek().is_some() && makers.all(|token| token.id == id)
+}
+
+/// Each once, in their usual order. An older cluster has no bindings.
+pub(super) fn roles(token: &Token) -> Vec<Word<TokenRole>> {
+    if token.bindings.is_empty() {
+        return token.roles.clone();
+    }
+    let mut roles: Vec<_> = token.bindings.iter().map(|binding| binding.role.clone()).collect();
+    roles.sort_by_key(|role| {
+        TokenRole::ALL.iter().position(|known| role == known).unwrap_or(usize::MAX)
+    });
+    roles.dedup();
+    roles
 }
 
 pub(super) fn is_alive(token: &Token, now: Time) -> bool {
@@ -48,7 +58,7 @@ pub(super) fn is_alive(token: &Token, now: Time) -> bool {
 /// The token that the cluster was founded with.
 fn is_first(token: &Token) -> bool {
     token.name == "bootstrap"
-        && TokenRole::ALL.iter().all(|role| token.roles.contains(&(*role).into()))
+        && TokenRole::FIRST_FOUR.iter().all(|role| token.roles.contains(&(*role).into()))
 }
 
 #[cfg(test)]
@@ -59,6 +69,7 @@ pub(super) fn token(id: &str, name: &str, roles: &[TokenRole], expires_at: Optio
         roles: roles.iter().copied().map(Into::into).collect(),
         created_at: Time(1),
         expires_at: expires_at.map(Time),
+        ..Token::default()
     }
 }
 
@@ -70,7 +81,7 @@ mod tests {
 
     #[test]
     fn the_first_token_and_those_without_an_end_are_told() {
-        let first = token("f", "bootstrap", TokenRole::ALL, None);
+        let first = token("f", "bootstrap", TokenRole::FIRST_FOUR, None);
         let alone = about(std::slice::from_ref(&first), NOW);
         assert!(
             alone[0].contains("make others") && alone[0].contains("token revoke f"),
@@ -86,6 +97,23 @@ mod tests {
         // Its name alone does not make it the first one.
         let named = about(&[token("n", "bootstrap", &[TokenRole::User], None)], NOW);
         assert_eq!(named, [r#"these tokens never expire: "bootstrap""#]);
+    }
+
+    #[test]
+    fn roles_are_those_of_the_bindings() {
+        let binding = |role: TokenRole| wire::Binding {
+            id: "b".into(),
+            subject: "token:1".into(),
+            role: role.into(),
+            scope: "cluster".into(),
+            inherited: false,
+            created_at: NOW,
+            revision: 1,
+        };
+        let bindings = [TokenRole::Admin, TokenRole::User, TokenRole::Admin].map(binding).into();
+        let admin = Token { bindings, ..token("1", "a", &[TokenRole::User], None) };
+        assert_eq!(roles(&admin), [TokenRole::User, TokenRole::Admin]);
+        assert!(is_last_maker(&[admin], "1", NOW));
     }
 
     #[test]

@@ -1,23 +1,20 @@
-//! `token revoke`: by id, by name, or the token that the command itself uses.
+//! `token revoke`.
 
 use std::io::{self, IsTerminal};
 
 use clap::Args;
-use client::Client;
-use wire::{Time, Token};
+use client::{Client, Place};
+use wire::{Time, Token, TokenRole};
 
-use super::remarks::{PATIENCE, is_alive, is_last_maker};
+use super::remarks::{PATIENCE, is_last_maker, roles};
+use super::which::Which;
 use crate::output::{confirm, notice};
 use crate::{Failure, Global};
 
 #[derive(Args, Debug)]
 pub struct Revoke {
-    /// The id of the token, or its name
-    #[arg(value_name = "ID", required_unless_present = "own")]
-    id: Option<String>,
-    /// Revoke the token that this command uses; every token may do that
-    #[arg(long = "self", conflicts_with = "id")]
-    own: bool,
+    #[command(flatten)]
+    which: Which,
     /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,
@@ -25,19 +22,15 @@ pub struct Revoke {
 
 impl Revoke {
     pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
-        let by_name = self.id.as_deref().is_some_and(|id| !is_id(id));
-        let tokens = if by_name {
+        let hasty = client.with_deadline(PATIENCE);
+        let tokens = if self.which.is_by_name() {
             client.all_tokens().await?
         } else {
             // An id is enough: the token itself may not see others, and a revocation does not wait.
-            client.with_deadline(PATIENCE).all_tokens().await.unwrap_or_default()
+            hasty.all_tokens().await.unwrap_or_default()
         };
-        let id = match self.id {
-            Some(asked) => find(&tokens, &asked, Time::now())?,
-            None => own_id(global)?,
-        };
-        if is_last_maker(&tokens, &id, Time::now()) {
-            let last = "it is the last token that can make others";
+        let id = self.which.id(&tokens, client, global)?;
+        if let Some(last) = what_is_lost(&hasty, &tokens, &id).await {
             if io::stdin().is_terminal() {
                 confirm(&format!("Revoke {id}? {last}."), self.yes)?;
             } else {
@@ -50,64 +43,18 @@ impl Revoke {
     }
 }
 
-fn is_id(text: &str) -> bool {
-    text.len() == 32 && text.bytes().all(|digit| digit.is_ascii_hexdigit())
-}
-
-/// An id before a name. What is neither goes to the cluster as it is, which says that there is no such
-/// token.
-fn find(tokens: &[Token], asked: &str, now: Time) -> Result<String, Failure> {
-    if tokens.iter().any(|token| token.id == asked) {
-        return Ok(asked.to_owned());
+async fn what_is_lost(client: &Client, tokens: &[Token], id: &str) -> Option<&'static str> {
+    // The admins of the cluster make tokens for every other namespace.
+    if client.namespace_name().is_some_and(|name| name != terms::Namespace::DEFAULT) {
+        return None;
     }
-    let named: Vec<_> =
-        tokens.iter().filter(|token| token.name == asked && is_alive(token, now)).collect();
-    match named.as_slice() {
-        [] => Ok(asked.to_owned()),
-        [token] => Ok(token.id.clone()),
-        several => {
-            let lines = several.iter().map(|it| format!("\n  {} of {}", it.id, it.created_at));
-            let lines: String = lines.collect();
-            Err(Failure::local(format_args!(
-                "{} tokens are called {asked:?}: name one by its id{lines}",
-                several.len()
-            )))
-        }
+    if is_last_maker(tokens, id, Time::now()) {
+        return Some("it is the last token that can make others");
     }
-}
-
-/// The id stands in the text of a token: `sr.<id>.<secret>`.
-fn own_id(global: &Global) -> Result<String, Failure> {
-    let token = global.token()?.ok_or_else(|| Failure::local("no token is given"))?;
-    let mut parts = token.trim().split('.');
-    match (parts.next(), parts.next(), parts.next(), parts.next()) {
-        (Some("sr"), Some(id), Some(_), None) => Ok(id.to_owned()),
-        _ => Err(Failure::local("the credential is no token of Strongroom")),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::super::remarks::token;
-    use super::*;
-
-    #[test]
-    fn a_token_is_found_by_its_id_then_by_its_name() {
-        let tokens = [
-            token("1", "ci", &[], None),
-            token("2", "ann", &[], None),
-            token("3", "ann", &[], Some(2000)),
-            token("4", "bob", &[], Some(999)),
-            token("5", "bob", &[], None),
-            // A name that looks like the id of another one.
-            token("6", "1", &[], None),
-        ];
-        let find = |asked: &str| find(&tokens, asked, Time(1000)).map_err(|why| why.to_string());
-        for (asked, id) in [("1", "1"), ("ci", "1"), ("bob", "5"), ("nobody", "nobody")] {
-            assert_eq!(find(asked).as_deref(), Ok(id), "{asked}");
-        }
-        let several = find("ann").unwrap_err();
-        assert!(several.starts_with("2 tokens are called \"ann\""), "{several}");
-        assert!(several.contains("\n  2 of ") && several.contains("\n  3 of "), "{several}");
-    }
+    tokens
+        .iter()
+        .find(|token| token.id == id && roles(token).contains(&TokenRole::Admin.into()))?;
+    let admins = client.bindings(&Place::Cluster, None, Some(TokenRole::Admin)).await.ok()?;
+    let is_last = matches!(&admins[..], [only] if only.subject == format!("token:{id}"));
+    is_last.then_some("it is the last admin of the cluster: only `recover-access` makes another")
 }

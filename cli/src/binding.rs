@@ -1,0 +1,90 @@
+//! `binding`: who holds which role.
+
+use clap::{Args, Subcommand};
+use client::Place;
+use wire::{Binding, Bindings, CreateBinding, TokenRole};
+
+use crate::choice::one_of;
+use crate::output::{notice, rows};
+use crate::page::Table;
+use crate::{Failure, Global};
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Give a role to a principal or a group
+    Create {
+        /// `token:ID`, `user:ISSUER/SUBJECT`, `service:ISSUER/SUBJECT`, `machine:NAME` or `group:ISSUER/NAME`
+        subject: String,
+        /// The role; `operator` needs `--cluster`
+        #[arg(long, value_parser = one_of!(TokenRole))]
+        role: TokenRole,
+        #[command(flatten)]
+        scope: Scope,
+    },
+    /// List bindings
+    List {
+        /// Only those of this principal or group
+        #[arg(long)]
+        subject: Option<String>,
+        /// Only those of this role
+        #[arg(long, value_parser = one_of!(TokenRole))]
+        role: Option<TokenRole>,
+        #[command(flatten)]
+        scope: Scope,
+    },
+    /// Take a role away, on every node at once
+    Delete {
+        /// The id of the binding
+        id: String,
+        #[command(flatten)]
+        scope: Scope,
+    },
+}
+
+#[derive(Args, Debug)]
+pub struct Scope {
+    /// At the cluster, and so in every namespace; default: in one namespace
+    #[arg(long)]
+    cluster: bool,
+}
+
+impl Scope {
+    pub(crate) fn place(&self) -> Place {
+        if self.cluster { Place::Cluster } else { Place::Namespace }
+    }
+}
+
+pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+    let client = global.client()?;
+    match command {
+        Command::Create { subject, role, scope } => {
+            let body = CreateBinding { subject, role };
+            let made = client.create_binding(&scope.place(), &body).await?;
+            global.show(&made, |made| table(std::slice::from_ref(made)))
+        }
+        Command::List { subject, role, scope } => {
+            let bindings = client.bindings(&scope.place(), subject.as_deref(), role).await?;
+            global.show(&Bindings { bindings, next_page_token: None }, |all| table(&all.bindings))
+        }
+        Command::Delete { id, scope } => {
+            client.delete_binding(&scope.place(), &id).await?;
+            notice(format!("deleted {id}"));
+            Ok(())
+        }
+    }
+}
+
+pub(crate) fn table(bindings: &[Binding]) -> Table {
+    let row = |it: &Binding| {
+        [
+            it.id.clone(),
+            it.subject.clone(),
+            it.role.to_string(),
+            it.scope.clone(),
+            it.created_at.to_string(),
+            it.inherited.to_string(),
+        ]
+    };
+    rows(["ID", "SUBJECT", "ROLE", "SCOPE", "CREATED", "INHERITED"], bindings.iter().map(row))
+        .spare(["CREATED", "INHERITED"])
+}

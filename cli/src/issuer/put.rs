@@ -1,0 +1,210 @@
+//! `issuer put`: an issuer from options, or from a file.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueHint};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use wire::{
+    IssuerGroups, IssuerKind, IssuerLogin, IssuerMfa, IssuerSubject, JwtAlgorithm, PutIssuer, Span,
+    SubjectSource, SubjectType,
+};
+
+use crate::choice::one_of;
+use crate::{Failure, source};
+
+#[derive(Args, Debug)]
+pub struct Put {
+    /// The name of the issuer, which is part of the names of its principals and groups
+    name: String,
+    /// The whole issuer as the JSON of the API, in place of the other options; `-` for stdin
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "Options")]
+    file: Option<PathBuf>,
+    #[command(flatten)]
+    options: Options,
+}
+
+#[derive(Args, Debug)]
+struct Options {
+    /// What it issues; default: `certificate` with `--roots-file`, else `jwt`
+    #[arg(long, value_parser = one_of!(IssuerKind))]
+    kind: Option<IssuerKind>,
+    /// The `iss` of its JWTs; its keys are found from it
+    #[arg(long, required_unless_present_any = ["file", "roots_file"])]
+    url: Option<String>,
+    /// A JWT must have one of these in `aud`; repeat it for each; default: the `--client-id`
+    #[arg(long = "audience", value_name = "AUDIENCE")]
+    audiences: Vec<String>,
+    /// Where its keys are, if that is on another host
+    #[arg(long, value_name = "URL")]
+    jwks_url: Option<String>,
+    /// A file with its public keys as a JWK set; with it nothing is fetched
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    keys_file: Option<PathBuf>,
+    /// A file with the CA certificates to trust when keys are fetched; default: those of the nodes' systems
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    ca_file: Option<PathBuf>,
+    /// How often keys are fetched; default: 15m
+    #[arg(long, value_name = "DURATION")]
+    refresh: Option<Span>,
+    /// How long keys stay in force while fetching fails; default: 24h
+    #[arg(long, value_name = "DURATION")]
+    stale_for: Option<Span>,
+    /// The longest life of a JWT; default: 1h
+    #[arg(long, value_name = "DURATION")]
+    max_age: Option<Span>,
+    /// The algorithms of its JWTs, comma-separated; default: all
+    #[arg(long = "algorithm", value_name = "ALGORITHM", value_delimiter = ',', value_parser = one_of!(JwtAlgorithm))]
+    algorithms: Vec<JwtAlgorithm>,
+    /// Whether it vouches for people or for workloads
+    #[arg(long, value_name = "TYPE", value_parser = one_of!(SubjectType))]
+    subject_type: Option<SubjectType>,
+    /// The claim that names the subject, or a JSON pointer; default: sub
+    #[arg(long, value_name = "CLAIM")]
+    subject_claim: Option<String>,
+    /// The part of a certificate that names the subject; default: uri
+    #[arg(long, value_name = "PART", value_parser = one_of!(SubjectSource))]
+    subject_from: Option<SubjectSource>,
+    /// The claim that lists groups, or a JSON pointer
+    #[arg(long, value_name = "CLAIM")]
+    groups_claim: Option<String>,
+    /// Put the subjects that match a pattern, where `*` is any text, into a group; repeat it for each
+    #[arg(long = "group-pattern", value_name = "PATTERN=GROUP", value_parser = pattern)]
+    patterns: Vec<(String, String)>,
+    /// A value in `amr` that means a second factor; repeat it for each
+    #[arg(long, value_name = "VALUE")]
+    mfa_amr: Vec<String>,
+    /// A value of `acr` that means a second factor; repeat it for each
+    #[arg(long, value_name = "VALUE")]
+    mfa_acr: Vec<String>,
+    /// A file with the CA certificates of client certificates
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    roots_file: Option<PathBuf>,
+    /// Client certificates are SPIFFE SVIDs of this domain
+    #[arg(long, value_name = "DOMAIN")]
+    trust_domain: Option<String>,
+    /// Take tokens of Kubernetes at a login only, and ask Kubernetes about each
+    #[arg(long)]
+    review: bool,
+    /// The public client as which `strongroom login` asks the issuer
+    #[arg(long, value_name = "ID")]
+    client_id: Option<String>,
+    /// The scopes that `strongroom login` asks for, comma-separated; default: openid
+    #[arg(long = "scope", value_name = "SCOPE", value_delimiter = ',', requires = "client_id")]
+    scopes: Vec<String>,
+}
+
+impl Put {
+    /// The name of the issuer, and the issuer.
+    pub(super) fn request(self) -> Result<(String, PutIssuer), Failure> {
+        let body = match &self.file {
+            Some(file) => json(file)?,
+            None => self.options.issuer()?,
+        };
+        Ok((self.name, body))
+    }
+}
+
+impl Options {
+    fn issuer(mut self) -> Result<PutIssuer, Failure> {
+        #[derive(Deserialize)]
+        struct KeySet {
+            keys: Vec<serde_json::Value>,
+        }
+        let keys = self.keys_file.as_deref().map(json::<KeySet>).transpose()?.map(|set| set.keys);
+        if keys.iter().flatten().any(|key| key.get("d").or(key.get("k")).is_some()) {
+            return Err(Failure::local("--keys-file has a private or secret key: nothing is sent"));
+        }
+        // The audience of an ID token is its client.
+        if self.audiences.is_empty() {
+            self.audiences.extend(self.client_id.clone());
+        }
+        let usual =
+            if self.roots_file.is_some() { IssuerKind::Certificate } else { IssuerKind::Jwt };
+        Ok(PutIssuer {
+            kind: self.kind.unwrap_or(usual),
+            url: self.url,
+            jwks_url: self.jwks_url,
+            audiences: self.audiences,
+            keys,
+            refresh: self.refresh,
+            stale_for: self.stale_for,
+            max_age: self.max_age,
+            algorithms: self.algorithms,
+            subject: given(IssuerSubject {
+                r#type: self.subject_type,
+                claim: self.subject_claim,
+                from: self.subject_from,
+            }),
+            groups: given(IssuerGroups {
+                claim: self.groups_claim,
+                patterns: self.patterns.into_iter().collect(),
+            }),
+            mfa: given(IssuerMfa { amr: self.mfa_amr, acr: self.mfa_acr }),
+            roots_pem: self.roots_file.as_deref().map(certificates).transpose()?,
+            trust_domain: self.trust_domain,
+            ca_pem: self.ca_file.as_deref().map(certificates).transpose()?,
+            review: self.review,
+            login: self.client_id.map(|client_id| IssuerLogin { client_id, scopes: self.scopes }),
+        })
+    }
+}
+
+fn given<T: Default + PartialEq>(part: T) -> Option<T> {
+    (part != T::default()).then_some(part)
+}
+
+fn json<T: DeserializeOwned>(file: &Path) -> Result<T, Failure> {
+    let text = files::read_text(source::named(file)).map_err(Failure::unread)?;
+    serde_json::from_str(&text).map_err(|error| source::unread(file, error))
+}
+
+/// The certificates alone: a private key in the same file stays here.
+fn certificates(file: &Path) -> Result<String, Failure> {
+    let bytes = files::read(source::named(file)).map_err(Failure::unread)?;
+    files::pem::certificates(&bytes).map_err(|why| source::unread(file, why))
+}
+
+/// A distinguished name has `=` in it.
+fn pattern(text: &str) -> Result<(String, String), &'static str> {
+    let (pattern, group) = text.rsplit_once('=').ok_or("it has the form PATTERN=GROUP")?;
+    Ok((pattern.to_owned(), group.to_owned()))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::testing::typed;
+
+    fn sent(words: &str) -> Result<Value, Failure> {
+        typed::<Put>(words).request().map(|(_, body)| json!(body))
+    }
+
+    #[test]
+    fn an_issuer_has_only_what_was_typed() {
+        assert_eq!(
+            sent("a --url https://id --client-id cli --group-pattern CN=*=all").unwrap(),
+            json!({
+                "kind": "jwt", "url": "https://id", "audiences": ["cli"],
+                "groups": {"patterns": {"CN=*": "all"}}, "login": {"client_id": "cli"},
+            })
+        );
+    }
+
+    #[test]
+    fn private_keys_are_not_sent() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("file");
+        let made = rcgen::generate_simple_self_signed(["ca".to_owned()]).unwrap();
+        std::fs::write(&file, made.signing_key.serialize_pem() + &made.cert.pem()).unwrap();
+        let body = sent(&format!("a --roots-file {}", file.display())).unwrap();
+        assert_eq!(body["kind"], "certificate");
+        assert_eq!(body["roots_pem"].as_str().unwrap().matches("BEGIN").count(), 1);
+
+        std::fs::write(&file, r#"{"keys": [{"kty": "OKP", "d": "AA"}]}"#).unwrap();
+        let refused = sent(&format!("a --url u --keys-file {}", file.display())).unwrap_err();
+        assert!(refused.to_string().contains("private"), "{refused}");
+    }
+}

@@ -1,0 +1,237 @@
+//! `login`, `logout` and `whoami`.
+
+mod browser;
+mod callback;
+mod device;
+mod provider;
+#[cfg(test)]
+mod tests;
+
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use clap::{Args, ValueHint};
+use client::Client;
+use wire::{Caller, Code, LoginIssuer, LoginMethod, Session, Span};
+
+use self::provider::Provider;
+use crate::output::{facts, list, notice, or_dash};
+use crate::page::Page;
+use crate::session::{Kept, Sessions};
+use crate::target::STANDARD;
+use crate::{Failure, Format, Global, binding, brought, jwt};
+
+/// Where Kubernetes mounts the token of a pod's service account.
+const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
+
+#[derive(Args, Debug)]
+#[expect(clippy::struct_excessive_bools, reason = "they are flags")]
+pub struct Login {
+    /// Log in with a code that you type on another device, for a machine without a browser
+    #[arg(long, group = "way", conflicts_with = "jwt_file")]
+    device: bool,
+    /// Log in with the secret of a machine, from `--secret-file` or stdin
+    #[arg(long, group = "way", conflicts_with_all = ["jwt_file", "issuer"])]
+    machine: bool,
+    /// Log in with the token of the pod's service account, or with that in `--jwt-file`
+    #[arg(long, group = "way")]
+    kubernetes: bool,
+    /// Log in with the client certificate of `--client-cert`
+    #[arg(long, group = "way", conflicts_with = "jwt_file")]
+    certificate: bool,
+    /// Log in with the JWT in this file; `-` for stdin
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    jwt_file: Option<PathBuf>,
+    /// A file with the secret of the machine
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "machine")]
+    secret_file: Option<PathBuf>,
+    /// The issuer to log in at; default: the only one that fits
+    #[arg(long, value_name = "NAME")]
+    issuer: Option<String>,
+    /// The CA certificates to trust for the identity provider; default: those of the system
+    #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+    issuer_cacert: Option<PathBuf>,
+    /// The port to which the browser comes back, at `http://127.0.0.1:PORT/callback`; default: any free one
+    #[arg(long, value_name = "PORT", conflicts_with_all = ["way", "jwt_file"])]
+    port: Option<u16>,
+    /// End the session after this time, if that is earlier than it would end
+    #[arg(long, value_name = "DURATION")]
+    ttl: Option<Span>,
+    /// Print the token of the session, and keep nothing
+    #[arg(long)]
+    print_token: bool,
+}
+
+impl Login {
+    pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
+        let client = global.builder()?.build()?;
+        if self.print_token {
+            return global.show(&self.session(&client, global).await?, page);
+        }
+        let sessions = Sessions::of_the_user().ok_or_else(|| {
+            Failure::local(
+                "a session has no place: set XDG_RUNTIME_DIR or HOME, or use --print-token",
+            )
+        })?;
+        sessions.prepare()?;
+        let mut session = self.session(&client, global).await?;
+        sessions.keep(Kept {
+            addresses: client.addresses().to_vec(),
+            token: session.token.take().ok_or_else(|| Failure::local("the answer has no token"))?,
+            principal: session.principal.clone(),
+            expires_at: session.expires_at,
+        })?;
+        global.show(&session, page)?;
+        if let Some(given) = global.given_credential() {
+            notice(format!("warning: commands use {given}, and not this session, while it is set"));
+        }
+        Ok(())
+    }
+
+    async fn session(&self, client: &Client, global: &Global) -> Result<Session, Failure> {
+        let mut login = wire::Login {
+            method: LoginMethod::Jwt,
+            issuer: self.issuer.clone(),
+            jwt: None,
+            machine: None,
+            secret: None,
+            ttl: self.ttl,
+            recipient: None,
+        };
+        if self.machine {
+            login.method = LoginMethod::Machine;
+            login.secret = Some(secret(self.secret_file.as_deref().unwrap_or(STANDARD.as_ref()))?);
+        } else if self.certificate {
+            if global.client_cert.is_none() {
+                return Err(Failure::local("--certificate needs --client-cert and --client-key"));
+            }
+            login.method = LoginMethod::Certificate;
+        } else if self.kubernetes {
+            login.method = LoginMethod::Kubernetes;
+            login.jwt = Some(jwt_in(self.jwt_file.as_deref().unwrap_or(SERVICE_ACCOUNT.as_ref()))?);
+        } else if let Some(file) = &self.jwt_file {
+            login.jwt = Some(jwt_in(file)?);
+        } else {
+            let issuer = choose(client.login_issuers().await?, self.issuer.as_deref())?;
+            login.issuer = Some(issuer.name.clone());
+            let provider = Provider::discover(issuer, self.issuer_cacert.as_deref()).await?;
+            login.jwt = Some(if self.device {
+                device::id_token(&provider, tokio::time::sleep).await?
+            } else {
+                browser::id_token(&provider, self.port.unwrap_or(0), browser::invite).await?
+            });
+        }
+        match client.login(&login).await {
+            Err(error) if error.code() == Some(Code::Unauthenticated) => Err(refused(&error)),
+            answer => Ok(answer?.value),
+        }
+    }
+}
+
+/// The usual advice, to set a token, would not help.
+fn refused(error: &client::Error) -> Failure {
+    let request = match error {
+        client::Error::Problem(problem) => problem.request_id.as_ref(),
+        client::Error::Unreachable { .. }
+        | client::Error::Protocol { .. }
+        | client::Error::Local(_) => None,
+    };
+    let request = request.map(|id| format!("\nrequest id: {id}")).unwrap_or_default();
+    Failure::Unfit(format!(
+        "unauthenticated: the cluster refused the login, and tells no caller why: the credential may be \
+         expired, used up or revoked, or have an issuer or audience that the cluster does not know{request}"
+    ))
+}
+
+fn secret(file: &Path) -> Result<String, Failure> {
+    if file.as_os_str() == STANDARD && io::stdin().is_terminal() {
+        return Err(Failure::local(
+            "a terminal would show the secret: use --secret-file or a pipe",
+        ));
+    }
+    let secret = brought::word(file, "secret")?;
+    if !secret.starts_with("srm.") {
+        return Err(crate::source::unread(file, "it has no secret of a machine (`srm.…`)"));
+    }
+    Ok(secret)
+}
+
+fn jwt_in(file: &Path) -> Result<String, Failure> {
+    let text = brought::word(file, "id_token")?;
+    match jwt::claims(&text) {
+        Some(_) => Ok(text),
+        None => Err(crate::source::unread(file, "it has no JWT")),
+    }
+}
+
+fn choose(mut issuers: Vec<LoginIssuer>, asked: Option<&str>) -> Result<LoginIssuer, Failure> {
+    let names = list(issuers.iter().map(|issuer| &issuer.name));
+    if issuers.is_empty() {
+        return Err(Failure::Unfit(
+            "the cluster has no issuer at which people log in: an admin adds one with `issuer put --client-id`"
+                .to_owned(),
+        ));
+    }
+    issuers.retain(|issuer| asked.is_none_or(|asked| issuer.name == asked));
+    match issuers.pop() {
+        Some(issuer) if issuers.is_empty() => Ok(issuer),
+        _ => Err(Failure::local(format_args!("name one of these with --issuer: {names}"))),
+    }
+}
+
+fn page(session: &Session) -> Page {
+    let told = [
+        ("principal", session.principal.clone()),
+        ("groups", list(&session.groups)),
+        ("expires", session.expires_at.to_string()),
+        ("id", session.id.clone()),
+    ];
+    facts(told.into_iter().chain(session.token.clone().map(|token| ("token", token))))
+}
+
+/// Ends the session that `login` kept, or else the one that is given as a token.
+pub(crate) async fn logout(global: &Global) -> Result<(), Failure> {
+    let client = global.builder()?.build()?;
+    let sessions = Sessions::of_the_user();
+    let kept = sessions.as_ref().and_then(|sessions| sessions.find(client.addresses()));
+    let (Some(sessions), Some(kept)) = (sessions, kept) else {
+        if global.token()?.is_none() {
+            notice("no session is kept for these addresses");
+            return Ok(());
+        }
+        client.logout().await?;
+        notice("logged out");
+        return Ok(());
+    };
+    // Whoever leaves a machine wants the token gone from it, also while the cluster is down.
+    sessions.forget(client.addresses())?;
+    match client.with_token(&kept.token)?.logout().await {
+        Ok(()) => notice(format!("logged out {}", kept.principal)),
+        Err(error) if error.code() == Some(Code::Unauthenticated) => {
+            notice("the session had ended already");
+        }
+        Err(error) => {
+            let end = kept.expires_at;
+            notice(format!("warning: the session is deleted here, but may be valid until {end}"));
+            return Err(error.into());
+        }
+    }
+    Ok(())
+}
+
+pub(crate) async fn whoami(global: &Global) -> Result<(), Failure> {
+    let caller = global.client()?.whoami().await?;
+    if global.format == Format::Name {
+        return global.show(&caller, |caller| caller.principal.clone());
+    }
+    global.show(&caller, |Caller { principal, method, mfa, groups, expires_at, bindings }| {
+        facts([
+            ("principal", principal.clone()),
+            ("method", method.to_string()),
+            ("mfa", mfa.to_string()),
+            ("groups", list(groups)),
+            ("expires", or_dash(*expires_at)),
+        ])
+        .and(binding::table(bindings).when_empty("no role: only policies permit anything"))
+    })
+}

@@ -1,0 +1,98 @@
+//! An identity provider that speaks OIDC, as a public client sees it.
+
+use std::path::Path;
+
+use client::{Response, Web};
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use wire::LoginIssuer;
+
+use crate::{Failure, printable};
+
+pub(super) struct Provider {
+    pub(super) web: Web,
+    pub(super) client_id: String,
+    pub(super) scope: String,
+    pub(super) endpoints: Endpoints,
+}
+
+/// From its discovery document.
+#[derive(Deserialize)]
+pub(super) struct Endpoints {
+    pub(super) issuer: String,
+    #[serde(rename = "authorization_endpoint")]
+    pub(super) authorization: Option<String>,
+    #[serde(rename = "device_authorization_endpoint")]
+    pub(super) device: Option<String>,
+    #[serde(rename = "token_endpoint")]
+    token: String,
+}
+
+/// An error of OAuth 2.0 (RFC 6749, 5.2).
+#[derive(Debug, Deserialize)]
+pub(super) struct Refusal {
+    pub(super) error: String,
+    pub(super) error_description: Option<String>,
+}
+
+impl From<Refusal> for Failure {
+    fn from(Refusal { error, error_description }: Refusal) -> Self {
+        let why = error_description.map(|why| format!(": {why}")).unwrap_or_default();
+        let said = format!("the identity provider refused the login: {error}{why}");
+        Self::local(printable::line(&said))
+    }
+}
+
+impl Provider {
+    pub(super) async fn discover(issuer: LoginIssuer, ca: Option<&Path>) -> Result<Self, Failure> {
+        let LoginIssuer { url, client_id, mut scopes, .. } = issuer;
+        let web = Web::new(ca)?;
+        let document = format!("{}/.well-known/openid-configuration", url.trim_end_matches('/'));
+        let endpoints: Endpoints = read(&web.get(&document).await?)??;
+        if endpoints.issuer != url {
+            return Err(Failure::local(format_args!(
+                "{document} is of the issuer {:?}, and the cluster expects {url:?}",
+                endpoints.issuer
+            )));
+        }
+        // Before anybody types a password for nothing.
+        Web::check(&endpoints.token)?;
+        // Without it there is no ID token.
+        if !scopes.iter().any(|scope| scope == "openid") {
+            scopes.insert(0, "openid".to_owned());
+        }
+        Ok(Self { web, client_id, scope: scopes.join(" "), endpoints })
+    }
+
+    /// Asks for the ID token. The other tokens of the answer are dropped.
+    pub(super) async fn redeem(
+        &self,
+        grant: &[(&str, &str)],
+    ) -> Result<Result<String, Refusal>, Failure> {
+        #[derive(Deserialize)]
+        struct Tokens {
+            id_token: Option<String>,
+        }
+        let fields = [grant, &[("client_id", &self.client_id)]].concat();
+        match read(&self.web.post(&self.endpoints.token, &fields).await?)? {
+            Ok(Tokens { id_token: Some(token) }) => Ok(Ok(token)),
+            Ok(Tokens { id_token: None }) => Err(Failure::local(
+                "the identity provider gave no ID token: its client must allow the scope `openid`",
+            )),
+            Err(refusal) => Ok(Err(refusal)),
+        }
+    }
+}
+
+/// The body is never quoted: it may hold tokens.
+pub(super) fn read<T: DeserializeOwned>(answer: &Response) -> Result<Result<T, Refusal>, Failure> {
+    // Some providers refuse with the status 200.
+    if let Ok(refusal) = serde_json::from_slice(&answer.body) {
+        return Ok(Err(refusal));
+    }
+    let Response { address, status, .. } = answer;
+    let value = status.is_success().then(|| serde_json::from_slice(&answer.body).ok()).flatten();
+    value.map(Ok).ok_or_else(|| {
+        Failure::local(format_args!("{address} answered {status}, and not as OIDC describes it"))
+    })
+}

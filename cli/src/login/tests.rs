@@ -1,0 +1,177 @@
+//! The flows against a provider that follows a script.
+
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::sync::{Arc, Mutex};
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use bytes::Bytes;
+use client::Web;
+use http_body_util::{BodyExt, Full};
+use hyper_util::rt::TokioIo;
+use serde_json::{Value, json};
+use tokio::net::{TcpListener, TcpStream};
+use wire::IssuerKind;
+
+use super::callback::{Query, fields};
+use super::*;
+
+#[derive(Default)]
+struct Script {
+    url: String,
+    /// What the token endpoint answers, in order.
+    answers: VecDeque<Value>,
+    /// What it was sent.
+    forms: Vec<Query>,
+}
+
+impl Script {
+    fn answer(&mut self, path: &str, body: &[u8]) -> Value {
+        let url = &self.url;
+        match path {
+            "/token" => {
+                self.forms.push(fields(std::str::from_utf8(body).unwrap()));
+                self.answers.pop_front().unwrap()
+            }
+            "/device" => json!({
+                "device_code": "d", "user_code": "U", "verification_uri": url, "expires_in": 20, "interval": 2,
+            }),
+            _ => json!({
+                "issuer": url, "token_endpoint": format!("{url}/token"),
+                "authorization_endpoint": format!("{url}/auth?tenant=1"),
+                "device_authorization_endpoint": format!("{url}/device"),
+            }),
+        }
+    }
+}
+
+fn issuer(name: &str, url: &str) -> LoginIssuer {
+    let (name, url, client_id) = (name.to_owned(), url.to_owned(), "cli".to_owned());
+    LoginIssuer {
+        name,
+        kind: IssuerKind::Jwt.into(),
+        url,
+        client_id,
+        scopes: vec!["groups".into()],
+    }
+}
+
+async fn provider() -> (Provider, Arc<Mutex<Script>>) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let script = Arc::new(Mutex::new(Script { url: url.clone(), ..Script::default() }));
+    let shared = script.clone();
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = listener.accept().await {
+            let service =
+                hyper::service::service_fn(|request: http::Request<hyper::body::Incoming>| async {
+                    let (head, body) = request.into_parts();
+                    let body = body.collect().await.unwrap().to_bytes();
+                    let answer = shared.lock().unwrap().answer(head.uri.path(), &body);
+                    Ok::<_, Infallible>(http::Response::new(Full::new(Bytes::from(
+                        answer.to_string(),
+                    ))))
+                });
+            let mut server = hyper::server::conn::http1::Builder::new();
+            let _ = server.keep_alive(false).serve_connection(TokioIo::new(stream), service).await;
+        }
+    });
+    (Provider::discover(issuer("id", &url), None).await.unwrap(), script)
+}
+
+/// A browser that comes back with `answer`, after strangers have called. The ID token has `nonce`, or the right one.
+async fn in_a_browser(
+    answer: &str,
+    nonce: Option<&str>,
+) -> (Result<String, Failure>, Query, Vec<Query>) {
+    let (provider, script) = provider().await;
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    let browse = async {
+        let url: String = receiver.await.unwrap();
+        let asked = fields(url.split_once('?').unwrap().1);
+        let token = jwt::unsigned(&json!({"nonce": nonce.unwrap_or(&asked["nonce"])}));
+        script.lock().unwrap().answers.push_back(json!({"id_token": token}));
+        let (web, back) = (Web::new(None).unwrap(), &asked["redirect_uri"]);
+        let address = Web::check(back).unwrap().authority().unwrap().to_string();
+        let _silent = TcpStream::connect(address).await.unwrap();
+        assert_eq!(web.get(&format!("{back}?code=bad&state=other")).await.unwrap().status, 400);
+        let page = web.get(&format!("{back}?{answer}&state={}", asked["state"])).await.unwrap();
+        assert_eq!(page.status, 200);
+        asked
+    };
+    let login = browser::id_token(&provider, 0, |url| sender.send(url.to_owned()).unwrap());
+    let (token, asked) = tokio::join!(login, browse);
+    let forms = script.lock().unwrap().forms.clone();
+    (token, asked, forms)
+}
+
+#[tokio::test]
+async fn a_code_is_redeemed_with_the_verifier_of_its_challenge() {
+    let (token, asked, forms) = in_a_browser("code=a%2Fb", None).await;
+    assert_eq!(jwt::claims(&token.unwrap()).unwrap()["nonce"], asked["nonce"]);
+    assert_eq!((&*asked["scope"], &*asked["tenant"]), ("openid groups", "1"));
+    let [form] = &forms[..] else { panic!("{forms:?}") };
+    assert_eq!((&*form["code"], &form["redirect_uri"]), ("a/b", &asked["redirect_uri"]));
+    let challenge = URL_SAFE_NO_PAD.encode(crypto::sha256(form["code_verifier"].as_bytes()));
+    assert_eq!(challenge, asked["code_challenge"]);
+}
+
+#[tokio::test]
+async fn what_is_not_of_this_login_is_not_taken() {
+    for (answer, nonce, why, redeemed) in [
+        ("code=a", Some("other"), "another nonce", 1),
+        ("code=a&iss=https://other.example", None, "another identity provider", 0),
+        ("error=access_denied&error_description=no%0A%1B", None, "access_denied: no\\n\\u{1b}", 0),
+    ] {
+        let (token, _, forms) = in_a_browser(answer, nonce).await;
+        let said = token.unwrap_err().to_string();
+        assert!(said.contains(why), "{said}");
+        assert_eq!(forms.len(), redeemed, "{answer}");
+    }
+}
+
+#[tokio::test]
+async fn a_device_asks_no_more_often_and_no_longer_than_it_may() {
+    let error = |error: &str| json!({"error": error});
+    let (pending, slow) = (|| error("authorization_pending"), || error("slow_down"));
+    for (answers, expected_waits, end) in [
+        (vec![pending(), slow(), json!({"id_token": "the token"})], &[2, 2, 7][..], "the token"),
+        (vec![slow(), pending(), pending()], &[2, 7, 7], "the code expired"),
+        (vec![error("expired_token")], &[2], "the code expired"),
+        (vec![error("access_denied")], &[2], "access_denied"),
+        (vec![json!({"access_token": "a"})], &[2], "no ID token"),
+    ] {
+        let (provider, script) = provider().await;
+        script.lock().unwrap().answers = answers.into();
+        let mut waits = Vec::new();
+        let sleep = |time: std::time::Duration| {
+            waits.push(time.as_secs());
+            std::future::ready(())
+        };
+        let said = device::id_token(&provider, sleep).await.unwrap_or_else(|why| why.to_string());
+        assert!(said.contains(end), "{said}");
+        assert_eq!(waits, expected_waits, "{end}");
+    }
+}
+
+#[tokio::test]
+async fn a_provider_must_be_the_one_that_the_cluster_names() {
+    let (provider, _) = provider().await;
+    let other = issuer("id", &format!("{}/other", provider.endpoints.issuer));
+    let said = Provider::discover(other, None).await.err().unwrap().to_string();
+    assert!(said.contains("and the cluster expects"), "{said}");
+}
+
+#[test]
+fn one_of_several_issuers_has_to_be_named() {
+    let chosen = |names: &[&str], asked| {
+        let issuers = names.iter().map(|name| issuer(name, "")).collect();
+        choose(issuers, asked).map_or_else(|why| why.to_string(), |issuer| issuer.name)
+    };
+    assert_eq!(chosen(&["a"], None), "a");
+    assert_eq!(chosen(&["a", "b"], Some("a")), "a");
+    assert_eq!(chosen(&["a", "b"], None), "name one of these with --issuer: a, b");
+    assert_eq!(chosen(&["a"], Some("c")), "name one of these with --issuer: a");
+    assert!(chosen(&[], None).contains("no issuer"));
+}

@@ -1,0 +1,158 @@
+//! `machine`: workloads that log in with a secret.
+
+use std::path::PathBuf;
+
+use clap::{Subcommand, ValueHint};
+use client::Client;
+use terms::Network;
+use wire::{CreateMachine, CreateMachineSecret, Machine, MachineSecret, Machines, Span};
+
+use crate::output::{facts, list, notice, or_dash, rows};
+use crate::page::Page;
+use crate::{Failure, Format, Global, brought};
+
+#[derive(Debug, Subcommand)]
+pub enum Command {
+    /// Create a machine; bindings and policies give it its rights
+    Create {
+        /// The name of the machine
+        name: String,
+        /// How long its sessions last; default and maximum: 1h
+        #[arg(long, value_name = "DURATION")]
+        session_ttl: Option<Span>,
+        /// The networks from which it may call, comma-separated; default: any
+        #[arg(long, value_name = "NETWORK", value_delimiter = ',')]
+        source: Vec<Network>,
+    },
+    /// List machines
+    List,
+    /// Show a machine and its secrets
+    Show {
+        /// The name of the machine, or its id
+        name: String,
+    },
+    /// Revoke a machine, with its secrets and sessions
+    Revoke {
+        /// The name of the machine, or its id
+        name: String,
+    },
+    /// Create and revoke the secrets with which a machine logs in
+    #[command(subcommand)]
+    Secret(Secret),
+}
+
+#[derive(Debug, Subcommand)]
+pub enum Secret {
+    /// Create a secret and print it; it cannot be printed again
+    Create {
+        /// The name of the machine, or its id
+        machine: String,
+        /// The secret expires after this time; default: 24h
+        #[arg(long, value_name = "DURATION")]
+        ttl: Option<Span>,
+        /// It is good for so many logins; default: any number
+        #[arg(long, value_name = "NUMBER")]
+        uses: Option<u32>,
+        /// The networks from which it may be used, comma-separated; default: those of the machine
+        #[arg(long, value_name = "NETWORK", value_delimiter = ',')]
+        source: Vec<Network>,
+        /// Seal the secret to the public key in this file
+        #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
+        recipient: Option<PathBuf>,
+    },
+    /// Revoke a secret
+    Revoke {
+        /// The name of the machine, or its id
+        machine: String,
+        /// The id of the secret
+        id: String,
+    },
+}
+
+pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+    let client = global.client()?;
+    match command {
+        Command::Create { name, session_ttl, source } => {
+            let source = source.iter().map(ToString::to_string).collect();
+            let body = CreateMachine { name, session_ttl, source };
+            global.show(&client.create_machine(&body).await?, page)
+        }
+        Command::List => {
+            let all = Machines { machines: client.machines().await?, next_page_token: None };
+            global.show(&all, |all| table(&all.machines))
+        }
+        Command::Show { name } => global.show(&client.machine(&name).await?, page),
+        Command::Revoke { name } => {
+            client.revoke_machine(&name).await?;
+            notice(format!("revoked {name}"));
+            Ok(())
+        }
+        Command::Secret(command) => command.run(&client, global).await,
+    }
+}
+
+impl Secret {
+    async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
+        match self {
+            Self::Create { machine, ttl, uses, source, recipient } => {
+                let source = source.iter().map(ToString::to_string).collect();
+                let recipient = recipient.as_deref().map(brought::public_key).transpose()?;
+                let body = CreateMachineSecret { ttl, uses, source, recipient };
+                let made = client.create_machine_secret(&machine, &body).await?;
+                let told = match (&made.value.secret, &made.value.sealed) {
+                    (Some(secret), _) => ("secret", secret.clone()),
+                    (None, Some(sealed)) => ("sealed", sealed.to_string()),
+                    (None, None) => return Err(Failure::local("the answer has no secret")),
+                };
+                if made.value.sealed.is_some() {
+                    notice(format!(
+                        "to open it takes the request id {}",
+                        or_dash(made.head.request_id)
+                    ));
+                }
+                // As with a token, the name is what is shown once.
+                global.show(&made.value, |made| {
+                    if global.format == Format::Name {
+                        told.1.into()
+                    } else {
+                        facts([("id", made.id.clone()), told])
+                    }
+                })
+            }
+            Self::Revoke { machine, id } => {
+                client.revoke_machine_secret(&machine, &id).await?;
+                notice(format!("revoked {id}"));
+                Ok(())
+            }
+        }
+    }
+}
+
+fn page(machine: &Machine) -> Page {
+    let row = |it: &MachineSecret| {
+        let (created, expires) = (it.created_at.to_string(), it.expires_at.to_string());
+        [it.id.clone(), created, expires, or_dash(it.uses_left), list(&it.source)]
+    };
+    let header = ["SECRET", "CREATED", "EXPIRES", "USES", "SOURCE"];
+    facts([
+        ("name", machine.name.clone()),
+        ("id", machine.id.clone()),
+        ("namespace", machine.namespace.clone()),
+        ("principal", machine.principal.clone()),
+        ("in policies", format!("Service::\"machine/{}\"", machine.id)),
+        ("session ttl", machine.session_ttl.to_string()),
+        ("source", list(&machine.source)),
+        ("created", machine.created_at.to_string()),
+        ("revision", machine.revision.to_string()),
+    ])
+    .and(rows(header, machine.secrets.iter().map(row)).spare(["CREATED"]).when_empty(""))
+}
+
+fn table(machines: &[Machine]) -> Page {
+    let row = |it: &Machine| {
+        let (ttl, created) = (it.session_ttl.to_string(), it.created_at.to_string());
+        [it.name.clone(), it.principal.clone(), ttl, created, list(&it.source)]
+    };
+    let header = ["NAME", "PRINCIPAL", "SESSION", "CREATED", "SOURCE"];
+    rows(header, machines.iter().map(row)).spare(["CREATED"]).into()
+}

@@ -1,0 +1,76 @@
+//! The text of a policy in a file, and where in it the cluster found errors.
+
+use std::fmt::Write;
+use std::path::Path;
+
+use client::Error;
+use terms::limits::POLICY_TEXT_MAX;
+use unicode_width::UnicodeWidthStr;
+use wire::PolicyError;
+
+use crate::target::STANDARD;
+use crate::{Failure, printable, source};
+
+pub(super) struct Draft {
+    name: String,
+    pub(super) text: String,
+}
+
+impl Draft {
+    pub(super) fn read(file: &Path) -> Result<Self, Failure> {
+        let text = files::read_text(source::named(file)).map_err(Failure::unread)?.to_string();
+        let name =
+            if file.as_os_str() == STANDARD { "stdin".into() } else { file.display().to_string() };
+        if text.len() > POLICY_TEXT_MAX {
+            return Err(Failure::local(format_args!(
+                "{name} has {} bytes, and a policy may have {POLICY_TEXT_MAX}: make several of it",
+                text.len()
+            )));
+        }
+        Ok(Self { name, text })
+    }
+
+    /// The same error, which shows each place that it names.
+    pub(super) fn locate(&self, mut error: Error) -> Error {
+        if let Error::Problem(problem) = &mut error
+            && !problem.errors.is_empty()
+        {
+            let mut detail = problem.title.clone();
+            for one in &problem.errors {
+                self.point(one, &mut detail);
+            }
+            problem.detail = Some(detail);
+        }
+        error
+    }
+
+    fn point(&self, PolicyError { offset, message }: &PolicyError, out: &mut String) {
+        let (before, after) = self.text.split_at(self.text.floor_char_boundary(*offset as usize));
+        let line = before.matches('\n').count() + 1;
+        let left = before.rsplit('\n').next().unwrap_or_default();
+        let column = left.chars().count() + 1;
+        let shown = |text: &str| printable::line(&text.replace('\t', "    ")).into_owned();
+        let (left, right) = (shown(left), shown(after.lines().next().unwrap_or_default()));
+        let (name, message, gap) = (&self.name, printable::line(message), " ".repeat(left.width()));
+        let _ = write!(out, "\n{name}:{line}:{column}: {message}\n  {left}{right}\n  {gap}^");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_caret_stands_under_the_place_of_an_error() {
+        let draft = Draft { name: "p.cedar".into(), text: "// a\r\n\t\"鍵\" == x;\r\n".into() };
+        let pointed = |offset| {
+            let mut out = String::new();
+            draft.point(&PolicyError { offset, message: "why".into() }, &mut out);
+            out
+        };
+        assert_eq!(pointed(16), "\np.cedar:2:9: why\n      \"鍵\" == x;\n              ^");
+        assert!(pointed(0).starts_with("\np.cedar:1:1: "));
+        assert!(pointed(9).starts_with("\np.cedar:2:3: "), "within a character");
+        assert!(pointed(u32::MAX).starts_with("\np.cedar:3:1: "), "beyond the end");
+    }
+}

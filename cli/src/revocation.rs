@@ -1,0 +1,128 @@
+//! `principal revoke` and `credential refuse`: ending what an issuer has issued.
+
+use std::path::{Path, PathBuf};
+
+use clap::{Subcommand, ValueHint};
+use crypto::x509::Chain;
+use wire::{RefuseCredential, RevokePrincipal, Span, Time};
+
+use crate::output::notice;
+use crate::{Failure, Global, brought, jwt, source, values};
+
+/// How long a refusal outlasts the end of its credential: clocks differ, and sessions end later.
+const MARGIN: Span = Span::from_days(1);
+
+#[derive(Debug, Subcommand)]
+pub enum Principal {
+    /// End all credentials and sessions that a principal has got so far; its roles stay
+    Revoke {
+        /// `user:ISSUER/SUBJECT`, `service:ISSUER/SUBJECT` or `machine:ID`
+        principal: String,
+        /// End those issued before this time (RFC 3339), or a duration from now; default: now
+        #[arg(long, value_name = "TIME", value_parser = values::ahead)]
+        not_before: Option<Time>,
+    },
+}
+
+#[derive(Debug, Subcommand)]
+pub enum Credential {
+    /// End one JWT or client certificate, and the sessions that were made from it
+    Refuse {
+        /// A file with the JWT, or with the certificate in PEM; `-` for stdin
+        #[arg(value_hint = ValueHint::FilePath, required_unless_present = "sha256")]
+        file: Option<PathBuf>,
+        /// The digest of the text of the JWT, or of the certificate in DER
+        #[arg(long, value_name = "HEX", value_parser = digest, conflicts_with = "file", requires = "until")]
+        sha256: Option<String>,
+        /// Refuse it until this time (RFC 3339), or for this long; default: a day beyond its own end
+        #[arg(long, value_name = "TIME", value_parser = values::ahead)]
+        until: Option<Time>,
+    },
+}
+
+impl Principal {
+    pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
+        let Self::Revoke { principal, not_before } = self;
+        let body = RevokePrincipal { principal, not_before };
+        global.client()?.revoke_principal(&body).await?;
+        notice(format!(
+            "revoked {}; a credential that is issued later is valid, unless its bindings and policies go too",
+            body.principal
+        ));
+        Ok(())
+    }
+}
+
+impl Credential {
+    pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
+        let Self::Refuse { file, sha256, until } = self;
+        let (sha256, end) = match (file, sha256) {
+            (Some(file), _) => read(&file)?,
+            (None, sha256) => (sha256.unwrap_or_default(), None),
+        };
+        let later =
+            |end: Time| Time(end.max(Time::now()).0.saturating_add(MARGIN.0)).min(Time::MAX);
+        let until = until.or(end.map(later));
+        let until =
+            until.ok_or_else(|| Failure::local("it does not say when it ends: use --until"))?;
+        let body = RefuseCredential { sha256, until };
+        global.client()?.refuse_credential(&body).await?;
+        notice(format!("refused {} until {until}", body.sha256));
+        Ok(())
+    }
+}
+
+/// The digest of the credential in a file, and its end.
+fn read(file: &Path) -> Result<(String, Option<Time>), Failure> {
+    let bytes = brought::read(file)?;
+    let text = files::text(bytes.clone()).unwrap_or_default();
+    let (digest, end_s) = match jwt::claims(text.trim()) {
+        Some(claims) => {
+            let end_s = claims.get("exp").and_then(serde_json::Value::as_u64);
+            (crypto::sha256(text.trim().as_bytes()), end_s)
+        }
+        None => {
+            let unfit = |why| source::unread(file, format_args!("it has no JWT, and {why}"));
+            let all = files::pem::certificates(&bytes).map_err(unfit)?;
+            let first = all.split_inclusive("-----END CERTIFICATE-----").next().unwrap_or_default();
+            let leaf = Chain::parse_pem(first).map_err(|why| source::unread(file, why))?;
+            (crypto::sha256(&leaf.der), Some(leaf.not_after))
+        }
+    };
+    Ok((hex::encode(digest), end_s.map(|seconds| Time(seconds.saturating_mul(1000)))))
+}
+
+/// Also as OpenSSL prints a fingerprint.
+fn digest(text: &str) -> Result<String, &'static str> {
+    let bytes = hex::decode(text.replace(':', "")).ok().filter(|bytes| bytes.len() == 32);
+    bytes.map(hex::encode).ok_or("it must have 64 hexadecimal digits")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(text: &str) -> Result<(String, Option<Time>), Failure> {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, text).unwrap();
+        read(file.path())
+    }
+
+    #[test]
+    fn the_digest_is_of_what_a_caller_shows() {
+        let sha256 = |bytes: &[u8]| hex::encode(crypto::sha256(bytes));
+        let token = jwt::unsigned(&serde_json::json!({"exp": 7}));
+        let found = of(&format!("\u{feff}{token}\r\n")).unwrap();
+        assert_eq!(found, (sha256(token.as_bytes()), Some(Time(7000))));
+
+        let made = |name: &str| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
+        let (leaf, ca) = (made("leaf"), made("ca"));
+        let bundle = leaf.signing_key.serialize_pem() + &leaf.cert.pem() + &ca.cert.pem();
+        assert_eq!(of(&bundle).unwrap().0, sha256(leaf.cert.der()));
+
+        let refused = of("sr.1.hidden").unwrap_err().to_string();
+        assert!(refused.contains("no JWT") && !refused.contains("hidden"), "{refused}");
+        assert_eq!(digest(&["AB"; 32].join(":")), Ok("ab".repeat(32)));
+        assert!(digest("ab").is_err());
+    }
+}

@@ -1,0 +1,75 @@
+//! What needs a person in matters of access, as far as the caller may see it.
+
+use std::time::Duration;
+
+use client::{Client, Error, Place};
+use terms::Right;
+use wire::{Binding, Code, Minting, NamespaceState, Page, Time, TokenRole, Word};
+
+use crate::output::{count, some_of};
+use crate::{issuer, token};
+
+/// For each question. Nobody asked for them, so one that takes longer stays unanswered.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+pub(super) async fn warnings(client: &Client) -> Vec<String> {
+    let client = &client.without_namespace().with_deadline(PATIENCE);
+    let bindings = match client.whoami().await {
+        Ok(caller) => Some(caller.bindings),
+        // An older cluster has tokens alone.
+        Err(error) if error.code() == Some(Code::NotFound) => None,
+        Err(_) => return Vec::new(),
+    };
+    // Each denial would be a record in the audit log, so only what a role permits is asked.
+    let may = |right| match &bindings {
+        Some(bindings) => bindings.iter().any(|binding| permits(binding, right)),
+        None => right == Right::ListTokens,
+    };
+    let page = Page { page_size: Some(wire::PAGE_SIZE_MAX), ..Page::default() };
+    let admin = Some(TokenRole::Admin);
+    let (settings, tokens, admins, issuers, policies, namespaces) = tokio::join!(
+        ask(may(Right::ShowSettings), client.settings()),
+        ask(may(Right::ListTokens), client.tokens(&page)),
+        ask(may(Right::ListBindings), client.bindings(&Place::Cluster, None, admin)),
+        ask(may(Right::ListIssuers), client.issuers()),
+        ask(may(Right::ListPolicies), client.policies(&Place::Cluster)),
+        ask(may(Right::ListNamespaces), client.namespaces()),
+    );
+
+    let mut lines = Vec::new();
+    if settings.minting == Some(Minting::Open) {
+        lines.push(
+            "minting is open, so admins and operators can give themselves every role: \
+             `cluster settings --minting within` keeps duties apart"
+                .to_owned(),
+        );
+    }
+    lines.extend(token::remarks(&tokens.tokens, Time::now()));
+    let inherited = admins.iter().filter(|binding| binding.inherited).count();
+    if inherited > 0 {
+        lines.push(format!(
+            "the upgrade gave `admin` to operators' tokens, in {}: see `binding list --cluster --role admin`",
+            count(inherited as u64, "inherited binding")
+        ));
+    }
+    lines.extend(issuers.iter().filter_map(issuer::trouble));
+    lines.extend(policies.iter().filter(|policy| policy.is_unreadable).map(|policy| {
+        let id = &policy.id;
+        format!("the policy {id} of the cluster is unreadable and denies nearly all: put it again, or delete it")
+    }));
+    let frozen = namespaces.into_iter().filter(|it| it.state == NamespaceState::Frozen);
+    let frozen = some_of(&frozen.map(|it| it.name).collect::<Vec<_>>());
+    lines.extend(frozen.map(|names| format!("these namespaces are frozen: {names}")));
+    lines
+}
+
+fn permits(binding: &Binding, right: Right) -> bool {
+    binding.scope == "cluster" && matches!(binding.role, Word::Known(role) if role.has(right))
+}
+
+async fn ask<T: Default>(may: bool, question: impl Future<Output = Result<T, Error>>) -> T {
+    if !may {
+        return T::default();
+    }
+    tokio::time::timeout(PATIENCE, question).await.ok().and_then(Result::ok).unwrap_or_default()
+}

@@ -1,0 +1,102 @@
+//! Which token a command is about: by id, by name, or the one that the command itself uses.
+
+use clap::Args;
+use client::Client;
+use wire::{Time, Token};
+use zeroize::Zeroizing;
+
+use super::remarks::is_alive;
+use crate::{Failure, Global};
+
+#[derive(Args, Debug)]
+pub struct Which {
+    /// The id of the token, or its name
+    #[arg(value_name = "ID", required_unless_present = "own")]
+    id: Option<String>,
+    /// The token that this command uses; that takes no role
+    #[arg(long = "self", conflicts_with = "id")]
+    own: bool,
+}
+
+impl Which {
+    /// Whether only the list of tokens says which it is.
+    pub(super) fn is_by_name(&self) -> bool {
+        self.id.as_deref().is_some_and(|id| !is_id(id))
+    }
+
+    pub(super) fn id(
+        &self,
+        tokens: &[Token],
+        client: &Client,
+        global: &Global,
+    ) -> Result<String, Failure> {
+        match &self.id {
+            Some(asked) => find(tokens, asked, Time::now()),
+            None => own_id(client, global),
+        }
+    }
+}
+
+fn is_id(text: &str) -> bool {
+    text.len() == 32 && text.bytes().all(|digit| digit.is_ascii_hexdigit())
+}
+
+/// An id before a name. What is neither goes to the cluster as it is, which says that there is no such
+/// token.
+fn find(tokens: &[Token], asked: &str, now: Time) -> Result<String, Failure> {
+    if tokens.iter().any(|token| token.id == asked) {
+        return Ok(asked.to_owned());
+    }
+    let named: Vec<_> =
+        tokens.iter().filter(|token| token.name == asked && is_alive(token, now)).collect();
+    match named.as_slice() {
+        [] => Ok(asked.to_owned()),
+        [token] => Ok(token.id.clone()),
+        several => {
+            let lines = several.iter().map(|it| format!("\n  {} of {}", it.id, it.created_at));
+            let lines: String = lines.collect();
+            Err(Failure::local(format_args!(
+                "{} tokens are called {asked:?}: name one by its id{lines}",
+                several.len()
+            )))
+        }
+    }
+}
+
+/// The id stands in the text of a token: `sr.<id>.<secret>`.
+fn own_id(client: &Client, global: &Global) -> Result<String, Failure> {
+    let session = || global.session(client).map(|kept| Zeroizing::new(kept.token.clone()));
+    let token =
+        global.token()?.or_else(session).ok_or_else(|| Failure::local("no token is given"))?;
+    let mut parts = token.trim().split('.');
+    match (parts.next(), parts.next(), parts.next(), parts.next()) {
+        (Some("sr"), Some(id), Some(_), None) => Ok(id.to_owned()),
+        _ => Err(Failure::local("the credential is no token of Strongroom")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::remarks::token;
+    use super::*;
+
+    #[test]
+    fn a_token_is_found_by_its_id_then_by_its_name() {
+        let tokens = [
+            token("1", "ci", &[], None),
+            token("2", "ann", &[], None),
+            token("3", "ann", &[], Some(2000)),
+            token("4", "bob", &[], Some(999)),
+            token("5", "bob", &[], None),
+            // A name that looks like the id of another one.
+            token("6", "1", &[], None),
+        ];
+        let find = |asked: &str| find(&tokens, asked, Time(1000)).map_err(|why| why.to_string());
+        for (asked, id) in [("1", "1"), ("ci", "1"), ("bob", "5"), ("nobody", "nobody")] {
+            assert_eq!(find(asked).as_deref(), Ok(id), "{asked}");
+        }
+        let several = find("ann").unwrap_err();
+        assert!(several.starts_with("2 tokens are called \"ann\""), "{several}");
+        assert!(several.contains("\n  2 of ") && several.contains("\n  3 of "), "{several}");
+    }
+}
