@@ -1,15 +1,20 @@
 //! Connections: TLS, HTTP/1.1 and HTTP/2, limits, and an end that drops no request.
 
 mod callers;
+mod connection;
+mod forwarded_for;
 mod guest;
 mod idle;
 mod paced;
+mod proxy_header;
+#[cfg(test)]
+mod seeded;
 mod strangers;
 mod unread;
 
 use std::convert::Infallible;
 use std::future::{Future, ready};
-use std::net::IpAddr;
+use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,16 +30,20 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
 use lobby::{Lobby, Place};
 use rustls::ServerConfig;
+use terms::Network;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
 use tokio_util::io::InspectReader;
 use tower::Service;
 use tracing::{debug, info, warn};
 
 pub use self::callers::{AllStrangers, Callers};
 pub(crate) use self::callers::{Hurried, Known};
+pub(crate) use self::connection::Connection;
+use self::connection::Proxies;
 use self::guest::{Guest, InLane};
 use self::idle::{Activity, Answering, Awaited, Limits, Room, UnderWay};
 use self::paced::Paced;
@@ -47,9 +56,9 @@ const ALPN_HTTP1: &[u8] = b"http/1.1";
 /// without a word, the connection may lose a request that is on its way.
 const LAST_REQUEST: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct ServeOptions {
-    /// For the whole TLS handshake.
+    /// For the whole TLS handshake, with a PROXY header before it.
     pub handshake_timeout: Duration,
     /// For the head of a request over HTTP/1.1, and for the next request of a caller whom nobody knows.
     pub header_read_timeout: Duration,
@@ -63,6 +72,10 @@ pub struct ServeOptions {
     pub streams_max: u32,
     /// How long requests under way may take after `stop`.
     pub drain_timeout: Duration,
+    /// Peers that are believed when they say for whom they relay.
+    pub trusted_proxies: Vec<Network>,
+    /// They say it in a PROXY header, and not in `X-Forwarded-For`.
+    pub proxy_protocol: bool,
 }
 
 impl Default for ServeOptions {
@@ -75,34 +88,29 @@ impl Default for ServeOptions {
             connections_max: 10_000,
             streams_max: 250,
             drain_timeout: Duration::from_secs(10),
+            trusted_proxies: Vec::new(),
+            proxy_protocol: false,
         }
     }
 }
 
-/// Who is at the other end of a connection; in the extensions of each of its requests.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Connection {
-    pub(crate) source: Option<IpAddr>,
-    /// The certificate that the client showed, in DER, and those that followed it.
-    pub(crate) certificates: Arc<[Vec<u8>]>,
-}
-
 /// Serves until `stop` ends; then accepts no more, lets requests under way finish, and returns when
 /// the last connection is closed or the drain timeout is over. Connections end as their protocol wants:
-/// whoever uses one is told in time to take another. Certificates are reloaded by the
-/// resolver in `tls`.
+/// whoever uses one is told in time to take another. `tls` is asked for each connection.
 pub async fn serve(
     listener: TcpListener,
-    tls: Arc<ServerConfig>,
+    tls: impl Fn() -> ServerConfig + Send + Sync + 'static,
     router: Router,
     callers: Arc<dyn Callers>,
     stop: impl Future<Output = ()>,
     options: ServeOptions,
 ) {
-    let mut tls = Arc::unwrap_or_clone(tls);
-    tls.alpn_protocols = vec![ALPN_HTTP2.to_vec(), ALPN_HTTP1.to_vec()];
     let server = Arc::new(Server {
-        tls: TlsAcceptor::from(Arc::new(tls)),
+        tls: Box::new(tls),
+        proxies: Proxies {
+            trusted: options.trusted_proxies.clone(),
+            proxy_protocol: options.proxy_protocol,
+        },
         router,
         callers,
         strangers: Arc::new(Strangers::new()),
@@ -149,7 +157,8 @@ pub async fn serve(
 type Answer = Response<Answering<Body, (UnderWay, Option<InLane>)>>;
 
 struct Server {
-    tls: TlsAcceptor,
+    tls: Box<dyn Fn() -> ServerConfig + Send + Sync>,
+    proxies: Proxies,
     router: Router,
     http1: Builder<TokioExecutor>,
     http2: Builder<TokioExecutor>,
@@ -195,36 +204,19 @@ impl Server {
         guest: Arc<Guest>,
         mut stopping: watch::Receiver<bool>,
     ) {
-        let source = stream.peer_addr().ok().map(|address| address.ip().to_canonical());
-        let handshake = async {
-            let handshake = self.tls.accept(stream);
-            if self.room() == Room::Enough {
-                handshake.await
-            } else {
-                place.in_turns(handshake).await
-            }
-        };
-        let stream = match timeout(self.handshake_timeout, Box::pin(handshake)).await {
-            Ok(Ok(stream)) => stream,
-            Ok(Err(error)) => {
-                // A balancer's probe connects and says nothing.
-                if error.kind() == std::io::ErrorKind::InvalidData {
-                    self.callers.count_stranger(source);
-                }
-                return debug!(%error, "a TLS handshake failed");
-            }
+        let handshake = Box::pin(self.handshake(stream, &place));
+        let (stream, end) = match timeout(self.handshake_timeout, handshake).await {
+            Ok(Ok(accepted)) => accepted,
+            Ok(Err(error)) => return debug!(%error, "a TLS handshake failed"),
             Err(_) => return debug!("a TLS handshake took too long"),
         };
         let (_, session) = stream.get_ref();
-        let shown = session.peer_certificates().unwrap_or_default().iter();
-        let certificates = shown.map(|certificate| certificate.to_vec()).collect();
-        let end = Connection { source, certificates };
         // Known from the handshake, so that no connection can wait undecided without a timeout.
         let is_http2 = session.alpn_protocol() == Some(ALPN_HTTP2);
         let activity = Activity::new();
-        let service = service_fn(|mut request: Request<Incoming>| {
-            request.extensions_mut().insert(end.clone());
-            self.answer(request, &guest, activity.request(), is_http2)
+        let service = service_fn(|request: Request<Incoming>| {
+            let from = self.proxies.of_request(&end, request.headers());
+            self.answer(request, from, &guest, activity.request(), is_http2)
         });
         let hearing = activity.clone();
         let stream = InspectReader::new(Paced::new(stream, Arc::clone(&guest)), move |_| {
@@ -264,19 +256,46 @@ impl Server {
         }
     }
 
+    async fn handshake(
+        &self,
+        mut stream: TcpStream,
+        place: &Place,
+    ) -> io::Result<(TlsStream<TcpStream>, Connection)> {
+        let count = |error: &io::Error, source| {
+            // A balancer's probe connects and says nothing.
+            if error.kind() == io::ErrorKind::InvalidData {
+                self.callers.count_stranger(source);
+            }
+        };
+        let peer = stream.peer_addr().ok().map(|address| address.ip().to_canonical());
+        let end = self.proxies.accept(&mut stream, peer).await;
+        let end = end.inspect_err(|error| count(error, peer))?;
+        let mut tls = (self.tls)();
+        tls.alpn_protocols = vec![ALPN_HTTP2.to_vec(), ALPN_HTTP1.to_vec()];
+        let handshake = TlsAcceptor::from(Arc::new(tls)).accept(stream);
+        let stream = if self.room() == Room::Enough {
+            handshake.await
+        } else {
+            place.in_turns(handshake).await
+        };
+        let stream = stream.inspect_err(|error| count(error, end.source))?;
+        let end = end.showing(stream.get_ref().1.peer_certificates().unwrap_or_default());
+        Ok((stream, end))
+    }
+
     fn answer(
         self: &Arc<Self>,
         request: Request<Incoming>,
+        from: Connection,
         guest: &Arc<Guest>,
         under_way: UnderWay,
         is_http2: bool,
     ) -> impl Future<Output = Result<Answer, Infallible>> + use<> {
         let (mut head, body) = request.into_parts();
-        let in_lane = match guest.admit(&head, &*self.callers) {
+        let in_lane = match guest.admit(&head, &from.certificates, &*self.callers) {
             Ok(in_lane) => in_lane,
             Err(why) => {
-                self.callers
-                    .count_stranger(head.extensions.get::<Connection>().and_then(|end| end.source));
+                self.callers.count_stranger(from.source);
                 let answer = self.callers.turn_away(&head.headers, why.into());
                 guest.answered(answer.status());
                 return Either::Left(ready(Ok(
@@ -284,6 +303,7 @@ impl Server {
                 )));
             }
         };
+        head.extensions.insert(from);
         let is_hurried = in_lane.as_ref().is_some_and(|it| it.is_hurried);
         if is_hurried {
             head.extensions.insert(Hurried);

@@ -9,6 +9,9 @@ mod server;
 use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
+use terms::{ClusterId, Lineage, Minting};
+use trust::Operators;
+use wire::{Bytes64, Span};
 
 pub(crate) use client::{AdminClient, AskError};
 pub(crate) use refused::Refused;
@@ -53,6 +56,9 @@ pub(crate) struct Unsigned {
     /// Base64 of the bytes.
     pub(crate) statement: String,
     pub(crate) fingerprint: String,
+    /// Otherwise the cluster will be `open`. An older server refuses a field that it does not know.
+    #[serde(default)]
+    pub(crate) takes_minting: bool,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -64,6 +70,9 @@ pub(crate) struct Found {
     pub(crate) threshold: u16,
     /// Base64 of the signatures over the statement.
     pub(crate) signatures: Vec<String>,
+    /// `within` where it is left out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) minting: Option<Minting>,
 }
 
 /// A cluster of one, and the only time that its bootstrap token is seen.
@@ -126,6 +135,31 @@ pub(crate) struct Takeover {
     /// Base64 of signatures, one for each operator.
     pub(crate) operators: Vec<String>,
     pub(crate) grant: Vec<String>,
+}
+
+/// What the operators' statement has to name, so that access is recovered once more.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub(crate) struct NextRecovery {
+    pub(crate) lineage: Lineage,
+    pub(crate) cluster: ClusterId,
+    pub(crate) number: u32,
+    pub(crate) operators: Operators,
+}
+
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SignedRecovery {
+    pub(crate) statement: Bytes64,
+    /// 64 bytes for each operator who signed.
+    pub(crate) signatures: Bytes64,
+    pub(crate) ttl: Span,
+}
+
+/// The only time that this token is seen.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct RecoveredToken {
+    pub(crate) id: String,
+    pub(crate) token: String,
 }
 
 /// Whether a node that is told to end may do so.

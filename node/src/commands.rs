@@ -3,6 +3,7 @@
 
 mod archives;
 mod backup;
+mod census;
 mod dev;
 mod drain;
 mod drill;
@@ -14,6 +15,7 @@ mod join;
 mod log_level;
 mod membership;
 mod recover;
+mod recover_access;
 mod restore;
 mod server;
 mod shared;
@@ -37,6 +39,11 @@ pub(crate) enum Command {
     Join(join::Join),
     /// Make a new cluster from the state of the local node, after the quorum is lost permanently
     Recover(recover::Recover),
+    /// Print a token with every role, by the operators' signatures, when nobody has access any more
+    ///
+    /// No policy forbids this token to manage access. It is made by the local node, which can be any member.
+    /// Operators on other machines sign with `--change`.
+    RecoverAccess(recover_access::RecoverAccess),
     /// Make a new cluster from a backup, on a node without data
     Restore(restore::Restore),
     /// Wait until the cluster can spare the local node; run it before you stop the node
@@ -77,6 +84,7 @@ impl Command {
             Self::Init(init) => block_on(init::run(init)),
             Self::Join(join) => block_on(join::run(join)),
             Self::Recover(recover) => recover::run(recover),
+            Self::RecoverAccess(wanted) => block_on(recover_access::run(wanted)),
             Self::Restore(restore) => restore::run(restore),
             Self::Drain(drain) => block_on(drain::run(drain)),
             Self::Health(health) => block_on(health::run(health)),

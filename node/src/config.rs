@@ -3,6 +3,7 @@
 //! Every reason why a file is wrong is told at once, with its line. There are deliberately no
 //! environment variables that override it: what a node runs with is what the file says.
 
+mod access_control;
 mod audit_log;
 mod backup;
 mod bootstrap;
@@ -10,6 +11,7 @@ mod endpoint;
 mod home;
 mod hsm;
 mod log;
+mod proxies;
 mod reader;
 mod values;
 
@@ -30,6 +32,7 @@ pub(crate) use bootstrap::Bootstrap;
 pub(crate) use endpoint::Endpoint;
 pub(crate) use hsm::{Hsm, Token};
 pub(crate) use log::{Log, LogFormat};
+pub(crate) use proxies::Proxies;
 
 /// Half of it must hold two segments of the log.
 const RESERVE_MIN: u64 = 256 << 20;
@@ -59,6 +62,8 @@ pub(crate) struct Config {
     pub(crate) api_idle_timeout: Duration,
     /// For how long after the last word of a leader this node answers stale reads.
     pub(crate) api_stale_max: Duration,
+    pub(crate) api_proxies: Proxies,
+    pub(crate) access: access_control::Access,
     pub(crate) peers: Endpoint,
     /// Where members are, by name, that all got new addresses at once.
     pub(crate) moved: BTreeMap<String, String>,
@@ -148,6 +153,12 @@ impl Config {
                 "this is a long time: `M` is read as months, minutes are `m`"
             );
         }
+        if self.api_proxies.trusts_everybody() {
+            tracing::warn!(
+                "`trusted_proxies` in [api] has every address: each caller can choose the source that \
+                 policies and the audit log see"
+            );
+        }
         let token = match &self.hsm.token {
             Token::Embedded { path, .. } => Some(path),
             Token::Pkcs11 { .. } => None,
@@ -201,6 +212,7 @@ impl Config {
         };
         let api_idle_timeout = reader.defaulted(&mut section, "idle_timeout", "620s", duration);
         let api_stale_max = reader.defaulted(&mut section, "stale_max", "10s", duration);
+        let api_proxies = proxies::read(&mut reader, &mut section);
         let api = endpoint::read(&mut reader, section);
         let mut section = reader.section(&mut root, "peers", true);
         let moved = if section.has("moved") {
@@ -264,6 +276,7 @@ impl Config {
             duration(text).ok().filter(slow).ok_or_else(|| reason.into())
         });
         reader.finish(section);
+        let access = access_control::read(&mut reader, &mut root);
         let audit = audit_log::read(&mut reader, &mut root);
         if audit_log::UNAUDITED && api.as_ref().is_some_and(|it| !it.listen.ip().is_loopback()) {
             reader.wrong(0, "this build has no audit log, and serves on loopback only");
@@ -292,6 +305,8 @@ impl Config {
                 api_names,
                 api_idle_timeout,
                 api_stale_max,
+                api_proxies,
+                access,
                 peers: peers?,
                 moved: moved.into_iter().collect(),
                 admin_listen: admin_listen?,

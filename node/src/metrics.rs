@@ -20,6 +20,7 @@ meters::metrics! {
 
 fn all() -> impl Iterator<Item = &'static dyn Described> {
     let crates = [
+        access::METRICS,
         api::METRICS,
         cluster::METRICS,
         custody::METRICS,

@@ -15,6 +15,7 @@ mod listeners;
 mod metrics_listener;
 mod node;
 mod open;
+mod recovery;
 mod seeds;
 mod serve;
 mod signals;

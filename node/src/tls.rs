@@ -1,6 +1,8 @@
 //! The certificate that callers see: from files, or issued by the cluster's own CA. It can be
 //! exchanged while connections are open; new handshakes take the new one.
 
+mod possession;
+
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -14,6 +16,7 @@ use rustls_pki_types::pem::{self, PemObject};
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 
+use self::possession::Possession;
 use crate::metrics::CERTIFICATE_EXPIRY;
 
 /// Why a certificate can not be shown to callers.
@@ -76,15 +79,23 @@ impl Certificate {
         Ok(())
     }
 
-    /// TLS 1.3, and 1.2 for those who need it; HTTP/2 and HTTP/1.1.
-    pub(crate) fn server_config(&self) -> Result<Arc<ServerConfig>, CertificateError> {
+    /// TLS 1.3, and 1.2 for those who need it. A client is asked for a certificate only while
+    /// `wants_certificates`, because a browser then asks its user.
+    pub(crate) fn server_config<W: Fn() -> bool>(
+        &self,
+        wants_certificates: W,
+    ) -> Result<impl Fn() -> ServerConfig + use<W>, CertificateError> {
         let provider = Arc::new(aws_lc_rs::default_provider());
-        let mut config = ServerConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()?
-            .with_no_client_auth()
-            .with_cert_resolver(Arc::new(self.clone()));
-        config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-        Ok(Arc::new(config))
+        let possession = Possession(provider.signature_verification_algorithms);
+        let builder =
+            ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
+        // Each has its own sessions: who resumed one from before would never be asked.
+        let [plain, asking] = [
+            builder.clone().with_no_client_auth(),
+            builder.with_client_cert_verifier(Arc::new(possession)),
+        ]
+        .map(|builder| builder.with_cert_resolver(Arc::new(self.clone())));
+        Ok(move || if wants_certificates() { asking.clone() } else { plain.clone() })
     }
 
     /// The certificate itself, as it is shown now.
@@ -143,18 +154,4 @@ fn certified(certificate_pem: &str, key_pem: &str) -> Result<CertifiedKey, Certi
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_chain_ends_with_the_first_of_its_certificates() {
-        let until = |year: i32| {
-            let mut params = rcgen::CertificateParams::new(["n1".to_owned()]).unwrap();
-            params.not_after = rcgen::date_time_ymd(year, 1, 1);
-            let key = rcgen::KeyPair::generate().unwrap();
-            params.self_signed(&key).unwrap().der().clone()
-        };
-        assert_eq!(expiry(&[until(2040), until(2030), until(2050)]), Some(1_893_456_000));
-        assert_eq!(expiry(&[]), None);
-    }
-}
+mod tests;

@@ -8,8 +8,9 @@ use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
 
 pub trait Callers: Send + Sync + 'static {
-    /// Whether this node's own state has the credential. This grants room and nothing else.
-    fn knows(&self, headers: &HeaderMap) -> bool;
+    /// Whether this node's own state has the credential, which is the certificates only where there is no
+    /// `Authorization`. This grants room and nothing else.
+    fn knows(&self, headers: &HeaderMap, certificates: &[Vec<u8>]) -> bool;
 
     /// The answer to a request for which there is no room.
     fn turn_away(&self, headers: &HeaderMap, problem: wire::Problem) -> Response;
@@ -25,7 +26,7 @@ pub struct AllStrangers;
 impl Callers for AllStrangers {
     fn count_stranger(&self, _: Option<IpAddr>) {}
 
-    fn knows(&self, _: &HeaderMap) -> bool {
+    fn knows(&self, _: &HeaderMap, _: &[Vec<u8>]) -> bool {
         false
     }
 

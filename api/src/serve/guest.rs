@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use axum::http::header::AUTHORIZATION;
 use axum::http::request::Parts;
-use axum::http::{HeaderMap, StatusCode};
+use axum::http::{HeaderMap, HeaderValue, StatusCode};
 use lobby::Place;
 use tokio::sync::{Notify, OwnedSemaphorePermit};
 use tokio::time::Instant;
@@ -73,9 +73,11 @@ impl Guest {
     pub(super) fn admit(
         self: &Arc<Self>,
         head: &Parts,
+        certificates: &[Vec<u8>],
         callers: &dyn Callers,
     ) -> Result<Option<InLane>, NoRoom> {
-        if self.recognises(&head.headers, callers) {
+        let has_credential = head.headers.contains_key(AUTHORIZATION) || !certificates.is_empty();
+        if has_credential && self.recognises(&head.headers, certificates, callers) {
             return Ok(None);
         }
         let headers = head
@@ -84,7 +86,7 @@ impl Guest {
             .map(|(name, value)| name.as_str().len() + value.len() + HEADER_OVERHEAD);
         let target = head.uri.path_and_query().map_or(0, |target| target.as_str().len());
         let permit = self.strangers.admit(Asking {
-            has_credential: head.headers.contains_key(AUTHORIZATION),
+            has_credential,
             head_bytes: target + headers.sum::<usize>(),
             beside: self.in_lane.load(Relaxed),
             refusals: self.refusals.load(Relaxed),
@@ -99,13 +101,18 @@ impl Guest {
         }))
     }
 
-    fn recognises(&self, headers: &HeaderMap, callers: &dyn Callers) -> bool {
-        let Some(shown) = headers.get(AUTHORIZATION) else { return false };
-        let hash = self.hasher.hash_one(shown.as_bytes());
+    fn recognises(
+        &self,
+        headers: &HeaderMap,
+        certificates: &[Vec<u8>],
+        callers: &dyn Callers,
+    ) -> bool {
+        // No header stands for the certificates, which do not change on a connection.
+        let hash = self.hasher.hash_one(headers.get(AUTHORIZATION).map(HeaderValue::as_bytes));
         if self.credential.load(Relaxed) == hash {
             return true;
         }
-        let is_known = callers.knows(headers);
+        let is_known = callers.knows(headers, certificates);
         if is_known {
             self.credential.store(hash, Relaxed);
             self.mark_known();

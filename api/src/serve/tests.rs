@@ -1,6 +1,5 @@
 //! Real connections over TLS, without a client library between the test and the bytes.
 
-use std::io;
 use std::net::SocketAddr;
 
 use axum::body::Body;
@@ -16,6 +15,8 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 
 use super::*;
+
+mod relayed;
 
 struct Running {
     address: SocketAddr,
@@ -48,7 +49,7 @@ async fn start(router: Router, options: ServeOptions) -> Running {
     let stopped = async { drop(stopped.await) };
     let server = tokio::spawn(serve(
         listener,
-        Arc::new(server),
+        move || server.clone(),
         router,
         Arc::new(AllStrangers),
         stopped,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
-use hyper::{Method, Request, header};
+use hyper::{Method, Request, StatusCode, header};
 use hyper_util::rt::TokioIo;
 use rustix::process::Pid;
 use serde::Serialize;
@@ -15,7 +15,10 @@ use thiserror::Error;
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep};
 
-use super::{Claim, Claimed, Found, Founding, Join, Leave, NodeView, Unsigned, socket};
+use super::{
+    Claim, Claimed, Found, Founding, Join, Leave, NextRecovery, NodeView, RecoveredToken,
+    SignedRecovery, Unsigned, socket,
+};
 use crate::logging::say;
 
 /// For a server to open its socket. At its first start it makes RSA keys, which takes seconds on a busy machine.
@@ -32,6 +35,8 @@ pub(crate) enum AskError {
     Denied { socket: PathBuf, source: io::Error },
     #[error("{}: {source}", socket.display())]
     Broken { socket: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
+    #[error("the server runs an older program, which does not know this command")]
+    Older,
     #[error("{0}")]
     Refused(String),
 }
@@ -136,6 +141,17 @@ impl AdminClient {
         self.call(Method::POST, "/v1/end-doubt", &()).await
     }
 
+    pub(crate) async fn next_recovery(&self) -> Result<NextRecovery, AskError> {
+        self.call(Method::GET, "/v1/recover-access", &()).await
+    }
+
+    pub(crate) async fn recover_access(
+        &self,
+        signed: &SignedRecovery,
+    ) -> Result<RecoveredToken, AskError> {
+        self.call(Method::POST, "/v1/recover-access", signed).await
+    }
+
     /// Sets the level of the log where one is given. Returns the level in force.
     pub(crate) async fn log_level(&self, level: Option<String>) -> Result<String, AskError> {
         self.call(Method::POST, "/v1/log-level", &level).await
@@ -168,6 +184,8 @@ impl AdminClient {
         driver.abort();
         if status.is_success() {
             serde_json::from_slice(&bytes).map_err(self.broken())
+        } else if status == StatusCode::NOT_FOUND {
+            Err(AskError::Older)
         } else {
             Err(AskError::Refused(String::from_utf8_lossy(&bytes).into_owned()))
         }

@@ -14,7 +14,10 @@ use tokio::task::JoinHandle;
 use tracing::error;
 
 use super::refused::Refused;
-use super::{Claim, Claimed, Found, Founding, Join, Leave, NodeView, Unsigned};
+use super::{
+    Claim, Claimed, Found, Founding, Join, Leave, NextRecovery, NodeView, RecoveredToken,
+    SignedRecovery, Unsigned,
+};
 use crate::logging;
 
 /// What a member says to whoever asks it to found or to join.
@@ -46,6 +49,9 @@ pub(crate) enum Ask {
     RetryPin(oneshot::Sender<Result<(), Refused>>),
     /// Overrule the member that says that this node has lost promises. The answer names it.
     EndDoubt(oneshot::Sender<Result<Option<u64>, Refused>>),
+    NextRecovery(oneshot::Sender<Result<NextRecovery, Refused>>),
+    /// Make a token with every role, as the operators have signed.
+    RecoverAccess(SignedRecovery, oneshot::Sender<Result<RecoveredToken, Refused>>),
 }
 
 impl Ask {
@@ -63,6 +69,8 @@ impl Ask {
             Self::Join(_, answer) | Self::RetryPin(answer) => drop(answer.send(Err(why))),
             Self::Claim(_, answer) => drop(answer.send(Err(why))),
             Self::EndDoubt(answer) => drop(answer.send(Err(why))),
+            Self::NextRecovery(answer) => drop(answer.send(Err(why))),
+            Self::RecoverAccess(_, answer) => drop(answer.send(Err(why))),
             Self::Leave(answer) => drop(answer.send(Err(why))),
         }
     }
@@ -98,6 +106,7 @@ async fn serve(path: PathBuf, admin: Admin) -> std::io::Result<()> {
         .route("/v1/leave", post(leave))
         .route("/v1/retry-pin", post(retry_pin))
         .route("/v1/end-doubt", post(end_doubt))
+        .route("/v1/recover-access", get(next_recovery).post(recover_access))
         .route("/v1/log-level", post(log_level))
         .with_state(admin);
     axum::serve(listener, router).await
@@ -152,6 +161,17 @@ async fn retry_pin(State(admin): State<Admin>) -> Response {
 
 async fn end_doubt(State(admin): State<Admin>) -> Response {
     ask(&admin, Ask::EndDoubt).await
+}
+
+async fn next_recovery(State(admin): State<Admin>) -> Response {
+    ask(&admin, Ask::NextRecovery).await
+}
+
+async fn recover_access(
+    State(admin): State<Admin>,
+    Json(signed): Json<SignedRecovery>,
+) -> Response {
+    ask(&admin, |answer| Ask::RecoverAccess(signed, answer)).await
 }
 
 async fn log_level(Json(level): Json<Option<String>>) -> Response {

@@ -15,7 +15,8 @@ use domain::{Cluster, view};
 use raft_store::View;
 use raft_store::backup::{Summary, test_restore};
 use serde::Serialize;
-use terms::Namespace;
+
+use super::census::Census;
 
 /// What a backup holds.
 #[derive(Serialize)]
@@ -25,7 +26,8 @@ struct Verified {
     format: u16,
     index: u64,
     term: u64,
-    keys: u64,
+    #[serde(flatten)]
+    census: Census,
     records: u64,
     bytes: u64,
     state_digest: String,
@@ -43,9 +45,10 @@ pub(crate) fn verify(backup: Backup, global: &Global) -> ExitCode {
                 ("format", verified.format.to_string()),
                 ("index", verified.index.to_string()),
                 ("term", verified.term.to_string()),
-                ("keys", verified.keys.to_string()),
+                ("keys", verified.census.keys.to_string()),
                 ("records", format!("{} of {} bytes", verified.records, verified.bytes)),
                 ("state digest", verified.state_digest.clone()),
+                ("namespaces with keys", verified.census.keys_by_namespace.len().to_string()),
             ])
         })
     });
@@ -70,7 +73,7 @@ fn verified(Verify { file, identity, scratch }: &Verify) -> Result<Verified, Fai
     let aside = aside.map_err(|error| wrong(Path::new("the scratch directory"), &error))?;
     let (summary, seen) =
         test_restore(source, aside.path(), look).map_err(|error| wrong(file, &error))?;
-    let (cluster, keys) = seen.map_err(|error| wrong(file, &error))?;
+    let (cluster, census) = seen.map_err(|error| wrong(file, &error))?;
     let cluster = must_fit(cluster, &summary).map_err(|error| wrong(file, &error))?;
     Ok(Verified {
         cluster_id: summary.cluster.to_string(),
@@ -78,7 +81,7 @@ fn verified(Verify { file, identity, scratch }: &Verify) -> Result<Verified, Fai
         format: cluster.format,
         index: summary.index,
         term: summary.term,
-        keys,
+        census,
         records: summary.records,
         bytes: summary.bytes,
         state_digest: summary.digest,
@@ -118,15 +121,6 @@ pub(crate) fn must_fit(cluster: Option<Cluster>, summary: &Summary) -> Result<Cl
 }
 
 /// The cluster, and how many keys callers made.
-fn look(records: &View<'_>) -> Result<(Option<Cluster>, u64), domain::Broken> {
-    const PAGE: usize = 1000;
-    let (mut keys, mut after) = (0, None);
-    loop {
-        let page = view::keys(records, &Namespace::default(), after.as_deref(), PAGE)?;
-        keys += page.len() as u64;
-        match page.into_iter().next_back() {
-            Some(last) => after = Some(last.name),
-            None => return Ok((view::cluster(records)?, keys)),
-        }
-    }
+fn look(records: &View<'_>) -> Result<(Option<Cluster>, Census), domain::Broken> {
+    Ok((view::cluster(records)?, Census::of(records)?))
 }

@@ -10,6 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use cli::kit::{NewKit, operator_key};
 use crypto::sign::{GRANT, OPERATORS, OperatorKey};
 use serde::Serialize;
+use terms::Minting;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
@@ -50,6 +51,10 @@ pub(crate) struct Init {
     /// How many operators have to sign for a new member
     #[arg(long, default_value_t = 1)]
     threshold: u16,
+    /// `within` (the default): nobody can give himself a role that he lacks. `open`: admins and
+    /// operators can
+    #[arg(long, value_name = "within|open")]
+    minting: Option<Minting>,
     /// Make a recovery kit as well, and write its shares into this directory
     #[arg(long, value_name = "DIR")]
     recovery_kit: Option<PathBuf>,
@@ -106,6 +111,12 @@ async fn found(init: Init, config: &Config) -> Result<(), String> {
     }
     let (keys, printed) = init.keys()?;
     let founding = if founded_itself.is_some() {
+        if init.minting.is_some() {
+            say(format_args!(
+                "--minting changes nothing: this cluster founded itself with `minting` of [bootstrap]. \
+                 `strongroom cluster settings` shows and changes it"
+            ));
+        }
         // A key that is only printed must be in somebody's hands before it is in force.
         if printed.is_none() {
             take_over(&admin, &keys, &init).await?;
@@ -119,7 +130,7 @@ async fn found(init: Init, config: &Config) -> Result<(), String> {
         };
         founding
     } else {
-        let founding = membership::initialise(&admin, &keys, init.threshold).await?;
+        let founding = membership::initialise(&admin, &keys, init.threshold, init.minting).await?;
         say(format_args!("the cluster {} stands, on one node", founding.cluster_id));
         founding
     };

@@ -9,11 +9,13 @@ use base64::engine::general_purpose::STANDARD;
 use cli::kit::{self, Made, NewKit};
 use client::Client;
 use crypto::sign::OperatorKey;
+use terms::Minting;
 use tokio::time::Instant;
 use trust::Statement;
 use wire::{Approve, Bytes64, CreateJoinToken, MemberRole, Span};
 
 use crate::admin::{AdminClient, Found, Founding};
+use crate::logging::say;
 
 const POLL: Duration = Duration::from_millis(100);
 /// For a first node to serve, and for a recovery kit to be taken up.
@@ -24,14 +26,26 @@ pub(crate) async fn initialise(
     admin: &AdminClient,
     keys: &[OperatorKey],
     threshold: u16,
+    minting: Option<Minting>,
 ) -> Result<Founding, String> {
     let unsigned = admin.prepare().await?;
+    if !unsigned.takes_minting {
+        let why = "the server is an older program, or its `format_max` is below 4";
+        match minting {
+            Some(Minting::Within) => {
+                return Err(format!("--minting within is not possible: {why}"));
+            }
+            Some(Minting::Open) => {}
+            None => say(format_args!("minting will be `open`: {why}")),
+        }
+    }
     let statement = STANDARD.decode(&unsigned.statement).map_err(|error| error.to_string())?;
     let sign = |key: &OperatorKey| STANDARD.encode(key.sign(crypto::sign::MEMBER, &statement));
     let found = Found {
         operators: keys.iter().map(|key| STANDARD.encode(key.public().0)).collect(),
         threshold,
         signatures: keys.iter().map(sign).collect(),
+        minting: minting.filter(|_| unsigned.takes_minting),
     };
     Ok(admin.found(&found).await?)
 }

@@ -46,7 +46,7 @@ pub(crate) struct Recover {
     reason: String,
     #[command(flatten)]
     sysexits: Sysexits,
-    /// Drop all tokens, and make a bootstrap token anew
+    /// Drop all tokens, sessions, secrets of machines and issuers, and make a bootstrap token anew
     #[arg(long)]
     drop_tokens: bool,
 }

@@ -19,6 +19,7 @@ use terms::{Epoch, MemberRole, NodeId, Revision, Time};
 use trust::Pinned;
 use trust::{Signature, Statement};
 
+use super::census::Census;
 use super::shared::{hand_out, text};
 use crate::config::Config;
 use crate::data_dir::{DataDir, Local};
@@ -54,6 +55,7 @@ pub(crate) struct Heir {
     token: Option<String>,
     authority_pem: Option<String>,
     from: String,
+    census: Census,
 }
 
 /// Told when it stands.
@@ -65,6 +67,8 @@ pub(crate) struct Succeeded {
     from_cluster_id: String,
     from_index: u64,
     state_digest: String,
+    #[serde(flatten)]
+    census: Census,
     #[serde(skip_serializing_if = "Option::is_none")]
     token: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -170,6 +174,7 @@ pub(crate) fn decide<R: Records>(
         token,
         authority_pem: authority.map(|authority| authority.certificate_pem),
         from: cluster.id.to_string(),
+        census: Census::of(before.records).map_err(text)?,
         plan,
     })
 }
@@ -221,7 +226,7 @@ pub(crate) fn seed_replica(
     records: &impl Records,
     leaves: Option<&mut dyn Iterator<Item = raft_store::Stretch>>,
 ) -> Result<Succeeded, String> {
-    let Heir { plan, changes, pinned, last_term, token, authority_pem, from } = heir;
+    let Heir { plan, changes, pinned, last_term, token, authority_pem, from, census } = heir;
     let node = plan.member.node;
     let local = Local {
         node,
@@ -268,6 +273,7 @@ pub(crate) fn seed_replica(
         from_cluster_id: from,
         from_index: plan.index,
         state_digest: seeded.digest,
+        census,
         ca: authority_pem.filter(|_| token.is_some()),
         token,
     })
@@ -281,6 +287,10 @@ impl Succeeded {
             self.cluster_id
         ));
         if self.token.is_some() {
+            say(format_args!(
+                "tokens, sessions, machines' secrets and issuers are dropped; policies, machines and the \
+                 bindings of identities from outside are kept"
+            ));
             say(format_args!("its bootstrap token has every role: make others, then revoke it"));
         }
         hand_out(&(serde_json::to_string_pretty(self).map_err(text)? + "\n"))

@@ -6,7 +6,7 @@ use decision::AuditShape;
 use outbound::{Folder, Hosts};
 
 use super::reader::{Reader, Section};
-use super::values::{bytes, host_and_port, path};
+use super::values::{allowed_host, bytes, host_and_port, path};
 
 /// Uses follow a barrier and leave no record.
 pub(super) const UNAUDITED: bool = cfg!(feature = "bench-unaudited");
@@ -63,13 +63,7 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Audit
         bytes(text).ok_or("must be a size such as 2GiB".into())
     });
     let files = reader.optional(&mut section, "files", path);
-    let host =
-        |text: &str| Hosts::entry(text).ok_or("must be a host, with a port or without".into());
-    let hosts = Hosts(match section.has("hosts") {
-        true if section.is_empty_list("hosts") => Some(Vec::new()),
-        true => reader.list(&mut section, "hosts", host),
-        false => None,
-    });
+    let hosts = Hosts(reader.optional_list(&mut section, "hosts", allowed_host));
     let witness_proxy = reader.optional(&mut section, "witness_proxy", host_and_port);
     reader.finish(section);
     let shape = AuditShape {

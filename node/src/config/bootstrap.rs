@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+use terms::Minting;
+
 use super::reader::{Reader, Section};
 use super::values::{host_and_port, path, word};
 
@@ -16,6 +18,8 @@ pub(crate) struct Bootstrap {
     pub(crate) operators: Option<Authorized>,
     /// Where the founder writes the first token.
     pub(crate) token_file: Option<PathBuf>,
+    /// Of the cluster, if this node founds it.
+    pub(crate) minting: Minting,
 }
 
 /// What the operators made beforehand, with `strongroom operator grant`.
@@ -39,6 +43,9 @@ pub(super) fn read<'a>(
     let operators_file = reader.optional(&mut section, "operators_file", path);
     let grant_file = reader.optional(&mut section, "grant_file", path);
     let token_file = reader.optional(&mut section, "token_file", path);
+    let minting = reader.defaulted(&mut section, "minting", "within", |text| {
+        text.parse::<Minting>().map_err(|_| "must be \"within\" or \"open\"".into())
+    });
     reader.finish(section);
 
     let operators = match (operators_file, grant_file) {
@@ -73,5 +80,5 @@ pub(super) fn read<'a>(
         );
         reader.wrong(line, why);
     }
-    Some(Bootstrap { expect, secret_file: secret_file?, operators, token_file })
+    Some(Bootstrap { expect, secret_file: secret_file?, operators, token_file, minting })
 }

@@ -39,7 +39,7 @@ impl Section<'_> {
         self.table.as_ref().is_some_and(|table| table.get(key).is_some())
     }
 
-    pub(super) fn is_empty_list(&self, key: &str) -> bool {
+    fn is_empty_list(&self, key: &str) -> bool {
         let value = self.table.as_ref().and_then(|table| table.get(key));
         value
             .is_some_and(|it| matches!(it.get_ref(), DeValue::Array(entries) if entries.is_empty()))
@@ -71,16 +71,18 @@ impl<'a> Reader<'a> {
         Section { name: "", line: 1, table, asked: BTreeSet::new(), skip_rest: false }
     }
 
+    /// A name with a dot is that of a table within `root`: `access.kubernetes`.
     pub(super) fn section(
         &mut self,
         root: &mut Section<'a>,
         name: &'static str,
         required: bool,
     ) -> Section<'a> {
-        root.asked.insert(name);
+        let key = name.rsplit_once('.').map_or(name, |(_, key)| key);
+        root.asked.insert(key);
         let mut section =
             Section { name, line: 0, table: None, asked: BTreeSet::new(), skip_rest: false };
-        match root.table.as_ref().and_then(|table| table.get_key_value(name)) {
+        match root.table.as_ref().and_then(|table| table.get_key_value(key)) {
             Some((key, value)) => {
                 section.line = self.line_of(key.span().start);
                 match value.get_ref() {
@@ -201,6 +203,20 @@ impl<'a> Reader<'a> {
             }
         }
         all.then_some(list)
+    }
+
+    /// Like [`Reader::list`], and it may be empty. `None` where it is left out.
+    pub(super) fn optional_list<T>(
+        &mut self,
+        section: &mut Section<'a>,
+        key: &'static str,
+        parse: impl Fn(&str) -> Result<T, Reason>,
+    ) -> Option<Vec<T>> {
+        match section.has(key) {
+            true if section.is_empty_list(key) => Some(Vec::new()),
+            true => self.list(section, key, parse),
+            false => None,
+        }
     }
 
     /// A table of strings.

@@ -216,3 +216,66 @@ fn backups_are_configured_whole_or_not_at_all() {
         );
     }
 }
+
+#[test]
+fn proxies_are_trusted_by_their_networks() {
+    let with = |keys: &str| GOOD.replace("[peers]", &format!("{keys}\n[peers]"));
+    let proxies = |keys: &str| Config::parse(&with(keys), Path::new("f")).unwrap().api_proxies;
+    for none in ["", "trusted_proxies = []"] {
+        let options = proxies(none).serve_options();
+        assert!(options.trusted_proxies.is_empty() && !options.proxy_protocol);
+    }
+    let some = proxies("trusted_proxies = [\"10.0.0.0/20\", \"::1\"]\nproxy_protocol = true");
+    let options = some.serve_options();
+    assert!(options.trusted_proxies.len() == 2 && options.proxy_protocol);
+    assert!(!some.trusts_everybody() && proxies("trusted_proxies = [\"::/0\"]").trusts_everybody());
+    for (keys, expected) in [
+        ("trusted_proxies = [\"balancer\"]", "api.trusted_proxies: must be an IP address, or a"),
+        ("proxy_protocol = true", "`proxy_protocol` needs `trusted_proxies`"),
+    ] {
+        let reasons = reasons(&with(keys));
+        assert!(reasons.len() == 1 && reasons[0].1.contains(expected), "{reasons:?}");
+    }
+}
+
+#[test]
+fn access_has_defaults_and_a_table_for_kubernetes() {
+    let access =
+        |text: &str| Config::parse(&format!("{GOOD}{text}"), Path::new("f")).unwrap().access;
+    assert_eq!(access("").options, access::Options::default());
+    assert_eq!(access("").failures_max, edge::Options::default().failures_max);
+    let closed = access("[access]\nhosts = []\nfailures_max = 0\n");
+    assert_eq!((closed.options.hosts.0, closed.failures_max), (Some(Vec::new()), 0));
+    let table = |url: &str| format!("[access.kubernetes]\nurl = \"{url}\"\ntoken_file = \"/t\"\n");
+    for url in ["https://kubernetes.default.svc", "http://127.0.0.1:8001"] {
+        let kubernetes = access(&table(url)).options.kubernetes.unwrap();
+        assert_eq!((&*kubernetes.url, kubernetes.ca_file), (url, None));
+    }
+    for (text, expected) in [
+        (table("http://kubernetes.example"), "access.kubernetes.url must be an https URL"),
+        (table("kubernetes.example:443"), "access.kubernetes.url must be an https URL"),
+        (table("https://me:secret@k.example"), "access.kubernetes.url must be an https URL"),
+        (table("https://k.example") + "ca = \"/c\"", "access.kubernetes.ca is unknown"),
+        ("[access.kubernetes]\nurl = \"https://k.example\"".into(), "token_file is missing"),
+        ("[access]\nfailures_max = -1".into(), "access.failures_max must be from 0"),
+        ("[access]\nhosts = [\"https://idp.example\"]".into(), "access.hosts: must be a host"),
+    ] {
+        let reasons = reasons(&format!("{GOOD}{text}"));
+        assert!(reasons.len() == 1 && reasons[0].1.contains(expected), "{reasons:?}");
+    }
+}
+
+#[test]
+fn a_cluster_founds_itself_within_unless_it_is_told() {
+    let with = |key: &str| {
+        format!(
+            "{GOOD}[bootstrap]\nexpect = [\"n1\"]\npeers = [\"n1:1\"]\nsecret_file = \"/s\"\n{key}"
+        )
+    };
+    let minting =
+        |key| Config::parse(&with(key), Path::new("f")).unwrap().bootstrap.unwrap().minting;
+    assert_eq!(minting(""), terms::Minting::Within);
+    assert_eq!(minting("minting = \"open\""), terms::Minting::Open);
+    let why = "bootstrap.minting must be \"within\" or \"open\"";
+    assert_eq!(reasons(&with("minting = \"closed\""))[0].1, why);
+}

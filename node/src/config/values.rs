@@ -51,6 +51,11 @@ pub(super) fn host_and_port(text: &str) -> Result<String, Reason> {
     }
 }
 
+/// To which a node may connect.
+pub(super) fn allowed_host(text: &str) -> Result<(String, Option<u16>), Reason> {
+    outbound::Hosts::entry(text).ok_or("must be a host, with a port or without".into())
+}
+
 /// A member and where it is now: `kms-2=10.0.0.2:8444`.
 pub(super) fn name_and_address(text: &str) -> Result<(String, String), Reason> {
     let (name, address) =

@@ -1,11 +1,13 @@
-//! What a member is asked on its admin socket: whether it may end, whether its slot is lost, and who the
-//! operators of a cluster are that founded itself.
+//! What a member is asked on its admin socket: whether it may end, whether its slot is lost, who the
+//! operators of a cluster are that founded itself, and to let them back in.
 
 use cluster::{ClusterServices, Introduction, Signed, Stewardship, Unsigned};
+use edge::{Edge, Services};
 use hsm::Slot;
 use raft_store::Replica;
 use tokio::sync::{mpsc, oneshot};
 
+use super::recovery;
 use crate::admin::base64::{decoded, encoded, operators, signatures};
 use crate::admin::{Ask, BELONGS, Claim, Claimed, Founding, Leave, Refused, Takeover, ToSign};
 
@@ -15,6 +17,7 @@ pub(super) async fn answer(
     slot: &Slot,
     replica: &Replica,
     cluster: &ClusterServices,
+    edge: &Edge<Services>,
 ) {
     while let Some(ask) = asked.recv().await {
         match ask {
@@ -39,6 +42,18 @@ pub(super) async fn answer(
                 let cluster = cluster.clone();
                 tokio::spawn(async move {
                     let _ = answer.send(claimed(&cluster, claim).await);
+                });
+            }
+            Ask::NextRecovery(answer) => {
+                let edge = edge.clone();
+                tokio::spawn(async move {
+                    let _ = answer.send(recovery::next(&edge).await);
+                });
+            }
+            Ask::RecoverAccess(signed, answer) => {
+                let edge = edge.clone();
+                tokio::spawn(async move {
+                    let _ = answer.send(recovery::recover(&edge, signed).await);
                 });
             }
             ask @ Ask::Join(..) if ask.replaces() => {

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use access::Tokens;
+use access::Access;
 use axum::Router;
 use cluster::{ClusterServices, Founded, Naming, Roster, SlotIdentity};
 use custody::Keys;
@@ -16,6 +16,7 @@ use raft_store::{Recovered, Replica};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
+use trust::Pinned;
 use wrapping::Unwrapper;
 
 use super::api_probe::OverHttps;
@@ -35,6 +36,7 @@ pub(super) struct Member {
     pub(super) roster: Arc<Roster>,
     pub(super) replica: Replica,
     pub(super) keys: Keys,
+    pub(super) access: Access,
     pub(super) ledger: Ledger,
     pub(super) cluster: ClusterServices,
     pub(super) edge: Edge<Services>,
@@ -83,9 +85,9 @@ pub(super) async fn assemble(
     let (replica, report) = recovered.start().await?;
     info!(?report, "the replica takes part");
 
-    if let Begin::Found { founded, answer } = begin {
+    if let Begin::Found { founded, minting, answer } = begin {
         let format = node.config.format_max;
-        cluster::start(&node.seams, &replica, &founded, format, FOUND).await?;
+        cluster::start(&node.seams, &replica, &founded, format, minting, FOUND).await?;
         node.dir.write(&local)?;
         node.dir.finish()?;
         if let Some(answer) = answer {
@@ -104,7 +106,9 @@ pub(super) async fn assemble(
     };
     let options = node.config.audit.options(&node.config.data_dir, node.config.reserve);
     let ledger = Ledger::new(lane.clone(), unwrapper.clone(), members, options);
-    let tokens = Tokens::new(lane.clone());
+    let pins = Arc::clone(&roster);
+    let operators = Arc::new(move || Pinned::clone(&pins.pinned()));
+    let access = Access::new(lane.clone(), node.config.access.options.clone(), operators);
     let cluster = ClusterServices::new(
         lane.clone(),
         unwrapper,
@@ -121,9 +125,12 @@ pub(super) async fn assemble(
     }
     let forwarder = ToLeader { peers, addresses: roster.clone() };
     let services =
-        Services::new(lane.clone(), keys.clone(), tokens, cluster.clone(), ledger.clone());
-    let options =
-        edge::Options { stale_max: node.config.api_stale_max, ..edge::Options::default() };
+        Services::new(lane.clone(), keys.clone(), access.clone(), cluster.clone(), ledger.clone());
+    let options = edge::Options {
+        stale_max: node.config.api_stale_max,
+        failures_max: node.config.access.failures_max,
+        ..edge::Options::default()
+    };
     let edge = Edge::new(services, Arc::new(forwarder), options);
     let router = api::router(edge.clone(), api::Options::default());
     service.serve_all(
@@ -133,7 +140,7 @@ pub(super) async fn assemble(
         edge.clone(),
         router.clone(),
     );
-    Ok(Member { local, roster, replica, keys, ledger, cluster, edge, router, wire })
+    Ok(Member { local, roster, replica, keys, access, ledger, cluster, edge, router, wire })
 }
 
 /// On raft's own threads: a heartbeat does not wait behind the API.

@@ -85,6 +85,8 @@ async fn asked_to_retry(
             | Ask::Found(..)
             | Ask::Join(..)
             | Ask::Claim(..)
+            | Ask::NextRecovery(_)
+            | Ask::RecoverAccess(..)
             | Ask::EndDoubt(_)) => {
                 ask.refuse(why);
             }
@@ -124,7 +126,7 @@ impl Answering {
             stage: stage.subscribe(),
             connections_max: *connections_max,
         };
-        let api = waiting.serve(api, certificate)?;
+        let api = waiting.serve(api, certificate, &config.api_proxies)?;
         let admin = admin::spawn(admin::socket(&config.data_dir), admin);
         Ok(Self { stage, api, admin })
     }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cluster::{Founded, Prepared};
+use terms::Minting;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -22,6 +23,8 @@ use crate::slot;
 
 /// How long a joiner goes on asking.
 const JOIN: Duration = Duration::from_hours(24);
+/// A cluster that is founded at an older one is `open`.
+const MINTING_FORMAT: u16 = 4;
 pub(super) const MAY_GO: Leave = Leave { may_go: true, why: None };
 
 /// Answers health checks until the node belongs to a cluster. `None` when the process is to end first.
@@ -34,7 +37,7 @@ pub(super) async fn belong(
     let (kind, stage) = (slot::kind(&node.config), node.stage.subscribe());
     let waiting =
         Waiting { kind, slot: Some(node.slot.clone()), stage, connections_max: node.budget.api };
-    let answering = waiting.serve(api, &node.certificate)?;
+    let answering = waiting.serve(api, &node.certificate, &node.config.api_proxies)?;
     let begin = begin(node, peers, asked, stop).await;
     answering.end().await;
     Ok(begin)
@@ -81,16 +84,20 @@ async fn begin(
             Ask::Prepare(answer) => {
                 let made = cluster::prepare(&node.seams, &node.slot, &node.newcomer(false)).await;
                 let made = made.map(|made| prepared.insert(made));
-                let _ = answer.send(made.map(|made| unsigned(made)).map_err(Refused::from));
+                let _ = answer.send(made.map(|made| unsigned(node, made)).map_err(Refused::from));
             }
             Ask::Found(found, answer) => match founded(node, prepared.as_ref(), &found).await {
                 Ok(founded) => {
                     let (founded, answer) = (Box::new(founded), Some(answer));
-                    return Some(Begin::Found { founded, answer });
+                    let minting = found.minting.unwrap_or(Minting::Within);
+                    return Some(Begin::Found { founded, minting, answer });
                 }
                 Err(why) => drop(answer.send(Err(why))),
             },
-            ask @ (Ask::Claim(..) | Ask::EndDoubt(_)) => {
+            ask @ (Ask::Claim(..)
+            | Ask::EndDoubt(_)
+            | Ask::NextRecovery(_)
+            | Ask::RecoverAccess(..)) => {
                 ask.refuse("this node belongs to no cluster yet");
             }
             Ask::RetryPin(answer) => asked::retry_pin(&node.slot, answer),
@@ -113,7 +120,12 @@ async fn begin(
                             ask @ Ask::Join(..) => next = Some(ask),
                             Ask::Leave(answer) => drop(answer.send(Ok(MAY_GO))),
                             Ask::RetryPin(answer) => asked::retry_pin(&node.slot, answer),
-                            ask @ (Ask::Prepare(_) | Ask::Found(..) | Ask::Claim(..) | Ask::EndDoubt(_)) => {
+                            ask @ (Ask::Prepare(_)
+                            | Ask::Found(..)
+                            | Ask::Claim(..)
+                            | Ask::EndDoubt(_)
+                            | Ask::NextRecovery(_)
+                            | Ask::RecoverAccess(..)) => {
                                 ask.refuse("this node is joining a cluster");
                             }
                         },
@@ -124,9 +136,13 @@ async fn begin(
     }
 }
 
-fn unsigned(prepared: &Prepared) -> Unsigned {
+fn unsigned(node: &Node, prepared: &Prepared) -> Unsigned {
     let statement = &prepared.statement;
-    Unsigned { statement: encoded(statement.to_bytes()), fingerprint: statement.fingerprint() }
+    Unsigned {
+        statement: encoded(statement.to_bytes()),
+        fingerprint: statement.fingerprint(),
+        takes_minting: node.config.format_max >= MINTING_FORMAT,
+    }
 }
 
 async fn founded(

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cluster::{Admitted, Expected, Founded, Installation, Newcomer, Warnings};
 use decision::Seams;
 use hsm::{NodeKeys, Slot};
+use terms::Minting;
 use tokio::sync::{oneshot, watch};
 
 use super::descriptors::Budget;
@@ -37,6 +38,7 @@ pub(super) enum Begin {
     Resume(Local),
     Found {
         founded: Box<Founded>,
+        minting: Minting,
         /// Whoever asked for it; nobody where the node did so by itself.
         answer: Option<oneshot::Sender<Result<Founding, Refused>>>,
     },

@@ -57,6 +57,10 @@ pub(super) fn serve(node: &Node, member: &Member, api: TcpListener) -> Result<Ru
     loops.spawn(async move {
         stop.run_until_cancelled_owned(keys.keep()).await;
     });
+    let (access, stop) = (member.access.clone(), loops_stop.clone());
+    loops.spawn(async move {
+        stop.run_until_cancelled_owned(access.keep()).await;
+    });
     let (warnings, stop) = (node.warnings.clone(), loops_stop.clone());
     let warn = move |trouble: Option<&str>| {
         warnings.tell(cluster::Setting::Audit, trouble.map_or(Ok(()), Err));
@@ -79,12 +83,13 @@ pub(super) fn serve(node: &Node, member: &Member, api: TcpListener) -> Result<Ru
         loops_stop.clone(),
     ));
 
-    let (stop, tls) = (CancellationToken::new(), node.certificate.server_config()?);
+    let (stop, asked) = (CancellationToken::new(), edge.clone());
+    let tls = node.certificate.server_config(move || asked.wants_certificates())?;
     let stopped = stop.clone().cancelled_owned();
     let options = ServeOptions {
         idle_timeout: node.config.api_idle_timeout,
         connections_max: node.budget.api,
-        ..ServeOptions::default()
+        ..node.config.api_proxies.serve_options()
     };
     let answering = api::serve(api, tls, router.clone(), Arc::new(edge.clone()), stopped, options);
     let api = Serving { stop, task: tokio::spawn(answering) };
@@ -108,14 +113,14 @@ fn options(node: &Node) -> cluster::Options {
 /// Waits until there is a reason to end.
 pub(super) async fn until_ended(
     node: &Node,
-    Member { replica, cluster, .. }: &Member,
+    Member { replica, cluster, edge, .. }: &Member,
     asked: mpsc::Receiver<Ask>,
     Sysexits { sysexits }: Sysexits,
     stop: &CancellationToken,
 ) -> Result<Stopped, Failure> {
     Ok(tokio::select! {
         () = stop.cancelled() => Stopped::Told,
-        () = asked::answer(asked, &node.slot, replica, cluster) => Stopped::Replaced,
+        () = asked::answer(asked, &node.slot, replica, cluster, edge) => Stopped::Replaced,
         outcast = cluster.outcasts.wait() => match outcast {
             Outcast::Removed => Stopped::Removed,
             Outcast::Stillborn => Stopped::Stillborn,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{Candidate, Installation, Step, Volume};
+use terms::Minting;
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -103,7 +104,8 @@ async fn found(node: &Node, installation: &Installation) -> Result<Begin, Failur
         installation::hand_out(&founded.token, file)?;
     }
     info!(cluster = %founded.cluster, "every expected member is empty: this node founds the cluster");
-    Ok(Begin::Found { founded: Box::new(founded), answer: None })
+    let minting = node.config.bootstrap.as_ref().map_or(Minting::Within, |it| it.minting);
+    Ok(Begin::Found { founded: Box::new(founded), minting, answer: None })
 }
 
 /// Its volume belonged to a cluster, whatever is left of that.

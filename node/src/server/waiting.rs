@@ -18,6 +18,7 @@ use wire::{Code, Health, HsmKind, HsmSlot, HsmState, Phase, Problem};
 use super::failure::Failure;
 use super::listeners::{Serving, second_handle};
 use crate::admin::{AWAITING_PIN, Stage};
+use crate::config::Proxies;
 use crate::tls::Certificate;
 
 #[derive(Clone)]
@@ -35,14 +36,15 @@ impl Waiting {
         self,
         api: &TcpListener,
         certificate: &Certificate,
+        proxies: &Proxies,
     ) -> Result<Serving, Failure> {
-        let (tls, listener) = (certificate.server_config()?, second_handle(api)?);
+        let (tls, listener) = (certificate.server_config(|| false)?, second_handle(api)?);
         let stop = CancellationToken::new();
         let stopped = stop.clone().cancelled_owned();
         let options = ServeOptions {
             drain_timeout: Duration::from_secs(1),
             connections_max: self.connections_max,
-            ..ServeOptions::default()
+            ..proxies.serve_options()
         };
         let task = tokio::spawn(api::serve(
             listener,

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use cli::kit::NewKit;
 use client::Client;
+use terms::Minting;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 
@@ -44,6 +45,9 @@ pub(super) struct Cluster {
     /// Leaves in a segment of the audit log of a new cluster. With few, pruning can be tried
     #[arg(long, value_name = "NUMBER", default_value = "65536", value_parser = ["256", "4096", "65536"])]
     audit_segment_leaves: String,
+    /// Of a new cluster. With `within` nobody can give himself a role that he lacks, as after `init`
+    #[arg(long, value_name = "within|open", default_value = "open")]
+    minting: Minting,
     /// Make a recovery kit, of which 2 of 3 shares are needed, in the directory `recovery-kit`
     #[arg(long)]
     recovery_kit: bool,
@@ -58,6 +62,7 @@ pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
         zones,
         peer_advertise_base_port,
         audit_segment_leaves,
+        minting,
         recovery_kit,
     } = cluster;
     let ports = Ports { base: base_port, peers_advertised: peer_advertise_base_port };
@@ -87,7 +92,7 @@ pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
             return resume(&plan, &mut servers).await;
         }
         tokio::select! {
-            built = found(&plan, recovery_kit) => built,
+            built = found(&plan, minting, recovery_kit) => built,
             () = died(&mut servers) => Err(format!(
                 "a node ended while the cluster was being built; see {}/n*/server.log",
                 plan.dir.display()
@@ -111,12 +116,12 @@ pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
 }
 
 /// Initialises the first node, and lets the others join one after another.
-async fn found(plan: &Plan, recovery_kit: bool) -> Result<(), String> {
+async fn found(plan: &Plan, minting: Minting, recovery_kit: bool) -> Result<(), String> {
     let (first, others) = plan.nodes.split_first().expect("there is at least one node");
     wait(first, Until::Answers).await?;
     say("initialising");
     let operators = cli::kit::operator_keys(&[plan.operator_key()]).map_err(|it| it.to_string())?;
-    let founded = membership::initialise(&first.admin(), &operators, 1).await?;
+    let founded = membership::initialise(&first.admin(), &operators, 1, Some(minting)).await?;
     files::write_founding(plan, &founded).map_err(|error| error.to_string())?;
     wait(first, Until::Member).await?;
     answer_callers(std::slice::from_ref(first), &founded.ca).await?;

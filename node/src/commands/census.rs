@@ -1,0 +1,30 @@
+//! How many keys callers have made, in all namespaces. The cluster's own are not counted.
+
+use std::collections::BTreeMap;
+
+use domain::{Broken, Records, view};
+use serde::Serialize;
+use terms::Namespace;
+
+const PAGE: usize = 1000;
+
+#[derive(Default, Serialize)]
+pub(super) struct Census {
+    pub(super) keys: u64,
+    /// Namespaces without a key are left out.
+    pub(super) keys_by_namespace: BTreeMap<String, u64>,
+}
+
+impl Census {
+    pub(super) fn of(records: &impl Records) -> Result<Self, Broken> {
+        let (mut census, mut page) = (Self::default(), view::all_keys(records, None, PAGE)?);
+        while !page.is_empty() {
+            for key in page.iter().filter(|key| key.namespace != Namespace::SYSTEM) {
+                census.keys += 1;
+                *census.keys_by_namespace.entry(key.namespace.to_string()).or_default() += 1;
+            }
+            page = view::all_keys(records, page.last(), PAGE)?;
+        }
+        Ok(census)
+    }
+}

@@ -1,0 +1,124 @@
+//! `strongroom recover-access`: the operators' way back in, when no credential may manage access any more.
+//!
+//! It takes a member's admin socket and the signatures of enough operators. Their keys need not come near a
+//! node: the statement can travel in a file, which is begun and ended at a member.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use cli::consent::{VALID, collect, collected};
+use crypto::sign::OperatorKey;
+use terms::Time;
+use trust::{Loosening, SettingsStatement};
+use wire::Span;
+
+use super::shared::{CONFIG, admin_at, done, hand_out, text};
+use crate::admin::{AdminClient, NextRecovery, RecoveredToken, SignedRecovery};
+use crate::logging::say;
+
+const TTL_MAX: Span = Span(terms::Span::from_hours(24).0);
+const SIGNATURE_BYTES: usize = 64;
+
+#[derive(clap::Args, Debug)]
+pub(crate) struct RecoverAccess {
+    /// The configuration of the server that runs here; without it, `--change` is only signed
+    #[arg(long, value_name = "F", env = CONFIG, required_unless_present = "change")]
+    config: Option<PathBuf>,
+    /// An operator's private key (PKCS#8 PEM, Ed25519); once for each operator who signs here
+    #[arg(
+        long = "operator-key",
+        env = "STRONGROOM_OPERATOR_KEY",
+        hide_env_values = true,
+        allow_hyphen_values = true,
+        value_name = "FILE",
+        required_unless_present = "change"
+    )]
+    operator_keys: Vec<PathBuf>,
+    /// Collect signatures in this file, for operators on several machines; they have 23 hours
+    #[arg(long, value_name = "FILE")]
+    change: Option<PathBuf>,
+    /// How long the token lives, at most 24h
+    #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = ttl)]
+    ttl: Span,
+}
+
+fn ttl(typed: &str) -> Result<Span, String> {
+    let ttl = typed.parse::<Span>().map_err(text)?;
+    let fits = (Span(1_000)..=TTL_MAX).contains(&ttl);
+    fits.then_some(ttl).ok_or_else(|| "it must be from 1s to 24h".to_owned())
+}
+
+pub(crate) async fn run(wanted: RecoverAccess) -> ExitCode {
+    let RecoverAccess { config, operator_keys, change, ttl } = wanted;
+    let outcome = async {
+        let keys = cli::kit::operator_keys(&operator_keys).map_err(text)?;
+        match (config, change.as_deref()) {
+            (Some(config), file) => recover(&admin_at(&config)?, &keys, file, ttl).await,
+            (None, Some(file)) if file.exists() && !keys.is_empty() => sign(file, &keys),
+            (None, Some(_) | None) => {
+                Err("without --config this only signs: it takes --operator-key, and a \
+                 --change file that was begun on a member"
+                    .to_owned())
+            }
+        }
+    };
+    done(outcome.await)
+}
+
+async fn recover(
+    admin: &AdminClient,
+    keys: &[OperatorKey],
+    file: Option<&Path>,
+    ttl: Span,
+) -> Result<(), String> {
+    admin.check()?;
+    let NextRecovery { lineage, cluster, number, operators } = admin.next_recovery().await?;
+    if let Some(key) = keys.iter().find(|key| !operators.keys.contains(&key.public().0)) {
+        let key = hex::encode(key.public().0);
+        return Err(format!("{key} is not an operator of this cluster: nothing is signed"));
+    }
+    let wanted = SettingsStatement {
+        lineage,
+        cluster,
+        allows: vec![Loosening::RecoverAccess { number }],
+        expires_at: Time(wire::Time::now().0).plus(VALID),
+    };
+    let (statement, signatures) = collect(&wanted, keys, file).map_err(text)?;
+    let (count, threshold) = (signatures.0.len() / SIGNATURE_BYTES, operators.threshold);
+    if count < usize::from(threshold) {
+        let advice = match file {
+            Some(file) => format!(
+                "further operators run `strongroom recover-access --change {} --operator-key FILE` on any \
+                 machine; then run this command again",
+                file.display()
+            ),
+            None => "operators on other machines can add theirs: see `--change`".to_owned(),
+        };
+        return Err(format!(
+            "{count} of {threshold} signatures for the cluster {cluster}: {advice}"
+        ));
+    }
+    let signed = SignedRecovery { statement, signatures, ttl };
+    let RecoveredToken { id, token } = admin.recover_access(&signed).await?;
+    say(format_args!(
+        "the token {id} has every role for {ttl}: repair access with it, then revoke it"
+    ));
+    hand_out(&(token + "\n"))
+}
+
+/// No cluster is at hand to compare the statement with, so the operator is told what it says.
+fn sign(file: &Path, keys: &[OperatorKey]) -> Result<(), String> {
+    let statement = collected(file).map_err(text)?;
+    let [Loosening::RecoverAccess { .. }] = statement.allows[..] else {
+        return Err(format!("{}: it is about another change: nothing is signed", file.display()));
+    };
+    collect(&statement, keys, Some(file)).map_err(text)?;
+    say(format_args!(
+        "signed in {}: it allows one token with every role in the cluster {}, made before {}. With enough \
+         signatures, run `strongroom recover-access --config F --change FILE` on a member",
+        file.display(),
+        statement.cluster,
+        wire::Time(statement.expires_at.0)
+    ));
+    Ok(())
+}

@@ -1,0 +1,52 @@
+//! `[access]`: whom this node may ask about callers, and how often an address may fail to authenticate.
+
+use access::{Kubernetes, Options};
+use http::Uri;
+use outbound::{Hosts, Url};
+
+use super::reader::{Reader, Section};
+use super::values::{Reason, allowed_host, path};
+
+const FAILURES_MAX: u32 = 1_000_000;
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Access {
+    pub(crate) options: Options,
+    /// Of one address in a row; 0 for no limit.
+    pub(crate) failures_max: u32,
+}
+
+pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Access {
+    let mut section = reader.section(root, "access", false);
+    let hosts = Hosts(reader.optional_list(&mut section, "hosts", allowed_host));
+    let failures_max = reader.optional(&mut section, "failures_max", |text| {
+        let reason = || format!("must be from 0 (no limit) to {FAILURES_MAX}").into();
+        text.parse::<u32>().ok().filter(|count| *count <= FAILURES_MAX).ok_or_else(reason)
+    });
+    let kubernetes = kubernetes(reader, &mut section);
+    reader.finish(section);
+    Access {
+        options: Options { hosts, kubernetes },
+        failures_max: failures_max.unwrap_or(edge::Options::default().failures_max),
+    }
+}
+
+fn kubernetes<'a>(reader: &mut Reader<'a>, access: &mut Section<'a>) -> Option<Kubernetes> {
+    let mut section = reader.section(access, "access.kubernetes", false);
+    let url = reader.required(&mut section, "url", private_url);
+    let token_file = reader.required(&mut section, "token_file", path);
+    let ca_file = reader.optional(&mut section, "ca_file", path);
+    reader.finish(section);
+    Some(Kubernetes { url: url?, token_file: token_file?, ca_file })
+}
+
+/// Tokens are sent there. `Url` would load the system's authorities for https, and there may be none.
+fn private_url(text: &str) -> Result<String, Reason> {
+    let fits = text.parse::<Uri>().is_ok_and(|uri| match uri.scheme_str() {
+        Some("https") => uri.authority().and_then(|it| Hosts::entry(it.as_str())).is_some(),
+        _ => Url::parse(text, None, &Hosts::default()).and_then(Url::private).is_ok(),
+    });
+    let reason =
+        "must be an https URL such as https://kubernetes.default.svc; http is for loopback only";
+    fits.then(|| text.to_owned()).ok_or(reason.into())
+}

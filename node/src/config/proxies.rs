@@ -1,0 +1,40 @@
+//! Of `[api]`: the proxies that may say from which address a caller comes.
+
+use api::ServeOptions;
+use terms::Network;
+
+use super::reader::{Reader, Section};
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Proxies {
+    trusted: Vec<Network>,
+    proxy_protocol: bool,
+}
+
+impl Proxies {
+    /// The usual ones, with these proxies.
+    pub(crate) fn serve_options(&self) -> ServeOptions {
+        ServeOptions {
+            trusted_proxies: self.trusted.clone(),
+            proxy_protocol: self.proxy_protocol,
+            ..ServeOptions::default()
+        }
+    }
+
+    pub(super) fn trusts_everybody(&self) -> bool {
+        self.trusted.iter().any(|network| network.to_string().ends_with("/0"))
+    }
+}
+
+pub(super) fn read<'a>(reader: &mut Reader<'a>, section: &mut Section<'a>) -> Proxies {
+    let trusted = reader.optional_list(section, "trusted_proxies", |text| {
+        text.parse::<Network>().map_err(|why| why.to_string().into())
+    });
+    let proxy_protocol = reader.flag(section, "proxy_protocol");
+    let trusted = trusted.unwrap_or_default();
+    if proxy_protocol && trusted.is_empty() {
+        let why = "[api]: `proxy_protocol` needs `trusted_proxies`, the addresses of the balancers";
+        reader.wrong(section.line(), why);
+    }
+    Proxies { trusted, proxy_protocol }
+}

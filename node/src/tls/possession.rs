@@ -1,0 +1,83 @@
+//! What the handshake checks of a client's certificate: that the client has its key.
+//!
+//! Whether the chain leads to an issuer is decided for each request, by the leader and on its state. So
+//! every chain is taken here, and a client with a foreign certificate can still use a token.
+
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::crypto::{
+    WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature,
+    verify_tls13_signature_with_raw_key,
+};
+use rustls::server::ParsedCertificate;
+use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
+use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
+use rustls_pki_types::{CertificateDer, UnixTime};
+use x509_parser::x509::SubjectPublicKeyInfo;
+
+#[derive(Debug)]
+pub(super) struct Possession(pub(super) WebPkiSupportedAlgorithms);
+
+impl ClientCertVerifier for Possession {
+    fn client_auth_mandatory(&self) -> bool {
+        false
+    }
+
+    /// The issuers' names are not for strangers.
+    fn root_hint_subjects(&self) -> &[DistinguishedName] {
+        &[]
+    }
+
+    fn verify_client_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: UnixTime,
+    ) -> Result<ClientCertVerified, Error> {
+        Ok(ClientCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        let Some(key) = key_of_unusual(certificate) else {
+            return verify_tls12_signature(message, certificate, signed, &self.0);
+        };
+        let key = &key.subject_public_key.data;
+        let of_scheme = self.0.mapping.iter().filter(|(scheme, _)| *scheme == signed.scheme);
+        let is_valid = of_scheme
+            .flat_map(|(_, algorithms)| *algorithms)
+            .any(|algorithm| algorithm.verify_signature(key, message, signed.signature()).is_ok());
+        is_valid
+            .then(HandshakeSignatureValid::assertion)
+            .ok_or(CertificateError::BadSignature.into())
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        match key_of_unusual(certificate) {
+            Some(key) => {
+                verify_tls13_signature_with_raw_key(message, &key.raw.into(), signed, &self.0)
+            }
+            None => verify_tls13_signature(message, certificate, signed, &self.0),
+        }
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
+}
+
+/// The key of a certificate that rustls does not read: one of version 1, or with an unknown critical
+/// extension.
+fn key_of_unusual<'a>(certificate: &'a CertificateDer<'a>) -> Option<SubjectPublicKeyInfo<'a>> {
+    ParsedCertificate::try_from(certificate).err()?;
+    let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    Some(parsed.tbs_certificate.subject_pki)
+}

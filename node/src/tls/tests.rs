@@ -1,0 +1,93 @@
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+
+use rcgen::{CertificateParams, CustomExtension, KeyPair};
+use rustls::sign::SingleCertAndKey;
+use rustls::version::{TLS12, TLS13};
+use rustls::{ClientConfig, RootCertStore, SupportedProtocolVersion};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use super::*;
+
+#[test]
+fn a_chain_ends_with_the_first_of_its_certificates() {
+    let until = |year: i32| {
+        let mut params = CertificateParams::new(["n1".to_owned()]).unwrap();
+        params.not_after = rcgen::date_time_ymd(year, 1, 1);
+        params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone()
+    };
+    assert_eq!(expiry(&[until(2040), until(2030), until(2050)]), Some(1_893_456_000));
+    assert_eq!(expiry(&[]), None);
+}
+
+/// A certificate for the key of `owner`, shown by somebody who has `signer`.
+fn shown(owner: &KeyPair, signer: &KeyPair, is_unusual: bool) -> CertifiedKey {
+    let mut params = CertificateParams::new(["client".to_owned()]).unwrap();
+    let mut extension = CustomExtension::from_oid_content(&[2, 999, 1], vec![5, 0]);
+    extension.set_criticality(is_unusual);
+    params.custom_extensions.push(extension);
+    let key = PrivateKeyDer::try_from(signer.serialize_der()).unwrap();
+    let chain = vec![params.self_signed(owner).unwrap().der().clone()];
+    CertifiedKey::new(chain, aws_lc_rs::sign::any_supported_type(&key).unwrap())
+}
+
+fn client(
+    server: &Certificate,
+    version: &'static SupportedProtocolVersion,
+    shown: Option<CertifiedKey>,
+) -> TlsConnector {
+    let mut roots = RootCertStore::empty();
+    roots.add(server.der().into()).unwrap();
+    let builder = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
+    let builder = builder.with_protocol_versions(&[version]).unwrap().with_root_certificates(roots);
+    TlsConnector::from(Arc::new(match shown {
+        Some(shown) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(shown))),
+        None => builder.with_no_client_auth(),
+    }))
+}
+
+/// How many certificates the server got; `None` if the handshake failed.
+async fn received(server: ServerConfig, client: &TlsConnector) -> Option<usize> {
+    let (near, far) = tokio::io::duplex(1 << 16);
+    let serving = async {
+        let mut stream = TlsAcceptor::from(Arc::new(server)).accept(far).await.ok()?;
+        stream.write_u8(1).await.ok()?;
+        stream.flush().await.ok()?;
+        Some(stream.get_ref().1.peer_certificates().unwrap_or_default().len())
+    };
+    // By reading, the client gets the tickets with which it resumes.
+    let calling =
+        async { client.connect("n1".try_into().unwrap(), near).await.ok()?.read_u8().await.ok() };
+    tokio::join!(serving, calling).0
+}
+
+#[tokio::test]
+async fn a_client_shows_any_certificate_whose_key_it_has_or_none() {
+    let server = Certificate::provisional("n1").unwrap();
+    let tls = server.server_config(|| true).unwrap();
+    let (own, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
+    for version in [&TLS12, &TLS13] {
+        assert_eq!(received(tls(), &client(&server, version, None)).await, Some(0));
+        for is_unusual in [false, true] {
+            for (signer, expected) in [(&own, Some(1)), (&other, None)] {
+                let client = client(&server, version, Some(shown(&own, signer, is_unusual)));
+                assert_eq!(received(tls(), &client).await, expected, "{version:?} {is_unusual}");
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_client_is_asked_once_certificates_are_wanted_though_it_could_resume() {
+    let (server, key) = (Certificate::provisional("n1").unwrap(), KeyPair::generate().unwrap());
+    for version in [&TLS12, &TLS13] {
+        let wanted = AtomicBool::new(false);
+        let tls = server.server_config(|| wanted.load(Relaxed)).unwrap();
+        let client = client(&server, version, Some(shown(&key, &key, false)));
+        assert_eq!(received(tls(), &client).await, Some(0));
+        wanted.store(true, Relaxed);
+        for _ in 0..2 {
+            assert_eq!(received(tls(), &client).await, Some(1), "{version:?}");
+        }
+    }
+}
