@@ -54,6 +54,7 @@ def problems() -> Iterator[str]:
     yield from of_secrets()
     yield from of_upgrades()
     yield from of_restarts()
+    yield from of_access()
     yield from of_maintenance()
     yield from of_page((CHART / "README.md").read_text())
     with tempfile.TemporaryDirectory() as folder, helm.Chart.load(CHART) as chart:
@@ -213,6 +214,22 @@ def of_restarts() -> Iterator[str]:
         yield "empty values of `audit` change the configuration"
     if pods(render({})) == pods(render({"log": {"level": "debug"}})):
         yield "a changed configuration reaches no node"
+
+
+def of_access() -> Iterator[str]:
+    """An image from before access control gets none of its keys, until a value asks for one."""
+    usual = render({}).objects
+    newer = ("access.", "api.trusted_proxies", "api.proxy_protocol", "bootstrap.minting")
+    yield from (f"{key} is written by default" for key in laws.keys(usual) if key.startswith(newer))
+    if "access.failures_max" not in laws.keys(render({"access": {"failures_max": 0}}).objects):
+        yield "the limit of failed authentications can not be turned off"
+    if pods(render({})) != pods(render({"bootstrap": {"minting": "open"}})):
+        yield "`minting` restarts nodes that have founded their cluster"
+    for review, is_bound in (({}, False), ({"enabled": True}, True), ({"enabled": True, "bind": False}, False)):
+        values = {"access": {"tokenReview": review}}
+        for objects in (render(values).objects, render_with_values_of_before(values, [])):
+            if any(one["kind"] == "ClusterRoleBinding" for one in objects) != is_bound:
+                yield f"tokenReview {review}: the ClusterRoleBinding is {'missing' if is_bound else 'made'}"
 
 
 def of_maintenance() -> Iterator[str]:

@@ -185,6 +185,25 @@ INSTALLATIONS: dict[str, Installation] = {
             "api": {"names": ["kms.example", "192.0.2.10", "2001:db8::10"], "idle_timeout": "15m", "stale_max": "1m"},
         }
     ),
+    "behind an ingress that ends TLS": Installation({"api": {"trusted_proxies": ["10.0.8.0/24", "2001:db8::/64"]}}),
+    "behind a balancer that speaks the PROXY protocol": Installation(
+        {
+            "service": {"type": "LoadBalancer", "externalTrafficPolicy": "Local"},
+            "api": {"trusted_proxies": ["10.0.0.10"], "proxy_protocol": True},
+        }
+    ),
+    "behind a balancer that hides addresses": Installation({"access": {"failures_max": 0}}),
+    "one person who does everything": Installation({"bootstrap": {"minting": "open"}}),
+    "pods that log in with their accounts": Installation({"access": {"tokenReview": {"enabled": True}}}),
+    "one identity provider, and an account that somebody else binds": Installation(
+        {
+            "access": {
+                "hosts": ["login.example"],
+                "failures_max": 1000000,
+                "tokenReview": {"enabled": True, "url": "https://api.k8s.example:6443", "bind": False},
+            }
+        }
+    ),
     "Argo CD, with a secret made before": Installation({"bootstrap": {"secretName": "kms-admission"}}, offline=True),
     "Argo CD, with nothing made before": Installation(offline=True),
     "founded for its operators": Installation({"bootstrap": {"secretName": "kms-admission", "signed": True}}),
@@ -307,6 +326,14 @@ REFUSED: dict[str, tuple[Values, str]] = {
     "a size in the units of Kubernetes": ({"audit": {"sizeMax": "2Gi"}}, "sizeMax"),
     "an origin with a plus": ({"audit": {"name": "a+b"}}, "name"),
     "file sinks in a relative folder": ({"audit": {"files": "audit"}}, "files"),
+    "a proxy by its name": ({"api": {"trusted_proxies": ["balancer.example"]}}, "trusted_proxies"),
+    "a prefix longer than its address": ({"api": {"trusted_proxies": ["10.0.0.0/33"]}}, "trusted_proxies"),
+    "the PROXY protocol from nobody": ({"api": {"proxy_protocol": True}}, "needs api.trusted_proxies"),
+    "traffic from outside for a Service inside": ({"service": {"externalTrafficPolicy": "Local"}}, "LoadBalancer"),
+    "an issuer's URL for its host": ({"access": {"hosts": ["https://login.example"]}}, "hosts"),
+    "fewer failures than none": ({"access": {"failures_max": -1}}, "failures_max"),
+    "tokens reviewed in the clear": ({"access": {"tokenReview": {"url": "http://kubernetes"}}}, "url"),
+    "an unknown way of minting": ({"bootstrap": {"minting": "closed"}}, "minting"),
     "a level that does not exist": ({"log": {"level": "info,wal=loud"}}, "level"),
     "a name that no certificate can have": ({"api": {"names": ["https://kms"]}}, "names"),
     "an address with a piece too many": ({"api": {"names": ["1:2:3:4:5:6:7:8:9"]}}, "names"),

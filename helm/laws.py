@@ -21,7 +21,10 @@ def broken(objects: list[Object], replicas: int) -> Iterator[str]:
     names = [(one["kind"], one["metadata"]["name"]) for one in objects]
     if len(set(names)) < len(names):
         yield f"two objects of one name: {names}"
-    yield from (f"{kind} {name} is no name" for kind, name in names if not NAME.fullmatch(name))
+    for kind, name in names:
+        parts = name.split(":") if kind == "ClusterRoleBinding" else [name]
+        if not all(NAME.fullmatch(part) for part in parts):
+            yield f"{kind} {name} is no name"
     (stateful,) = kinds["StatefulSet"]
     for pod in [stateful["spec"]["template"], *kinds["Pod"]]:
         if pod["spec"]["automountServiceAccountToken"] is not False:
@@ -35,6 +38,7 @@ def broken(objects: list[Object], replicas: int) -> Iterator[str]:
     yield from of_secrets(kinds.get("Secret", []))
     before, now = kinds["ConfigMap"]
     yield from of_configurations(now["data"], stateful, replicas)
+    yield from of_token_review(now["data"], stateful, kinds.get("ClusterRoleBinding", []))
     yield from of_first_chart(before["data"], replicas)
 
 
@@ -187,6 +191,24 @@ def of_configurations(files: dict[str, str], stateful: Object, replicas: int) ->
                 yield f"{file}: {path} is not there"
 
 
+def of_token_review(files: dict[str, str], stateful: Object, bindings: list[Object]) -> Iterator[str]:
+    """The nodes have a token of Kubernetes, and a right there, only where they are told to use it."""
+    pod = stateful["spec"]["template"]["spec"]
+    access = tomllib.loads(files[f"{stateful['metadata']['name']}-0.toml"]).get("access", {})
+    sources = [source for volume in pod["volumes"] for source in volume.get("projected", {}).get("sources", [])]
+    has_token = any("serviceAccountToken" in source for source in sources)
+    if has_token != ("kubernetes" in access):
+        yield "a token of Kubernetes without [access.kubernetes], or the other way round"
+    for binding in bindings:
+        (subject,) = binding["subjects"]
+        if not has_token or binding["roleRef"]["name"] != "system:auth-delegator":
+            yield f"a right that nothing needs: {binding['roleRef']}"
+        if subject["name"] != pod["serviceAccountName"]:
+            yield f"{subject} is not the account of the nodes"
+        if not binding["metadata"]["name"].startswith(f"{subject['namespace']}:"):
+            yield "releases in two namespaces share a ClusterRoleBinding"
+
+
 def of_first_chart(files: dict[str, str], replicas: int) -> Iterator[str]:
     """Its pods refuse keys that they do not know."""
     known = {
@@ -211,6 +233,8 @@ def keys(objects: list[Object]) -> set[str]:
     """The configuration's keys that are written, as `section.key`."""
     files = [text for one in objects if one["kind"] == "ConfigMap" for text in one["data"].items()]
     sections = [part for file, text in files if file.endswith(".toml") for part in tomllib.loads(text).items()]
+    values = [(f"{section}.{key}", value) for section, settings in sections for key, value in settings.items()]
+    sections += [(name, table) for name, table in values if isinstance(table, dict)]
     return {f"{section}.{key}" for section, settings in sections for key in settings}
 
 

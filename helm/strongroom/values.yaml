@@ -37,6 +37,9 @@ bootstrap:
   # The same two as text (--set-file); neither is secret. secretName holds the secret that belongs to them.
   operators: ""
   grant: ""
+  # within: nobody can give himself a role that he lacks. open: admins and operators can. It counts only
+  # when the cluster is founded. Empty: within.
+  minting: ""
 
 hsm:
   # embedded: a sealed file beside the data, for trying out. pkcs11: a real device.
@@ -74,6 +77,26 @@ api:
   idle_timeout: ""
   # For how long a node that hears from no leader answers reads with `?consistency=stale`. Empty: 10s.
   stale_max: ""
+  # Balancers that are believed when they say from which address a caller comes, such as 10.0.8.0/24.
+  # WHOEVER HAS SUCH AN ADDRESS CAN NAME ANY OTHER: do not list the network of all pods.
+  trusted_proxies: []
+  # true: they say it in a header of the PROXY protocol, version 2. false: in X-Forwarded-For.
+  proxy_protocol: false
+
+# Who calls (docs/access.md). Issuers, bindings and policies are added to the running cluster.
+access:
+  # Where nodes may connect for the keys of issuers, each as `host` or `host:port`. Empty: anywhere.
+  hosts: []
+  # Failed authentications of one address before it is answered 429; 0: no limit. Empty: 20.
+  failures_max: ""
+  # Lets the nodes ask this Kubernetes for its keys, and whether the token of a pod is still good. They
+  # get a token of their own account and the cluster's CA for it.
+  tokenReview:
+    enabled: false
+    # Of the API server. Empty: https://kubernetes.default.svc.
+    url: ""
+    # false: you bind the ClusterRole system:auth-delegator to the nodes' account yourself.
+    bind: true
 
 tls:
   # A Secret of type kubernetes.io/tls for the API; without it the cluster's own CA issues and
@@ -135,6 +158,8 @@ service:
   annotations: {}
   # Empty: the cluster's default family. PreferDualStack: IPv4 and IPv6 where the cluster has both.
   ipFamilyPolicy: ""
+  # Local: callers of a LoadBalancer or NodePort keep their addresses. Empty: Cluster, which hides them.
+  externalTrafficPolicy: ""
 
 networkPolicy:
   enabled: true

@@ -67,6 +67,12 @@ reasons at once.
 {{- if and (.Values.metrics.serviceMonitor).enabled (not .Values.metrics.expose) -}}
 {{- $reasons = append $reasons "metrics.serviceMonitor needs metrics.expose: nothing can scrape loopback" -}}
 {{- end -}}
+{{- if and (.Values.api).proxy_protocol (not (.Values.api).trusted_proxies) -}}
+{{- $reasons = append $reasons "api.proxy_protocol needs api.trusted_proxies: the addresses of the balancers" -}}
+{{- end -}}
+{{- if and .Values.service.externalTrafficPolicy (eq .Values.service.type "ClusterIP") -}}
+{{- $reasons = append $reasons "service.externalTrafficPolicy is for the types LoadBalancer and NodePort" -}}
+{{- end -}}
 {{- if and .Values.tls.secretName (.Values.tls.certManager).issuerRef -}}
 {{- $reasons = append $reasons "tls.secretName and tls.certManager exclude each other" -}}
 {{- end -}}

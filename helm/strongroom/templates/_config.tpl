@@ -29,6 +29,12 @@ idle_timeout = {{ toJson . }}
 {{- with (.api).stale_max }}
 stale_max = {{ toJson . }}
 {{- end }}
+{{- with (.api).trusted_proxies }}
+trusted_proxies = {{ toJson . }}
+{{- end }}
+{{- if (.api).proxy_protocol }}
+proxy_protocol = true
+{{- end }}
 
 [peers]
 listen = "[::]:8444"
@@ -106,11 +112,34 @@ folder = "/var/backups/strongroom"
 {{- end }}
 {{- end }}
 {{- end }}
+{{- include "strongroom.config.access" (.access | default dict) }}
 
 [log]
 format = {{ .log.format | toJson }}
 level = {{ .log.level | toJson }}
 {{- end -}}
+{{- end -}}
+
+{{/* Nothing where nothing is set: an image from before these keys refuses them. */}}
+{{- define "strongroom.config.access" -}}
+{{- $limits := regexMatch "^[0-9]" (toString .failures_max) -}}
+{{- if or .hosts $limits }}
+
+[access]
+{{- with .hosts }}
+hosts = {{ toJson . }}
+{{- end }}
+{{- if $limits }}
+failures_max = {{ int .failures_max }}
+{{- end }}
+{{- end }}
+{{- if (.tokenReview).enabled }}
+
+[access.kubernetes]
+url = {{ .tokenReview.url | default "https://kubernetes.default.svc" | toJson }}
+token_file = "/etc/strongroom/kubernetes/token"
+ca_file = "/etc/strongroom/kubernetes/ca.crt"
+{{- end }}
 {{- end -}}
 
 {{- define "strongroom.config.bootstrap" -}}
@@ -126,6 +155,9 @@ level = {{ .log.level | toJson }}
 expect = {{ toJson $expect }}
 peers = {{ toJson $peers }}
 secret_file = "/etc/strongroom/config/secret"
+{{- with (.Values.bootstrap).minting }}
+minting = {{ toJson . }}
+{{- end }}
 {{- if include "strongroom.operators" . }}
 operators_file = "/etc/strongroom/config/operators"
 grant_file = "/etc/strongroom/config/grant"

@@ -159,6 +159,11 @@ spec:
               mountPath: /etc/strongroom/tls
               readOnly: true
             {{- end }}
+            {{- if ((.Values.access).tokenReview).enabled }}
+            - name: token-review
+              mountPath: /etc/strongroom/kubernetes
+              readOnly: true
+            {{- end }}
             {{- if .Values.backup }}
             - name: backup
               mountPath: /var/backups/strongroom
@@ -218,6 +223,18 @@ spec:
                     - {key: tls.crt, path: ca.crt}
               - secret:
                   name: {{ . }}
+        {{- end }}
+        {{- if ((.Values.access).tokenReview).enabled }}
+        # For the node alone, not for the containers beside it. Kubernetes renews the token in its file.
+        - name: token-review
+          projected:
+            defaultMode: 0440
+            sources:
+              - serviceAccountToken: {path: token, expirationSeconds: 3600}
+              - configMap:
+                  name: kube-root-ca.crt
+                  items:
+                    - {key: ca.crt, path: ca.crt}
         {{- end }}
         {{- with .Values.backup }}
         - name: backup
