@@ -130,8 +130,10 @@ impl Answer {
         });
         let loss = self.loss.as_ref().map(ToString::to_string).unwrap_or_default();
         let cluster = self.cluster.as_ref().map(describe).unwrap_or_default();
-        let warning = |line: &String| format!("warning: {}", printable::line(line));
-        let access = self.access_warnings.iter().map(warning).collect::<Vec<_>>().join("\n");
+        // As facts they are wrapped in a narrow window.
+        let warning = |line: &String| ("warning:", printable::line(line).into_owned());
+        let access = self.access_warnings.iter().map(warning);
+        let access = if self.access_warnings.is_empty() { Page::default() } else { facts(access) };
         local.unwrap_or_default().and(nodes::table(&self.nodes)).and(loss).and(cluster).and(access)
     }
 }
