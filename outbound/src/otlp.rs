@@ -17,7 +17,10 @@ pub(crate) fn request(batch: &Batch) -> String {
         "resource": {"attributes": resource.map(|(key, value)| attribute(key, "stringValue", value))},
         "scopeLogs": [{"scope": {"name": "strongroom.audit"}, "logRecords": records}],
     });
-    json!({"resourceLogs": [logs]}).to_string()
+    let mut request = json!({"resourceLogs": [logs]});
+    // Whether objects keep their order depends on what else is in the program.
+    request.sort_all_objects();
+    request.to_string()
 }
 
 /// Numbers of 64 bits are strings, and those of enumerations are numbers.

@@ -45,7 +45,10 @@ pub(crate) fn frame(node: &str, Record { at, action, is_warning, json, .. }: &Re
                 serde_json::from_str(&message).expect("it was written as an object");
             fields.remove(field);
             fields.insert("truncated".into(), true.into());
-            message = ascii(&Value::from(fields).to_string());
+            let mut fields = Value::from(fields);
+            // Whether objects keep their order depends on what else is in the program.
+            fields.sort_all_objects();
+            message = ascii(&fields.to_string());
         }
     }
     format!("{} {head}{message}", head.len() + message.len())

@@ -126,6 +126,7 @@ fn a_syslog_message_is_one_short_line_of_ascii() {
             (entry["request_id"].as_str(), entry["truncated"] == true),
             (Some("\u{1f511}\n"), keys > 1)
         );
+        assert!(keys == 1 || entry.as_object().unwrap().keys().is_sorted(), "{json}");
     }
 }
 
