@@ -27,13 +27,16 @@ use crypto::SecretBytes;
 use crypto::sign::OperatorKey;
 use custody::{CacheOptions, DecryptItem, EncryptItem, Keys, NewKey};
 use decision::{
-    Clock, Credential, Entropy, Error, Invocation, NoEntropy, NodeInfo, Precondition, Seams,
+    About, Clock, Credential, Entropy, Error, Invocation, NoEntropy, NodeInfo, Precondition, Seams,
 };
 use domain::{ApproveJoin, EpochState, RequestJoin, Standing, view};
 use hsm::Slot;
 use peers::{BoxFuture, Bytes, Caller, CancellationToken, Incoming, Lane, Peers, Refusal};
 use raft_store::{Handler, OpenError, Replica};
-use terms::{Algorithm, KeyName, MemberRole, Namespace, NodeId, OperationId, Purpose, Span, Time};
+use terms::{
+    Action, Algorithm, KeyName, MemberRole, Minting, Namespace, NodeId, OperationId, Purpose, Span,
+    Time,
+};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -88,7 +91,9 @@ impl Cluster {
         let (home, network) = (dir.path().join("n1"), Network::Loopback(listener));
         let node =
             assemble(home, slot, &me, FIRST_NODE, founded.cluster, roster, network).await.unwrap();
-        start(&seams, node.replica(), &founded, me.format_max, PATIENCE).await.unwrap();
+        start(&seams, node.replica(), &founded, me.format_max, Minting::Within, PATIENCE)
+            .await
+            .unwrap();
         let token = founded.token.clone();
         Self { dir, operator, token, nodes: BTreeMap::from([(1, node)]), tickets: BTreeMap::new() }
     }
@@ -175,12 +180,18 @@ impl Cluster {
             uses: 1,
             ttl: Span::from_hours(1),
         };
-        let made = self.leader().join_tokens.create(&self.invocation(), new).await.unwrap();
+        let made = self
+            .leader()
+            .join_tokens
+            .create(&self.invocation(Action::CreateJoinToken), new)
+            .await
+            .unwrap();
         made.value.1.to_string()
     }
 
     async fn approve(&self, node: NodeId, fingerprint: &str) {
-        let joins = self.leader().approvals.list(&self.invocation()).await.unwrap().value;
+        let joins =
+            self.leader().approvals.list(&self.invocation(Action::ListJoins)).await.unwrap().value;
         let (join, _) = joins.iter().find(|(join, _)| join.node == node).unwrap();
         assert_eq!(join.statement.fingerprint(), fingerprint, "what the operator compares");
         let bytes = join.statement.to_bytes();
@@ -188,18 +199,23 @@ impl Cluster {
         let refused = self
             .leader()
             .approvals
-            .approve(&self.invocation(), node, bytes.clone(), &stranger)
+            .approve(&self.invocation(Action::ApproveJoin), node, bytes.clone(), &stranger)
             .await;
         assert_eq!(refused.unwrap_err(), Error::TooFewSigners { expected: 1, found: 0 });
         let signature = self.operator.sign(MEMBER, &bytes);
-        self.leader().approvals.approve(&self.invocation(), node, bytes, &signature).await.unwrap();
+        self.leader()
+            .approvals
+            .approve(&self.invocation(Action::ApproveJoin), node, bytes, &signature)
+            .await
+            .unwrap();
     }
 
-    fn invocation(&self) -> Invocation {
+    fn invocation(&self, action: Action) -> Invocation {
         let mut id = [0; 16];
         crypto::random(&mut id).unwrap();
         Invocation {
-            action: terms::Action::ShowCluster,
+            action,
+            about: About::default(),
             attempt: 1,
             trace: decision::Trace::default(),
             credential: Credential::Bearer { digest: crypto::sha256(self.token.as_bytes()) },
@@ -213,6 +229,10 @@ impl Cluster {
             stale: false,
             origin: decision::Origin::default(),
         }
+    }
+
+    fn on_key(&self, action: Action, key: &str) -> Invocation {
+        Invocation { about: About::from(&named(key)), ..self.invocation(action) }
     }
 
     /// What the leader does with keys.
@@ -286,7 +306,11 @@ impl Cluster {
         let deadline = Instant::now() + PATIENCE;
         loop {
             if let Some(leader) = self.nodes.values().find(|node| node.is_leader()) {
-                match leader.keys.create_key(&self.invocation(), &plain(name)).await {
+                match leader
+                    .keys
+                    .create_key(&self.on_key(Action::CreateKey, name), &plain(name))
+                    .await
+                {
                     Err(Error::NotLeader { .. }) => {}
                     created => return drop(created.unwrap()),
                 }
@@ -299,13 +323,15 @@ impl Cluster {
     async fn encrypt(&self, key: &str) -> Vec<u8> {
         let plaintext = SecretBytes::from_zeroizing(b"plain".to_vec().into());
         let item = EncryptItem { plaintext, aad: vec![], scheme: None, version: None };
-        let done = self.keys().perform(&self.invocation(), &named(key), &[&item]).await.unwrap();
+        let invocation = self.on_key(Action::Encrypt, key);
+        let done = self.keys().perform(&invocation, &named(key), &[&item]).await.unwrap();
         done.into_iter().next().unwrap().unwrap().output.bytes
     }
 
     async fn decrypts(&self, key: &str, ciphertext: &[u8]) -> Result<(), Error> {
         let item = DecryptItem { ciphertext: ciphertext.to_vec(), ..DecryptItem::default() };
-        let done = self.keys().decrypt(&self.invocation(), Some(&named(key)), &[item]).await?;
+        let invocation = self.on_key(Action::Decrypt, key);
+        let done = self.keys().decrypt(&invocation, Some(&named(key)), &[item]).await?;
         let opened = done.into_iter().next().unwrap()?;
         opened.output.secret.unwrap().expose(|bytes| assert_eq!(bytes, b"plain"));
         Ok(())

@@ -4,7 +4,13 @@ use super::*;
 
 impl Cluster {
     async fn trusted(&self) -> Vec<String> {
-        self.leader().authorities.show(&self.invocation()).await.unwrap().value.trusted
+        self.leader()
+            .authorities
+            .show(&self.invocation(Action::ShowCa))
+            .await
+            .unwrap()
+            .value
+            .trusted
     }
 
     /// The CA whose certificates all nodes were issued last.
@@ -38,8 +44,9 @@ async fn another_ca_is_trusted_before_it_issues_and_the_old_one_after() {
     cluster.until("the first CA issued", |cluster| cluster.issued_by(old)).await;
 
     let soon = Span(3_000);
-    cluster.leader().authorities.rotate(&cluster.invocation(), soon).await.unwrap();
-    let twice = cluster.leader().authorities.rotate(&cluster.invocation(), soon).await;
+    cluster.leader().authorities.rotate(&cluster.invocation(Action::RotateCa), soon).await.unwrap();
+    let twice =
+        cluster.leader().authorities.rotate(&cluster.invocation(Action::RotateCa), soon).await;
     assert!(matches!(twice, Err(Error::WrongState(_))), "{twice:?}");
     let announced = cluster.trusted().await;
     let [current, next] = announced.as_slice() else { panic!("{announced:?}") };
@@ -52,12 +59,23 @@ async fn another_ca_is_trusted_before_it_issues_and_the_old_one_after() {
         [next.clone(), old.clone()],
         "the old one is trusted still"
     );
-    let view = cluster.leader().authorities.show(&cluster.invocation()).await.unwrap().value;
+    let view =
+        cluster.leader().authorities.show(&cluster.invocation(Action::ShowCa)).await.unwrap().value;
     assert!(view.next_issues_from.is_none() && view.former_until.is_some());
 
-    cluster.leader().authorities.drop_former(&cluster.invocation()).await.unwrap();
+    cluster
+        .leader()
+        .authorities
+        .drop_former(&cluster.invocation(Action::DropFormerCa))
+        .await
+        .unwrap();
     assert_eq!(cluster.trusted().await, std::slice::from_ref(next));
-    cluster.leader().authorities.rotate(&cluster.invocation(), Span(0)).await.unwrap();
+    cluster
+        .leader()
+        .authorities
+        .rotate(&cluster.invocation(Action::RotateCa), Span(0))
+        .await
+        .unwrap();
     cluster.stop().await;
 }
 
@@ -80,7 +98,7 @@ async fn a_member_gets_no_certificate_for_the_names_of_others() {
 
     let mut patch = ClusterSettingsPatch::default();
     patch.safeguards.certificate_names = Some(["kms.test".into()].into());
-    leader.settings.patch(&cluster.invocation(), patch).await.unwrap();
+    leader.settings.patch(&cluster.invocation(Action::UpdateSettings), patch).await.unwrap();
     assert_eq!(given().await, [own.as_str(), "kms.test"]);
 
     // It says that it is where the other one is, and its own loops do not correct that.

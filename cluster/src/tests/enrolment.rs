@@ -74,8 +74,13 @@ impl Cluster {
             uses,
             ttl: Span::from_hours(1),
         };
-        let (token, text) =
-            self.leader().join_tokens.create(&self.invocation(), new).await.unwrap().value;
+        let (token, text) = self
+            .leader()
+            .join_tokens
+            .create(&self.invocation(Action::CreateJoinToken), new)
+            .await
+            .unwrap()
+            .value;
         let mut seed = [0; 32];
         crypto::random(&mut seed).unwrap();
         let statement = GrantStatement {
@@ -90,13 +95,17 @@ impl Cluster {
             expires_at: token.expires_at,
         };
         let bytes = statement.to_bytes();
-        let (leader, invocation) = (self.leader(), self.invocation());
+        let (leader, invocation) = (self.leader(), self.invocation(Action::GrantJoins));
         let stranger = OperatorKey::generate().unwrap().sign(GRANT, &bytes);
         let refused =
             leader.join_tokens.grant(&invocation, token.id, bytes.clone(), &stranger).await;
         assert_eq!(refused.unwrap_err(), Error::TooFewSigners { expected: 1, found: 0 });
         let signature = self.operator.sign(GRANT, &bytes);
-        leader.join_tokens.grant(&self.invocation(), token.id, bytes, &signature).await.unwrap();
+        leader
+            .join_tokens
+            .grant(&self.invocation(Action::GrantJoins), token.id, bytes, &signature)
+            .await
+            .unwrap();
         (token.id, format!("{}.{}", text.as_str(), hex::encode(seed)))
     }
 }
@@ -143,7 +152,12 @@ async fn a_new_slot_takes_the_place_of_a_lost_one_when_told_to() {
     let node = cluster.admit_as("n2", true).await;
     assert_eq!((node, cluster.standing(2)), (NodeId(4), Some(Standing::Removed)));
     cluster.until("three vote again", Cluster::whole).await;
-    cluster.leader().leadership.transfer(&cluster.invocation(), Some(node)).await.unwrap();
+    cluster
+        .leader()
+        .leadership
+        .transfer(&cluster.invocation(Action::TransferLeader), Some(node))
+        .await
+        .unwrap();
     cluster
         .until("the newcomer leads", |cluster| {
             cluster.nodes.values().any(Node::is_leader) && cluster.leader().node_id() == NodeId(4)
@@ -208,13 +222,21 @@ async fn whoever_does_not_answer_the_challenge_is_shown_to_nobody() {
     let sealed = challenge::answer(&mine, &third, &asker).await.unwrap();
     let late = prove(second.id, sealed.clone()).await;
     assert!(matches!(late, JoinAnswer::Unavailable(_)), "a challenge is tried once: {late:?}");
-    assert!(leader.approvals.list(&cluster.invocation()).await.unwrap().value.is_empty());
+    assert!(
+        leader
+            .approvals
+            .list(&cluster.invocation(Action::ListJoins))
+            .await
+            .unwrap()
+            .value
+            .is_empty()
+    );
     let plain = tell(&JoinRequest::Ask(Box::new(apply().ask))).await;
     assert!(format!("{plain:?}").contains("does not answer the challenge"), "{plain:?}");
 
     let proved = prove(third.id, sealed).await;
     assert!(matches!(proved, JoinAnswer::Pending { .. }), "{proved:?}");
-    let joins = leader.approvals.list(&cluster.invocation()).await.unwrap().value;
+    let joins = leader.approvals.list(&cluster.invocation(Action::ListJoins)).await.unwrap().value;
     let enrolment = joins[0].1.as_ref().unwrap();
     assert_eq!((joins.len(), enrolment.proved_to), (1, NodeId(1)));
     for id in [first.id, second.id, third.id] {
@@ -267,12 +289,14 @@ async fn a_granted_token_admits_within_its_bounds() {
     let key = OperatorKey::generate().unwrap();
     let signature = key.sign(GRANTED_MEMBER, &statement.to_bytes());
     let leader = cluster.leader();
-    let granted =
-        leader.join_tokens.grant(&cluster.invocation(), id, statement.to_bytes(), &signature).await;
+    let granted = leader
+        .join_tokens
+        .grant(&cluster.invocation(Action::GrantJoins), id, statement.to_bytes(), &signature)
+        .await;
     assert_eq!(granted.unwrap_err(), Error::TooFewSigners { expected: 1, found: 0 });
 
     let (id, token) = cluster.granted_token("kms-*", 2).await;
-    leader.join_tokens.revoke(&cluster.invocation(), id).await.unwrap();
+    leader.join_tokens.revoke(&cluster.invocation(Action::RevokeJoinToken), id).await.unwrap();
     refused(cluster.ask("kms-2", &token, false).await, not_for_it);
     cluster.stop().await;
 }
@@ -300,8 +324,12 @@ async fn a_removed_member_is_refused_by_every_other_at_once() {
         assert_eq!(whose(other), Some(*gone));
     }
     let member = removed.replica().read(|view| view::member(view, NodeId(*gone))).unwrap().unwrap();
-    let done =
-        cluster.leader().members.remove(&cluster.invocation(), NodeId(*gone), true).await.unwrap();
+    let done = cluster
+        .leader()
+        .members
+        .remove(&cluster.invocation(Action::RemoveNode), NodeId(*gone), true)
+        .await
+        .unwrap();
     for other in &others {
         let replica = cluster.nodes[other].replica();
         replica.applied(done.index, Instant::now() + PATIENCE).await.unwrap();

@@ -22,7 +22,7 @@ async fn tokens_leave_the_state_a_week_after_they_expired() {
     make(0).await;
     let caller = || Invocation {
         credential: Credential::Bearer { digest: [0; 32] },
-        ..cluster.invocation()
+        ..cluster.invocation(Action::ShowSettings)
     };
     assert!(node.lane.knows(&caller().credential));
     for (day, are_there) in [(6, true), (8, false)] {

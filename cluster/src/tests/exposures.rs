@@ -25,8 +25,12 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     let before = active(cluster.leader());
     let lost = NodeId(if cluster.leader().node_id() == NodeId(3) { 2 } else { 3 });
     // The margin is lost with the slot: that is no reason to leave it in.
-    let removed =
-        cluster.leader().members.evict_lost(&cluster.invocation(), lost, false).await.unwrap();
+    let removed = cluster
+        .leader()
+        .members
+        .evict_lost(&cluster.invocation(Action::RemoveNode), lost, false)
+        .await
+        .unwrap();
     assert_eq!(removed.value.standing, Standing::Removed);
     cluster
         .until("every key has a version that the slot can not open", |cluster| {
@@ -39,8 +43,13 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
         .await;
     assert!(active(cluster.leader()) > before);
     cluster.decrypts("k69", &ciphertext).await.unwrap();
-    let invocation = cluster.invocation();
-    let status = cluster.leader().overview.show(&invocation).await.unwrap().value;
+    let status = cluster
+        .leader()
+        .overview
+        .show(&cluster.invocation(Action::ShowCluster))
+        .await
+        .unwrap()
+        .value;
     let [exposure] = &status.exposures[..] else { panic!("{:?}", status.exposures) };
     assert_eq!(
         (exposure.exposure.node, exposure.versions),
@@ -50,6 +59,7 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     let rotation = &exposure.exposure.rotation;
     assert_eq!((rotation.keys, rotation.passed), (72, 72));
 
+    let invocation = cluster.invocation(Action::ListExposedVersions);
     let (mut listed, mut after) = (BTreeSet::new(), None);
     loop {
         let found =
@@ -63,6 +73,7 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     }
     assert_eq!(listed.len(), 72);
     assert!(listed.contains(&("k0".into(), 1)) && !listed.contains(&("k0".into(), 2)));
+    let invocation = cluster.on_key(Action::ListVersions, "k0");
     let versions =
         cluster.keys().versions(&invocation, &named("k0"), &page(10, None)).await.unwrap().value.0;
     let exposed: Vec<bool> = versions.iter().map(|one| one.exposed_at.is_some()).collect();
@@ -76,11 +87,26 @@ async fn the_slot_of_a_node_that_left_is_lost_later() {
     let cluster = Cluster::of_three().await;
     cluster.create_key("k").await;
     let gone = NodeId(if cluster.leader().node_id() == NodeId(3) { 2 } else { 3 });
-    cluster.leader().members.remove(&cluster.invocation(), gone, true).await.unwrap();
+    cluster
+        .leader()
+        .members
+        .remove(&cluster.invocation(Action::RemoveNode), gone, true)
+        .await
+        .unwrap();
     cluster.until("two are left", |cluster| rests(cluster, gone)).await;
     let before = active(cluster.leader());
-    cluster.leader().members.evict_lost(&cluster.invocation(), gone, false).await.unwrap();
-    cluster.leader().members.evict_lost(&cluster.invocation(), gone, false).await.unwrap();
+    cluster
+        .leader()
+        .members
+        .evict_lost(&cluster.invocation(Action::RemoveNode), gone, false)
+        .await
+        .unwrap();
+    cluster
+        .leader()
+        .members
+        .evict_lost(&cluster.invocation(Action::RemoveNode), gone, false)
+        .await
+        .unwrap();
     cluster
         .until("the KEK and the key are new", |cluster| {
             active(cluster.leader()) > before
@@ -111,12 +137,22 @@ async fn a_kek_that_wrapped_as_much_as_it_may_is_replaced() {
     let kek = KekPolicyPatch { wraps_max: Some(100), ..KekPolicyPatch::default() };
     let patch =
         ClusterSettingsPatch { settings: SettingsPatch::default(), kek, ..Default::default() };
-    let set = cluster.leader().settings.patch(&cluster.invocation(), patch).await.unwrap().value;
+    let set = cluster
+        .leader()
+        .settings
+        .patch(&cluster.invocation(Action::UpdateSettings), patch)
+        .await
+        .unwrap()
+        .value;
     assert_eq!(set.kek.wraps_max, 100);
     cluster.create_key("k").await;
     for _ in 0..100 {
         // Rotated while the KEK is being replaced, it is tried again under the new one.
-        cluster.keys().rotate_key(&cluster.invocation(), &named("k")).await.unwrap();
+        cluster
+            .keys()
+            .rotate_key(&cluster.on_key(Action::RotateKey, "k"), &named("k"))
+            .await
+            .unwrap();
     }
     cluster
         .until("another KEK is active and nothing is under the first", |cluster| {

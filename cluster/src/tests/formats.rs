@@ -64,7 +64,7 @@ impl Cluster {
         let (end, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
         let clone = |node: &Node| (node.lane.clone(), node.keys.clone());
         let lanes: Vec<_> = nodes.iter().map(|id| clone(&self.nodes[id])).collect();
-        let credential = self.invocation();
+        let credential = self.invocation(Action::CreateKey);
         let work = tokio::spawn({
             let (end, done) = (Arc::clone(&end), Arc::clone(&done));
             async move {
@@ -76,12 +76,13 @@ impl Cluster {
                     operation[..8].copy_from_slice(&u64::to_be_bytes(number));
                     let deadline = Instant::now() + Duration::from_secs(2);
                     let operation = OperationId(operation);
-                    let invocation = Invocation { operation, deadline, ..credential.clone() };
+                    let new = plain(&format!("load-{number}"));
+                    let about = About::from(&new.name);
+                    let invocation =
+                        Invocation { about, operation, deadline, ..credential.clone() };
                     let leader = lanes.iter().find(|(lane, _)| lane.is_leader());
                     let made = match leader {
-                        Some((_, keys)) => {
-                            keys.create_key(&invocation, &plain(&format!("load-{number}"))).await
-                        }
+                        Some((_, keys)) => keys.create_key(&invocation, &new).await,
                         None => Err(Error::NotLeader { leader: None }),
                     };
                     match made {
@@ -123,7 +124,12 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     cluster.admit("n2").await;
     cluster.admit("n3").await;
     cluster.until("three vote and hold one epoch", |cluster| cluster.at_rest(3)).await;
-    cluster.leader().leadership.transfer(&cluster.invocation(), Some(NodeId(2))).await.unwrap();
+    cluster
+        .leader()
+        .leadership
+        .transfer(&cluster.invocation(Action::TransferLeader), Some(NodeId(2)))
+        .await
+        .unwrap();
     cluster.until("another leads", |cluster| cluster.nodes[&2].is_leader()).await;
 
     // Mixed: two could, one can not, and all take part.

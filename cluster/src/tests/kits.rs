@@ -19,7 +19,11 @@ impl Cluster {
     async fn pin(&self, kit: &KitPrivate, name: &str) -> Result<(), Error> {
         let bytes = statement(self, kit, name);
         let signature = self.operator.sign(crypto::sign::KIT, &bytes);
-        self.leader().kits.pin(&self.invocation(), bytes, &signature).await.map(drop)
+        self.leader()
+            .kits
+            .pin(&self.invocation(Action::PinRecoveryKit), bytes, &signature)
+            .await
+            .map(drop)
     }
 
     /// The active epoch is wrapped to this kit, and everything is at rest under it.
@@ -36,7 +40,13 @@ impl Cluster {
     }
 
     async fn escrow(&self, kit: &KitPrivate) -> Vec<Escrowed> {
-        let seen = self.leader().kits.list(&self.invocation()).await.unwrap().value;
+        let seen = self
+            .leader()
+            .kits
+            .list(&self.invocation(Action::ListRecoveryKits))
+            .await
+            .unwrap()
+            .value;
         let found = seen.into_iter().find(|view| view.statement.id.0 == kit.id());
         found.map(|view| view.escrow).unwrap_or_default()
     }
@@ -51,7 +61,13 @@ async fn a_kit_brings_back_what_every_slot_lost() {
     let kit = KitPrivate::generate().unwrap();
     cluster.pin(&kit, "offsite").await.unwrap();
     cluster.until_escrowed(&kit, 2).await;
-    let status = cluster.leader().overview.show(&cluster.invocation()).await.unwrap().value;
+    let status = cluster
+        .leader()
+        .overview
+        .show(&cluster.invocation(Action::ShowCluster))
+        .await
+        .unwrap()
+        .value;
     let [summary] = &status.kits[..] else { panic!("{:?}", status.kits) };
     assert_eq!((summary.name.as_str(), summary.escrowed), ("offsite", true));
 
@@ -76,7 +92,7 @@ async fn a_kit_brings_back_what_every_slot_lost() {
     let before = escrowed.epoch;
     cluster.admit("n3").await;
     cluster.until_escrowed(&kit, 3).await;
-    cluster.leader().kek.rotate(&cluster.invocation()).await.unwrap();
+    cluster.leader().kek.rotate(&cluster.invocation(Action::RotateKek)).await.unwrap();
     cluster.until_escrowed(&kit, 3).await;
     let [escrowed] = &cluster.escrow(&kit).await[..] else { panic!("one epoch is in use") };
     assert!(escrowed.epoch > before);
@@ -86,7 +102,12 @@ async fn a_kit_brings_back_what_every_slot_lost() {
     let other = KitPrivate::generate().unwrap();
     cluster.pin(&other, "onsite").await.unwrap();
     cluster.until_escrowed(&other, 3).await;
-    cluster.leader().kits.unpin(&cluster.invocation(), KitId(kit.id())).await.unwrap();
+    cluster
+        .leader()
+        .kits
+        .unpin(&cluster.invocation(Action::DropRecoveryKit), KitId(kit.id()))
+        .await
+        .unwrap();
     cluster
         .until("the dropped kit has no share left", |cluster| {
             cluster.at_rest(3)
@@ -113,14 +134,21 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
     let stranger = OperatorKey::generate().unwrap().sign(crypto::sign::KIT, &bytes);
     let as_member = cluster.operator.sign(MEMBER, &bytes);
     for signature in [stranger, as_member] {
-        let pinned =
-            cluster.leader().kits.pin(&cluster.invocation(), bytes.clone(), &signature).await;
+        let pinned = cluster
+            .leader()
+            .kits
+            .pin(&cluster.invocation(Action::PinRecoveryKit), bytes.clone(), &signature)
+            .await;
         assert_eq!(pinned.map(drop), Err(Error::TooFewSigners { expected: 1, found: 0 }));
     }
     let odd =
         KitStatement { public: vec![1; 91], ..trust::decode(&bytes).expect("it is a statement") };
     let signature = cluster.operator.sign(crypto::sign::KIT, &odd.to_bytes());
-    let pinned = cluster.leader().kits.pin(&cluster.invocation(), odd.to_bytes(), &signature).await;
+    let pinned = cluster
+        .leader()
+        .kits
+        .pin(&cluster.invocation(Action::PinRecoveryKit), odd.to_bytes(), &signature)
+        .await;
     assert!(matches!(pinned, Err(Error::Invalid(_))), "{pinned:?}");
 
     // Somebody who can write into the log plants one; and one that is signed but no RSA key.
@@ -137,9 +165,22 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
         let kit = Kit { statement, signatures, pinned_at: Time(0) };
         cluster.leader().lane.change_cluster(PinKit { kit }, until).await.unwrap();
     }
-    let before = cluster.leader().overview.show(&cluster.invocation()).await.unwrap().value;
+    let before = cluster
+        .leader()
+        .overview
+        .show(&cluster.invocation(Action::ShowCluster))
+        .await
+        .unwrap()
+        .value;
     assert!(before.kits.is_empty(), "they are nobody's");
-    let epoch = cluster.leader().kek.rotate(&cluster.invocation()).await.unwrap().value.epoch;
+    let epoch = cluster
+        .leader()
+        .kek
+        .rotate(&cluster.invocation(Action::RotateKek))
+        .await
+        .unwrap()
+        .value
+        .epoch;
     cluster.until("the new epoch is in use", |cluster| cluster.at_rest(1)).await;
     let (latest, escrow) = cluster.leader().replica().read(|view| {
         let latest = view::cluster(view).unwrap().unwrap().latest_epoch;

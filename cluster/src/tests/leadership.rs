@@ -21,7 +21,7 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
 
     // A cordoned node leads no more, though its slot is well.
     let second = cluster.leader().node_id();
-    cluster.leader().members.cordon(&cluster.invocation(), second).await.unwrap();
+    cluster.leader().members.cordon(&cluster.invocation(Action::CordonNode), second).await.unwrap();
     cluster
         .until("the third leads", |cluster| {
             let leader = cluster.nodes.values().find(|node| node.is_leader());
@@ -44,7 +44,7 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
     assert!(used.is_err());
     cluster
         .keys()
-        .step_key(&cluster.invocation(), &named("k"), domain::Step::Disable)
+        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), domain::Step::Disable)
         .await
         .unwrap();
 
@@ -59,7 +59,7 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
         .await;
     cluster
         .keys()
-        .step_key(&cluster.invocation(), &named("k"), domain::Step::Enable)
+        .step_key(&cluster.on_key(Action::EnableKey, "k"), &named("k"), domain::Step::Enable)
         .await
         .unwrap();
     cluster.decrypts("k", &ciphertext).await.unwrap();
@@ -99,7 +99,7 @@ async fn members_without_slots_reach_each_other_and_one_takes_care() {
         .await;
     cluster
         .keys()
-        .step_key(&cluster.invocation(), &named("k"), domain::Step::Disable)
+        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), domain::Step::Disable)
         .await
         .unwrap();
     cluster.stop().await;

@@ -47,7 +47,7 @@ async fn a_caretaker_leads_after_the_last_healthy_leader_died() {
         .await;
     cluster
         .keys()
-        .step_key(&cluster.invocation(), &named("k"), domain::Step::Disable)
+        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), domain::Step::Disable)
         .await
         .unwrap();
     cluster.stop().await;
@@ -83,7 +83,7 @@ async fn followers_hold_a_connection_before_they_need_it() {
     cluster.until("a caretaker leads", |cluster| cluster.nodes.values().any(Node::is_leader)).await;
     cluster
         .keys()
-        .step_key(&cluster.invocation(), &named("k"), domain::Step::Disable)
+        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), domain::Step::Disable)
         .await
         .unwrap();
     cluster.stop().await;
@@ -101,12 +101,12 @@ async fn a_revocation_does_not_wait_for_clocks() {
     }
     cluster
         .keys()
-        .step_key(&cluster.invocation(), &named("k"), domain::Step::Disable)
+        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), domain::Step::Disable)
         .await
         .unwrap();
     cluster
         .keys()
-        .step_key(&cluster.invocation(), &named("k"), domain::Step::Enable)
+        .step_key(&cluster.on_key(Action::EnableKey, "k"), &named("k"), domain::Step::Enable)
         .await
         .unwrap();
     cluster.stop().await;
@@ -119,7 +119,12 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
     let wrong = cluster.leader().node_id();
     let others = cluster.followers().map(NodeId);
     for node in others {
-        cluster.leader().members.cordon(&cluster.invocation(), node).await.unwrap();
+        cluster
+            .leader()
+            .members
+            .cordon(&cluster.invocation(Action::CordonNode), node)
+            .await
+            .unwrap();
     }
     let are_unfit =
         |cluster: &Cluster| others.iter().all(|node| !cluster.node(node.0).condition.is_fit());
@@ -127,7 +132,7 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
     cluster.nodes[&wrong.0].clock.0.store(300_000, Ordering::Relaxed);
     cluster
         .keys()
-        .step_key(&cluster.invocation(), &named("k"), domain::Step::Disable)
+        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), domain::Step::Disable)
         .await
         .unwrap();
     assert_eq!(cluster.leader().node_id(), wrong);
@@ -135,7 +140,12 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
     assert!(told.contains("s ahead of the others"), "{told}");
 
     // Only one: it may lead before a second could be uncordoned here.
-    cluster.leader().members.uncordon(&cluster.invocation(), others[0]).await.unwrap();
+    cluster
+        .leader()
+        .members
+        .uncordon(&cluster.invocation(Action::UncordonNode), others[0])
+        .await
+        .unwrap();
     cluster
         .until("a node whose clock is right leads", |cluster| {
             cluster.nodes.values().any(|node| node.is_leader() && node.node_id() != wrong)
@@ -143,7 +153,7 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
         .await;
     cluster
         .keys()
-        .step_key(&cluster.invocation(), &named("k"), domain::Step::Enable)
+        .step_key(&cluster.on_key(Action::EnableKey, "k"), &named("k"), domain::Step::Enable)
         .await
         .unwrap();
     cluster.stop().await;
@@ -173,8 +183,14 @@ async fn who_was_let_go_is_known_to_the_next_leader() {
     let why = why(cluster.node(first).leaving.leave().await);
     assert!(why.contains(&format!("n{gone} was let go")), "{why}");
     assert!(cluster.node(last).is_leader());
-    let shown =
-        cluster.node(last).overview.show(&cluster.invocation()).await.unwrap().value.leaving;
+    let shown = cluster
+        .node(last)
+        .overview
+        .show(&cluster.invocation(Action::ShowCluster))
+        .await
+        .unwrap()
+        .value
+        .leaving;
     assert_eq!(shown[&NodeId(gone)], Waits::default());
     assert_eq!(shown[&NodeId(first)], Waits { nodes: vec![NodeId(gone)], why: Some(why) });
     assert_eq!(shown.len(), 2, "{shown:?}");

@@ -79,23 +79,19 @@ impl Cluster {
 
     /// Until some leader has disabled the key, or enabled it again.
     async fn revoke(&self, disable: bool, bound: Duration) -> Result<Duration, Error> {
+        let (action, step) = if disable {
+            (Action::DisableKey, domain::Step::Disable)
+        } else {
+            (Action::EnableKey, domain::Step::Enable)
+        };
         let began = Instant::now();
         loop {
             let mut last = Error::NotLeader { leader: None };
             for node in self.nodes.values().filter(|node| node.is_leader()) {
                 let invocation =
-                    Invocation { deadline: Instant::now() + bound / 4, ..self.invocation() };
-                let done = if disable {
-                    node.keys
-                        .step_key(&invocation, &named("k"), domain::Step::Disable)
-                        .await
-                        .map(drop)
-                } else {
-                    node.keys
-                        .step_key(&invocation, &named("k"), domain::Step::Enable)
-                        .await
-                        .map(drop)
-                };
+                    Invocation { deadline: Instant::now() + bound / 4, ..self.on_key(action, "k") };
+                let done =
+                    node.keys.step_key(&invocation, &named("k"), step.clone()).await.map(drop);
                 match done {
                     Ok(()) => return Ok(began.elapsed()),
                     Err(error) => last = error,

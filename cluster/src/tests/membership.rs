@@ -12,14 +12,25 @@ async fn three_nodes_join_and_each_can_open_what_another_wrapped() {
     cluster.admit("n3").await;
     cluster.until("three vote and hold one epoch", |cluster| cluster.at_rest(3)).await;
 
-    let status = cluster.leader().overview.show(&cluster.invocation()).await.unwrap().value;
+    let status = cluster
+        .leader()
+        .overview
+        .show(&cluster.invocation(Action::ShowCluster))
+        .await
+        .unwrap()
+        .value;
     assert_eq!((status.survives.nodes, status.survives.zones), (1, 1));
     assert_eq!((status.kek.copies, status.kek.sites), (3, 3));
     assert_eq!(status.kek.rewrapped, status.kek.total, "of the CA, the lineage and the caller");
     assert_eq!(status.kek.total, 3);
 
     for to in [NodeId(2), NodeId(3), NodeId(1)] {
-        cluster.leader().leadership.transfer(&cluster.invocation(), Some(to)).await.unwrap();
+        cluster
+            .leader()
+            .leadership
+            .transfer(&cluster.invocation(Action::TransferLeader), Some(to))
+            .await
+            .unwrap();
         cluster
             .until("it leads", |cluster| {
                 cluster.nodes.values().any(Node::is_leader) && cluster.leader().node_id() == to
@@ -42,9 +53,17 @@ async fn a_rotation_and_a_removal_leave_no_blob_and_no_share_behind() {
         cluster.create_key(&format!("k{number}")).await;
     }
     let ciphertext = cluster.encrypt("k69").await;
-    let before =
-        cluster.leader().overview.show(&cluster.invocation()).await.unwrap().value.kek.epoch;
-    let epoch = cluster.leader().kek.rotate(&cluster.invocation()).await.unwrap().value;
+    let before = cluster
+        .leader()
+        .overview
+        .show(&cluster.invocation(Action::ShowCluster))
+        .await
+        .unwrap()
+        .value
+        .kek
+        .epoch;
+    let epoch =
+        cluster.leader().kek.rotate(&cluster.invocation(Action::RotateKek)).await.unwrap().value;
     assert_eq!(epoch.epoch.0, before.0 + 1);
     cluster
         .until("the rotation is over", |cluster| {
@@ -58,12 +77,17 @@ async fn a_rotation_and_a_removal_leave_no_blob_and_no_share_behind() {
     cluster.decrypts("k69", &ciphertext).await.unwrap();
 
     let gone = NodeId(if cluster.leader().node_id() == NodeId(3) { 2 } else { 3 });
-    let invocation = cluster.invocation();
+    let invocation = cluster.invocation(Action::RemoveNode);
     let refused = cluster.leader().members.remove(&invocation, gone, false).await.unwrap_err();
     assert!(matches!(refused, Error::WrongState(_)), "{refused:?}");
     let unknown = cluster.leader().members.remove(&invocation, NodeId(9), true).await.unwrap_err();
     assert!(matches!(unknown, Error::NotFound(_)), "{unknown:?}");
-    let removed = cluster.leader().members.remove(&cluster.invocation(), gone, true).await.unwrap();
+    let removed = cluster
+        .leader()
+        .members
+        .remove(&cluster.invocation(Action::RemoveNode), gone, true)
+        .await
+        .unwrap();
     assert_eq!(removed.value.standing, Standing::Removed);
     cluster
         .until("two are left, under a fresh KEK", |cluster| {
@@ -96,7 +120,7 @@ async fn a_node_that_was_away_is_met_by_a_leader_it_does_not_know() {
     let mut cluster = Cluster::of_three().await;
     let away = NodeId(3);
     if cluster.leader().node_id() == away {
-        let invocation = cluster.invocation();
+        let invocation = cluster.invocation(Action::TransferLeader);
         cluster.leader().leadership.transfer(&invocation, Some(NodeId(1))).await.unwrap();
         cluster.until("another leads", |cluster| cluster.nodes[&1].is_leader()).await;
     }
@@ -111,7 +135,12 @@ async fn a_node_that_was_away_is_met_by_a_leader_it_does_not_know() {
                 && cluster.nodes[&newest.0].condition.is_fit()
         })
         .await;
-    cluster.leader().leadership.transfer(&cluster.invocation(), Some(newest)).await.unwrap();
+    cluster
+        .leader()
+        .leadership
+        .transfer(&cluster.invocation(Action::TransferLeader), Some(newest))
+        .await
+        .unwrap();
     cluster.until("it leads", |cluster| cluster.nodes[&newest.0].is_leader()).await;
 
     cluster.start_again(&stopped, &stopped.me.peer_address).await;
@@ -136,13 +165,17 @@ async fn who_ran_before_does_not_come_back_with_an_empty_directory() {
     assert!(why.contains("used up"), "{why}");
     // Told again under its key, a removal is remembered; under none, there is nothing to remove.
     let idempotency = Some(decision::IdempotencyKey { key: "k".into(), fingerprint: [1; 32] });
-    let once = Invocation { idempotency, ..cluster.invocation() };
+    let once = Invocation { idempotency, ..cluster.invocation(Action::RemoveNode) };
     let again = Invocation { operation: OperationId([7; 16]), ..once.clone() };
     for (invocation, replayed) in [(&once, false), (&again, true)] {
         let removed = cluster.leader().members.remove(invocation, NodeId(*id), true).await.unwrap();
         assert_eq!(removed.replayed, replayed);
     }
-    let unnamed = cluster.leader().members.remove(&cluster.invocation(), NodeId(*id), true).await;
+    let unnamed = cluster
+        .leader()
+        .members
+        .remove(&cluster.invocation(Action::RemoveNode), NodeId(*id), true)
+        .await;
     assert!(matches!(unnamed, Err(Error::NotFound(_))), "{unnamed:?}");
     cluster.stop().await;
 }

@@ -13,7 +13,13 @@ fn set(keys: &[&OperatorKey], threshold: u16) -> Operators {
 
 impl Cluster {
     async fn statement(&self, after: Operators) -> OperatorsStatement {
-        let view = self.leader().operators.show(&self.invocation()).await.unwrap().value;
+        let view = self
+            .leader()
+            .operators
+            .show(&self.invocation(Action::ShowOperators))
+            .await
+            .unwrap()
+            .value;
         let vouched = view
             .members
             .iter()
@@ -31,7 +37,11 @@ impl Cluster {
         let bytes = statement.to_bytes();
         let signatures: Vec<u8> =
             signers.iter().flat_map(|key| key.sign(OPERATORS, &bytes)).collect();
-        let done = self.leader().operators.rotate(&self.invocation(), bytes, &signatures).await;
+        let done = self
+            .leader()
+            .operators
+            .rotate(&self.invocation(Action::RotateOperators), bytes, &signatures)
+            .await;
         done.map(|_| ())
     }
 
@@ -85,20 +95,29 @@ async fn operators_hand_over_and_pins_move_along_signed_links_only() {
         let addresses = cluster.addresses();
         let asked = async {
             let join = loop {
-                let joins =
-                    cluster.leader().approvals.list(&cluster.invocation()).await.unwrap().value;
+                let joins = cluster
+                    .leader()
+                    .approvals
+                    .list(&cluster.invocation(Action::ListJoins))
+                    .await
+                    .unwrap()
+                    .value;
                 if let Some((join, _)) = joins.into_iter().find(|(j, _)| j.statement.name == name) {
                     break join;
                 }
                 tokio::time::sleep(Duration::from_millis(20)).await;
             };
             let bytes = join.statement.to_bytes();
-            let (leader, invocation) = (cluster.leader(), cluster.invocation());
+            let (leader, invocation) = (cluster.leader(), cluster.invocation(Action::ApproveJoin));
             let one = a.sign(MEMBER, &bytes).to_vec();
             let few = leader.approvals.approve(&invocation, join.node, bytes.clone(), &one).await;
             assert_eq!(few.unwrap_err(), Error::TooFewSigners { expected: 2, found: 1 });
             let both = [a.sign(MEMBER, &bytes), c.sign(MEMBER, &bytes)].concat();
-            leader.approvals.approve(&cluster.invocation(), join.node, bytes, &both).await.unwrap();
+            leader
+                .approvals
+                .approve(&cluster.invocation(Action::ApproveJoin), join.node, bytes, &both)
+                .await
+                .unwrap();
         };
         let joined = join(&slot, &token, &addresses, &me, deadline, |_| {});
         let (admitted, ()) = tokio::join!(joined, asked);

@@ -30,7 +30,14 @@ async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
         planted.push((name, node, slot, me, listener));
     }
     // A KEK made after that is wrapped to whoever is believed.
-    let epoch = cluster.leader().kek.rotate(&cluster.invocation()).await.unwrap().value.epoch;
+    let epoch = cluster
+        .leader()
+        .kek
+        .rotate(&cluster.invocation(Action::RotateKek))
+        .await
+        .unwrap()
+        .value
+        .epoch;
     // It does not become active: the planted count as voters that never acknowledge it. Who writes the
     // log can stop the service, and learns no key.
     let three = BTreeSet::from([NodeId(1), NodeId(2), NodeId(3)]);
