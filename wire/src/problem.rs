@@ -171,16 +171,16 @@ mod tests {
             assert_eq!(code.as_str().parse(), Ok(code));
             assert_eq!(code.is_retryable(), [429, 503].contains(&code.status()));
         }
-        assert_eq!(Code::ALL.len(), 25);
+        assert_eq!(Code::ALL.len(), 28);
     }
 
     #[test]
     fn a_problem_of_a_newer_server_says_its_code() {
-        let json = r#"{"type":"/problems/quota-exceeded","title":"T","status":422,"detail":"full",
-            "code":"quota_exceeded","request_id":"r"}"#;
+        let json = r#"{"type":"/problems/vault-full","title":"T","status":422,"detail":"full",
+            "code":"vault_full","request_id":"r"}"#;
         let problem: Problem = serde_json::from_str(json).unwrap();
         assert_eq!((problem.code, problem.status), (Code::Unknown, 422));
-        assert_eq!(problem.to_string(), "quota_exceeded: full");
+        assert_eq!(problem.to_string(), "vault_full: full");
         assert_eq!(
             Problem::new(Code::NotFound).to_string(),
             "not_found: The resource does not exist"

@@ -53,6 +53,7 @@ fn answers_round_trip() {
         "description": "", "labels": {}, "rotation": {"period": "90d", "next_at": "2026-10-01T00:00:00.000Z"},
         "deletion_protection": false, "destroy_at": "2026-07-03T00:00:00.000Z", "exportable": false, "revision": 9,
         "latest_version": 2, "decrypt_from": 1, "protect_from": 1, "usage": {"uses": 0, "bytes": 0}, "transitions": [],
+        "policy_only": true,
     }));
     let released = json!({
         "name": "a", "id": "00ff", "algorithm": "aes-256-gcm", "purpose": "encrypt_decrypt", "state": "enabled",
@@ -83,8 +84,8 @@ fn answers_have_words_of_tomorrow() {
         )*};
     }
     unknown! {
-        Code FormatWaitReason HsmKind HsmState KekState KeyState Phase RecoveryPath Role StorageState
-        SuccessionCause TombstoneState VersionState
+        Code FormatWaitReason HsmKind HsmState KekState KeyState NamespaceState Phase RecoveryPath Role
+        StorageState SuccessionCause TombstoneState VersionState
     }
     let key = round::<Key>(&json!({
         "name": "a", "id": "00ff", "algorithm": "aes-512-gcm", "purpose": "wrap", "state": "enabled",
@@ -92,13 +93,15 @@ fn answers_have_words_of_tomorrow() {
         "updated_at": "2026-07-01T00:00:00.000Z", "description": "", "labels": {},
         "deletion_protection": false, "exportable": false, "protection": "enclave", "revision": 9,
         "latest_version": 1, "decrypt_from": 1, "protect_from": 1, "usage": {"uses": 0, "bytes": 0}, "transitions": [],
+        "policy_only": false,
     }));
     assert_eq!(key.algorithm.to_string(), "aes-512-gcm");
     let token = round::<wire::Token>(&json!({
-        "id": "7f", "name": "ci", "roles": ["user", "admin"], "created_at": "2026-07-01T00:00:00.000Z",
+        "id": "7f", "name": "ci", "roles": ["user", "approver"], "created_at": "2026-07-01T00:00:00.000Z",
+        "bindings": [],
     }));
     assert_eq!(token.roles[0], TokenRole::User);
-    assert_eq!(token.roles[1].to_string(), "admin");
+    assert_eq!(token.roles[1].to_string(), "approver");
 }
 
 #[test]
