@@ -1,9 +1,11 @@
 //! Three nodes in one process, for tests of the edge and of the doors before it. They know one ask of each
 //! kind and note what they carried out; what lies between them loses messages when told to.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future, ready};
+use std::net::IpAddr;
 use std::pin::Pin;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
@@ -17,7 +19,7 @@ use tokio::time::Instant;
 use crate::asks::Authenticate;
 use crate::forwarded::serve;
 use crate::forwarder::{Form, ForwardError, Forwarder};
-use crate::node::{Answering, Ask, Kind, Node, Serving};
+use crate::node::{Answering, Ask, CatchUp, Kind, Node, Serving};
 use crate::{Edge, Options};
 
 /// Who shows it is known to the nodes.
@@ -46,6 +48,10 @@ pub struct Cluster {
     done: Mutex<Vec<(NodeId, Invocation)>>,
     /// How long ago each node knew a leader.
     led_ago: Mutex<Option<Duration>>,
+    /// Those whose state does not know [`TOKEN`] yet.
+    lagging: Mutex<BTreeSet<NodeId>>,
+    barriers: AtomicUsize,
+    strangers: Mutex<Vec<Option<IpAddr>>>,
 }
 
 impl std::fmt::Debug for Cluster {
@@ -75,6 +81,9 @@ impl Cluster {
             older: OnceLock::new(),
             done: Mutex::default(),
             led_ago: Mutex::new(Some(Duration::ZERO)),
+            lagging: Mutex::default(),
+            barriers: AtomicUsize::new(0),
+            strangers: Mutex::default(),
         });
         let options = Options { leader_wait: PATIENCE, ..Options::default() };
         let edges = (1..=3).map(|id| {
@@ -102,6 +111,21 @@ impl Cluster {
     /// The last word of a leader came so long ago.
     pub fn fall_silent(&self, ago: Option<Duration>) {
         *self.led_ago.lock().unwrap() = ago;
+    }
+
+    /// The node does not know [`TOKEN`] until it has caught up.
+    pub fn lag(&self, node: u64) {
+        self.lagging.lock().unwrap().insert(NodeId(node));
+    }
+
+    /// How often a node asked the leader how far its log is.
+    pub fn barriers(&self) -> usize {
+        self.barriers.load(Ordering::Relaxed)
+    }
+
+    /// From where those came who were turned away, in order.
+    pub fn strangers(&self) -> Vec<Option<IpAddr>> {
+        self.strangers.lock().unwrap().clone()
     }
 
     pub fn strike(&self, node: u64, fault: Fault) {
@@ -148,16 +172,22 @@ impl Node for Member {
         &self.seams
     }
 
-    fn knows_from(&self, credential: &decision::Credential, _: Option<std::net::IpAddr>) -> bool {
+    fn knows_from(&self, credential: &decision::Credential, _: Option<IpAddr>) -> bool {
         self.knows(credential)
     }
 
     fn barrier(&self) -> Serving<'_, u64> {
-        Box::pin(async { Ok(0) })
+        self.cluster.barriers.fetch_add(1, Ordering::Relaxed);
+        Box::pin(async {
+            // Others come meanwhile.
+            tokio::task::yield_now().await;
+            Ok(0)
+        })
     }
 
     fn applied(&self, _: u64, _: Instant) -> Serving<'_, ()> {
-        Box::pin(async { Ok(()) })
+        self.cluster.lagging.lock().unwrap().remove(&self.id);
+        Box::pin(ready(Ok(())))
     }
 
     fn is_audited(&self) -> bool {
@@ -168,7 +198,9 @@ impl Node for Member {
         Box::pin(ready(Ok(0)))
     }
 
-    fn count_stranger(&self, _: Option<std::net::IpAddr>) {}
+    fn count_stranger(&self, source: Option<IpAddr>) {
+        self.cluster.strangers.lock().unwrap().push(source);
+    }
 
     fn was_removed(&self) -> bool {
         false
@@ -181,6 +213,7 @@ impl Node for Member {
     fn knows(&self, credential: &decision::Credential) -> bool {
         let digest = crypto::sha256(TOKEN.as_bytes());
         *credential == decision::Credential::Bearer { digest }
+            && !self.cluster.lagging.lock().unwrap().contains(&self.id)
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "nothing else is asked here")]
@@ -196,6 +229,7 @@ impl Node for Member {
             Action::ShowKey => Box::pin(serve::<_, CutOff>(self, body, invocation)),
             Action::DisableKey => Box::pin(serve::<_, Panics>(self, body, invocation)),
             Action::Authenticate => Box::pin(serve::<_, Authenticate>(self, body, invocation)),
+            Action::CatchUp => Box::pin(serve::<_, CatchUp>(self, body, invocation)),
             _ => Box::pin(async { None }),
         }
     }

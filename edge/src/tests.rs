@@ -1,6 +1,7 @@
 //! The edge among three nodes in one process.
 
 mod older;
+mod screen;
 mod search;
 
 use std::sync::Arc;
@@ -23,10 +24,11 @@ pub(crate) fn request() -> Request {
         trace: decision::Trace::default(),
         credential: Credential::Bearer(TOKEN.as_bytes().to_vec().into()),
         source: Some([192, 0, 2, 1].into()),
+        is_forwarded: true,
         signed: Some(vec![200; 3]),
         id: "r-1".into(),
         operation: OperationId([1; 16]),
-        namespace: Namespace::default(),
+        namespace: Namespace::new("payments").unwrap(),
         deadline: Instant::now() + Duration::from_secs(5),
         dry_run: false,
         precondition: Precondition::default(),
@@ -64,7 +66,12 @@ async fn what_a_caller_showed_travels_with_the_request() {
         assert_eq!(came.credential, decision::Credential::Bearer { digest });
         assert_eq!(
             came.origin,
-            Origin { edge: NodeId(node), source: sent.source, signed: sent.signed }
+            Origin {
+                edge: NodeId(node),
+                source: sent.source,
+                is_forwarded: true,
+                signed: sent.signed
+            }
         );
         assert_eq!((came.request_id, came.namespace), (sent.id, sent.namespace));
     }

@@ -83,6 +83,7 @@ fn a_field_of_a_later_release_is_refused_wherever_it_is() {
             settings: SettingsPatch::default(),
             kek: KekPolicyPatch::default(),
             safeguards: domain::SafeguardsPatch::default(),
+            minting: Some(terms::Minting::Open),
             consent: Some(decision::Consent { statement: vec![1], signatures: vec![2] }),
         },
     });
@@ -100,4 +101,87 @@ fn the_end_of_a_rotation_reaches_the_leader() {
         let read: UpdateKey = crate::encoding::decode(&crate::encoding::encode(&ask)).unwrap();
         assert_eq!(read.patch, patch);
     }
+}
+
+fn read<T: DeserializeOwned>(body: Value) -> T {
+    serde_json::from_value(body).unwrap()
+}
+
+#[test]
+fn a_field_of_a_later_release_is_refused_in_what_gives_access() {
+    let name = || Name::new("n").unwrap();
+    let recipient = || Some(Recipient::new(vec![1; 32], b""));
+    refuses_what_it_does_not_know(&CreateToken {
+        new: read(json!({"name": "t", "ttl": "1h", "roles": ["admin"], "parent": "self"})),
+        is_confined: true,
+    });
+    let (method, text) = (wire::LoginMethod::Machine, String::from("s").into());
+    refuses_what_it_does_not_know(&Login {
+        shown: Shown { method, text, of: None, ttl: None },
+        recipient: recipient(),
+    });
+    refuses_what_it_does_not_know(&PutIssuer {
+        name: name(),
+        asked: read(json!({
+            "kind": "jwt", "subject": {"claim": "email"}, "groups": {"claim": "groups"},
+            "mfa": {"amr": ["otp"]}, "login": {"client_id": "cli"},
+        })),
+    });
+    refuses_what_it_does_not_know(&CreateMachineSecret {
+        name: name(),
+        new: read(json!({"uses": 1})),
+        recipient: recipient(),
+    });
+    refuses_what_it_does_not_know(&UpdateNamespace { patch: read(json!({"quotas": {"keys": 1}})) });
+}
+
+/// Bodies are made for JSON, and travel in another encoding.
+#[test]
+fn a_body_reaches_the_leader_as_it_came() {
+    fn travels<T: DeserializeOwned + Serialize + Debug + PartialEq>(body: Value) {
+        let sent: T = read(body);
+        assert_eq!(crate::encoding::decode::<T>(&crate::encoding::encode(&sent)).unwrap(), sent);
+    }
+    let at = "2027-01-31T12:00:00.000Z";
+    let jwk = json!({"kty": "OKP", "x5c": ["a"], "key_ops": [], "more": [null, -1, 0.5, true, {}]});
+    travels::<wire::PutIssuer>(json!({"kind": "jwt", "keys": [jwk], "max_age": "90m"}));
+    travels::<wire::CreateToken>(json!({"name": "t", "ttl": "1h", "source": ["10.0.0.0/8"]}));
+    travels::<wire::RefuseCredential>(json!({"sha256": "00", "until": at}));
+    travels::<wire::Explain>(
+        json!({"action": "sign", "groups": [], "context": {"now": at, "roles": []}}),
+    );
+    travels::<wire::UpdateNamespace>(json!({"labels": null, "quotas": null}));
+    travels::<wire::UpdateNamespace>(
+        json!({"labels": {"a": null, "b": "c"}, "quotas": {"keys": null, "tokens": 0}}),
+    );
+}
+
+#[test]
+fn policies_learn_that_an_answer_is_sealed_only_if_all_of_it_is() {
+    let recipient = || Some(Recipient::new(vec![1; 32], b""));
+    for (recipients, is_sealed) in [
+        (vec![recipient(), recipient()], true),
+        (vec![recipient(), None], false),
+        (vec![recipient()], false),
+        (vec![], false),
+    ] {
+        let items = || vec![DecryptItem::default(), DecryptItem::default()];
+        let name = KeyName::new("k").unwrap();
+        let about =
+            Decrypt { name: name.clone(), items: items(), recipients: recipients.clone() }.about();
+        assert_eq!((about.key(), about.is_sealed), (Some(&name), is_sealed), "{recipients:?}");
+        assert_eq!(DecryptAny { items: items(), recipients }.about().is_sealed, is_sealed);
+    }
+}
+
+#[test]
+fn policies_learn_which_roles_are_given_and_where() {
+    let new = read(json!({"name": "t", "roles": ["user", "admin"]}));
+    let about = CreateToken { new, is_confined: true }.about();
+    assert_eq!(about.place, Place::Namespace);
+    assert_eq!(about.giving, [TokenRole::User, TokenRole::Admin].into_iter().collect());
+    let new = read(json!({"subject": "group:corp/staff", "role": "operator"}));
+    let about = CreateBinding { place: Place::Cluster, new }.about();
+    assert_eq!(about.place, Place::Cluster);
+    assert_eq!(about.giving, [TokenRole::Operator].into_iter().collect());
 }

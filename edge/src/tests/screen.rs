@@ -1,0 +1,64 @@
+//! An address from which too many credentials were refused.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use tokio::task::JoinSet;
+
+use super::*;
+
+const SPENT: Option<IpAddr> = Some(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)));
+
+/// Node 2 leads, and node 1 takes no more failures from [`SPENT`].
+fn spent() -> Arc<Cluster> {
+    let cluster = Cluster::new(Some(2));
+    let taken = (0..100).take_while(|_| cluster.edge(1).note_failure(SPENT).is_ok()).count();
+    assert_eq!(taken, 20);
+    cluster
+}
+
+async fn screen(cluster: &Cluster, source: Option<IpAddr>, token: &str) -> Result<(), Refusal> {
+    let credential = || decision::Credential::bearer(token.as_bytes());
+    cluster.edge(1).screen(source, credential, request().deadline).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn its_guesses_are_stopped_and_nobody_else_is() {
+    let cluster = spent();
+    assert_eq!(screen(&cluster, SPENT, TOKEN).await, Ok(()));
+    assert_eq!(screen(&cluster, Some([192, 0, 2, 2].into()), "guess").await, Ok(()));
+    assert_eq!(cluster.barriers(), 0, "neither needs the leader");
+    assert_eq!(screen(&cluster, SPENT, "guess").await, Err(Refusal::TooManyFailures));
+    tokio::time::advance(Duration::from_secs(1)).await;
+    assert_eq!(screen(&cluster, SPENT, "guess").await, Ok(()), "one a second goes on");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_token_passes_that_only_the_leader_knows_yet() {
+    let cluster = spent();
+    // The second time, the node has caught up a moment before the token is made.
+    for barriers in 1..=2 {
+        cluster.lag(1);
+        assert_eq!(screen(&cluster, SPENT, TOKEN).await, Ok(()));
+        assert_eq!(cluster.barriers(), barriers);
+        tokio::time::advance(Duration::from_millis(1)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn guesses_that_come_together_ask_the_leader_once() {
+    let (cluster, mut guesses) = (spent(), JoinSet::new());
+    for _ in 0..50 {
+        let cluster = Arc::clone(&cluster);
+        guesses.spawn(async move { screen(&cluster, SPENT, "guess").await });
+    }
+    assert_eq!(guesses.join_all().await, vec![Err(Refusal::TooManyFailures); 50]);
+    assert_eq!(cluster.barriers(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_leader_the_node_goes_by_what_it_knows() {
+    let cluster = spent();
+    cluster.lose_leader();
+    assert_eq!(screen(&cluster, SPENT, TOKEN).await, Ok(()));
+    assert_eq!(screen(&cluster, SPENT, "guess").await, Err(Refusal::TooManyFailures));
+}
