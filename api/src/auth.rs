@@ -1,12 +1,12 @@
 //! `/v1/auth`: sessions. And the revocation of what others have issued.
 
 use edge::asks::{Login, Logout, RefuseCredential, RevokePrincipal, ShowSelf};
-use edge::{Edge, Recipient, Services, Shown};
-use wire::LoginMethod;
+use edge::{Credential, Edge, Recipient, Services, Shown};
+use wire::{Code, LoginMethod};
 
 use crate::answer::Answer;
 use crate::call::Call;
-use crate::problem::Refusal;
+use crate::problem::{Problem, Refusal};
 use crate::render;
 use crate::reply::Reply;
 
@@ -24,6 +24,11 @@ pub(crate) async fn log_in(edge: Edge<Services>, call: Call) -> Answer {
         }
     };
     let (shown, request) = (Shown { method, text, of, ttl: ttl.map(render::span) }, &call.request);
+    if method == LoginMethod::Certificate && request.credential == Credential::None {
+        // Nothing was shown, so nothing counts against its address.
+        let detail = "the connection has no client certificate";
+        return Err(Problem::because(Code::Unauthenticated, detail).into());
+    }
     // Whether such a token is good may be known to Kubernetes alone.
     if method != LoginMethod::Kubernetes {
         let credential = || shown.credential().unwrap_or_else(|| request.credential.shown());

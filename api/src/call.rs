@@ -13,7 +13,7 @@ use decision::{IdempotencyKey, Place, Precondition};
 use edge::Request;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use terms::{KeyName, KitId, Name, Namespace, NodeId, TokenId, Version};
+use terms::{Action, KeyName, KitId, Name, Namespace, NodeId, TokenId, Version};
 use tokio::sync::OwnedSemaphorePermit;
 use wire::Code;
 use wire::body::{self, Malformed};
@@ -210,8 +210,10 @@ fn parse_query(route: &Route, query: Option<&str>) -> Result<Pairs, Refusal> {
 /// repeat is looked up before it is compared.
 fn fingerprint(route: &Route, path: &Pairs, query: &Pairs, body: &[u8]) -> [u8; 32] {
     let mut parts = vec![route.name.as_bytes()];
-    // `/v1/keys` and `/v1/namespaces/default/keys` are one place.
-    for (name, value) in path.iter().filter(|(name, _)| name != "ns").chain(query) {
+    // `/v1/keys` and `/v1/namespaces/default/keys` are one place. The two paths of tokens bind roles to different
+    // scopes.
+    let counts = |name: &str| name != "ns" || route.action == Action::CreateToken;
+    for (name, value) in path.iter().filter(|(name, _)| counts(name)).chain(query) {
         parts.extend([name.as_bytes(), value.as_bytes()]);
     }
     parts.push(body);
@@ -224,8 +226,6 @@ fn find<'a>(pairs: &'a [(String, String)], name: &str) -> Option<&'a str> {
 
 #[cfg(test)]
 mod tests {
-    use terms::Action;
-
     use super::*;
     use crate::problem::told;
     use crate::route::{self, Parameter};
@@ -278,14 +278,18 @@ mod tests {
         assert_eq!(of(&name, b"{}"), of(&spelt, b"{}"));
         assert_ne!(of(&name, b"{}"), of(&name, b"{ }"));
         assert_ne!(of(&name, b"{}"), of(&vec![pair("name", "b")], b"{}"));
+        let route = route::post("/v1/tokens", Action::CreateToken, "X");
+        let of = |path: &Pairs| fingerprint(&route, path, &vec![], b"{}");
+        assert_ne!(of(&vec![]), of(&vec![pair("ns", "default")]));
     }
 
     #[test]
-    fn only_the_default_namespace_is_served() {
+    fn a_path_names_any_namespace_but_that_of_the_cluster() {
         let pair = |value: &str| vec![("ns".to_owned(), value.to_owned())];
         assert_eq!(namespace(&vec![]).unwrap(), Namespace::default());
         assert_eq!(namespace(&pair("default")).unwrap(), Namespace::default());
-        for other in ["_system", "other", ""] {
+        assert_eq!(namespace(&pair("other")).unwrap(), "other");
+        for other in ["_system", "Other", "a\0b", "a/b", "", &"a".repeat(64)] {
             assert_eq!(told(namespace(&pair(other)).unwrap_err()).0, 404, "{other}");
         }
     }

@@ -15,6 +15,9 @@ use crate::reply::Reply;
 use crate::route::Route;
 use crate::single::only;
 
+/// The revision of what is not there.
+const ABSENT: Revision = Revision(0);
+
 /// The revisions that a change is meant for.
 pub(crate) fn for_change(headers: &HeaderMap, route: &Route) -> Result<Precondition, Refusal> {
     let revisions = |tags: Vec<Tag>| tags.into_iter().filter_map(|tag| tag.revision).map(Revision);
@@ -29,12 +32,17 @@ pub(crate) fn for_change(headers: &HeaderMap, route: &Route) -> Result<Precondit
     if !(route.changes() && route.has_revision()) {
         return Ok(condition);
     }
-    Ok(match Tags::of(headers, &IF_NONE_MATCH)? {
+    let mut condition = match Tags::of(headers, &IF_NONE_MATCH)? {
         None => condition,
-        // What is changed is there, or the answer is 404 in any case.
+        // A `PUT` creates what is absent. To any other change of it the answer is 404.
         Some(Tags::Any) => Precondition::never(),
         Some(Tags::These(tags)) => Precondition { none_of: revisions(tags).collect(), ..condition },
-    })
+    };
+    if route.method == Method::PUT && headers.contains_key(IF_MATCH) {
+        // Whatever it names, it is not meant to create anything.
+        condition.none_of.push(ABSENT);
+    }
+    Ok(condition)
 }
 
 /// The conditions of a read.
@@ -160,7 +168,7 @@ mod tests {
 
     use super::*;
     use crate::problem::told;
-    use crate::route::{get, patch, post};
+    use crate::route::{get, patch, post, put};
 
     fn headers(name: &HeaderName, values: &[&'static str]) -> HeaderMap {
         values.iter().map(|value| (name.clone(), HeaderValue::from_static(value))).collect()
@@ -209,6 +217,27 @@ mod tests {
         let others = Precondition { any_of: None, none_of: vec![Revision(17)] };
         assert_eq!(for_change(&seen, &change).unwrap(), others);
         assert_eq!(for_change(&seen, &encrypt).unwrap(), none(), "a use selects no representation");
+    }
+
+    #[test]
+    fn a_put_may_be_meant_to_create_only_or_to_replace_only() {
+        let route = put("/v1/policies/{policy}", Action::PutPolicy, "X");
+        for (name, value, creates, replaces) in [
+            (IF_NONE_MATCH, "*", true, false),
+            (IF_NONE_MATCH, "\"3\"", true, true),
+            (IF_MATCH, "*", false, true),
+            (IF_MATCH, "\"17\"", false, true),
+            (IF_MATCH, "\"3\"", false, false),
+            (IF_MATCH, "W/\"17\"", false, false),
+        ] {
+            let condition = for_change(&headers(&name, &[value]), &route).unwrap();
+            let holds = |now: Option<Revision>| condition.expected(now) == now.or(Some(ABSENT));
+            assert_eq!(
+                (holds(None), holds(Some(Revision(17)))),
+                (creates, replaces),
+                "{name}: {value}"
+            );
+        }
     }
 
     #[test]

@@ -199,6 +199,9 @@ mod tests {
         let shown = Credential::Certificates(chain.to_vec());
         assert_eq!(credential(None, &chain).unwrap(), shown);
         assert_eq!(credential(None, &[]).unwrap(), Credential::None);
+        // Whoever names a credential never acts under that of the connection.
+        assert_eq!(credential(Some(&header("Bearer t0ken")), &chain).unwrap(), text);
+        assert_eq!(told(credential(Some(&header("Basic dDp0")), &chain).unwrap_err()).0, 401);
     }
 
     #[test]

@@ -6,10 +6,12 @@ use edge::asks::{
     ShowMachine,
 };
 use edge::{Edge, Recipient, Services};
+use terms::TokenId;
 
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::page;
+use crate::problem::Refusal;
 use crate::reply::Reply;
 
 pub(crate) async fn create(edge: Edge<Services>, call: Call) -> Answer {
@@ -50,6 +52,8 @@ pub(crate) async fn create_secret(edge: Edge<Services>, call: Call) -> Answer {
 }
 
 pub(crate) async fn revoke_secret(edge: Edge<Services>, call: Call) -> Answer {
-    let ask = RevokeMachineSecret { name: call.name_of("machine")?, id: call.token_id()? };
+    let id =
+        TokenId::parse(call.segment("id")).ok_or_else(|| Refusal::not_found("no such secret"))?;
+    let ask = RevokeMachineSecret { name: call.name_of("machine")?, id };
     Reply::changed(edge.ask(&call.request, &ask).await?, |()| Ok(Reply::done()))
 }

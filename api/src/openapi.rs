@@ -21,7 +21,9 @@ const ABOUT: &str = "\
 Strongroom keeps keys, and encrypts and decrypts with them. Any node of the cluster serves every request.
 
 - Bytes are standard base64, times are RFC 3339 in UTC, durations are texts such as `24h`.
-- Send the token as `Authorization: Bearer <token>`. Each request names the roles that allow it.
+- Send a token, a session or a JWT as `Authorization: Bearer <token>`, or show a client certificate. Each request
+  names the roles that allow it, and the action by which policies permit or forbid it.
+- A path without a namespace is about the namespace `default`, or about the cluster.
 - A request that fails is answered with a `Problem`. Unless its code is `outcome_unknown`, `internal`
   or `already_done`, nothing has changed.";
 
@@ -41,7 +43,7 @@ pub(crate) fn document<'a>(routes: impl Iterator<Item = &'a Route>) -> Value {
             add(path, operation::of(route, &schemas, Some("ns")));
         }
     }
-    json!({
+    let mut document = json!({
         "openapi": "3.1.0",
         "info": {
             "title": "Strongroom",
@@ -52,6 +54,7 @@ pub(crate) fn document<'a>(routes: impl Iterator<Item = &'a Route>) -> Value {
         "servers": [{"url": "/", "description": "The node that serves this document"}],
         "tags": [
             {"name": "keys", "description": "Keys, their versions, and what is done with them"},
+            {"name": "access", "description": "Who may do what: sessions, issuers, machines, bindings, policies and namespaces"},
             {"name": "cluster", "description": "Members, tokens, the KEK, backups and settings"},
             {"name": "system", "description": "What a node says of itself to anyone"},
         ],
@@ -59,10 +62,13 @@ pub(crate) fn document<'a>(routes: impl Iterator<Item = &'a Route>) -> Value {
         "components": {
             "schemas": schemas.into_json(),
             "securitySchemes": {
-                "bearer": {"type": "http", "scheme": "bearer", "description": "A token, made by `create_token`"},
+                "bearer": {"type": "http", "scheme": "bearer", "description": "A token from `create_token`, a session from `login`, or a JWT of an issuer"},
             },
         },
-    })
+    });
+    // Whether objects keep their order depends on what else is in the program.
+    document.sort_all_objects();
+    document
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use wire::body::Malformed;
 
 use crate::metrics::{PROBLEMS, ProblemCode};
 use crate::older;
-use crate::reply::Reply;
+use crate::reply::{Reply, Wanted};
 
 /// Seconds after which a caller may try again what a node could not serve.
 const RETRY_AFTER_SECONDS: u32 = 1;
@@ -47,12 +47,9 @@ pub(crate) enum Refusal {
 pub(crate) struct Problem {
     pub(crate) told: wire::Problem,
     cause: Option<String>,
-    /// The body came in a coding; another media type is not meant.
-    is_coded: bool,
+    wanted: Option<Wanted>,
     /// What is not found will be there soon.
     is_early: bool,
-    /// It stands for a credential that was refused.
-    challenges: bool,
 }
 
 impl Problem {
@@ -67,7 +64,7 @@ impl Problem {
     /// A body in a content coding, of which none is supported.
     pub(crate) fn coded() -> Self {
         let detail = "a body has no `Content-Encoding`";
-        Self { is_coded: true, ..Self::because(Code::UnsupportedMediaType, detail) }
+        Self { wanted: Some(Wanted::NoCoding), ..Self::because(Code::UnsupportedMediaType, detail) }
     }
 
     pub(crate) fn not_yet(detail: &str) -> Self {
@@ -75,7 +72,7 @@ impl Problem {
     }
 
     pub(crate) fn of(told: wire::Problem) -> Self {
-        Self { told, cause: None, is_coded: false, is_early: false, challenges: false }
+        Self { told, cause: None, wanted: None, is_early: false }
     }
 
     fn internal(cause: String) -> Self {
@@ -89,11 +86,7 @@ impl Problem {
         self.log(request_id);
         let retry_after =
             (self.is_early || self.told.code.is_retryable()).then_some(RETRY_AFTER_SECONDS);
-        Reply {
-            refuses_codings: self.is_coded,
-            challenges: self.challenges,
-            ..Reply::problem(&self.told, retry_after)
-        }
+        Reply { wanted: self.wanted, ..Reply::problem(&self.told, retry_after) }
     }
 
     /// As one item of a batch, whose other items may have been served.
@@ -249,7 +242,11 @@ impl From<edge::Refusal> for Refusal {
             .into(),
             edge::Refusal::TooManyFailures => {
                 let detail = "the credential was refused, and too many from this address were";
-                Problem { challenges: true, ..Problem::because(Code::RateLimited, detail) }.into()
+                Problem {
+                    wanted: Some(Wanted::Credential),
+                    ..Problem::because(Code::RateLimited, detail)
+                }
+                .into()
             }
             edge::Refusal::Whole(whole) => Self::Whole(whole),
         }
@@ -326,85 +323,4 @@ pub(crate) fn told(refusal: Refusal) -> (u16, String) {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_error_has_its_line() {
-        let text = || "x".to_owned();
-        let table = [
-            (Error::Unauthenticated, 401, Code::Unauthenticated),
-            (Error::Forbidden, 403, Code::Forbidden),
-            (Error::NotFound(text()), 404, Code::NotFound),
-            (Error::AlreadyExists(text()), 409, Code::AlreadyExists),
-            (Error::WrongState(text()), 409, Code::WrongState),
-            (Error::AlreadyDone { id: text() }, 409, Code::AlreadyDone),
-            (Error::RevisionMismatch, 412, Code::RevisionMismatch),
-            (Error::Invalid(text()), 422, Code::InvalidArgument),
-            (Error::UnsupportedForKey(text()), 422, Code::UnsupportedForKey),
-            (Error::IdempotencyKeyReused, 422, Code::IdempotencyKeyReused),
-            (Error::Cryptographic, 422, Code::CryptographicFailure),
-            (Error::TooFewSigners { expected: 2, found: 1 }, 422, Code::CryptographicFailure),
-            (Error::RateLimited(text()), 429, Code::RateLimited),
-            (Error::HsmUnavailable, 503, Code::HsmUnavailable),
-            (Error::StorageFull, 503, Code::StorageFull),
-            (Error::ShuttingDown, 503, Code::ShuttingDown),
-            (Error::Internal("CKR_SECRET_CAUSE".to_owned()), 500, Code::Internal),
-            (Error::NotLeader { leader: Some(NodeId(2)) }, 503, Code::NoLeader),
-            (Error::OutcomeUnknown, 504, Code::OutcomeUnknown),
-        ];
-        for (error, status, code) in table {
-            let shown = format!("{error:?}");
-            let reply = Refusal::from(error).reply("r-1");
-            assert_eq!(reply.status.as_u16(), status, "{shown}");
-            assert_eq!(reply.retry_after.is_some(), matches!(status, 429 | 503), "{shown}");
-            let told: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
-            assert_eq!(told["code"], code.as_str());
-            assert_eq!(told["status"], status);
-            assert_eq!(told["request_id"], "r-1");
-            assert!(!told.to_string().contains("CKR_"), "{told}");
-        }
-    }
-
-    #[test]
-    fn older_members_are_told_who_leads() {
-        let leader = Some(NodeId(2));
-        assert!(matches!(
-            Refusal::from(Error::NotLeader { leader }),
-            Refusal::NotLeader { leader: Some(NodeId(2)) }
-        ));
-        assert!(matches!(Refusal::from(Error::OutcomeUnknown), Refusal::Unknown));
-        assert!(matches!(Refusal::from(Error::DryRun), Refusal::DryRun));
-    }
-
-    #[test]
-    fn whoever_may_not_is_told_who_may() {
-        for (action, expected) in [
-            (Action::Encrypt, "`encrypt` needs a token with the role `user`"),
-            (
-                Action::ExportKey,
-                "`export_key` needs a token with the roles `officer` and `user` at once",
-            ),
-            (Action::DrawRandom, "`draw_random` needs a token with the role `officer` or `user`"),
-        ] {
-            assert_eq!(
-                told(Refusal::from(Error::Forbidden).of(action)),
-                (403, expected.to_owned())
-            );
-        }
-        let other = Refusal::from(Error::NotFound("the key a".into())).of(Action::ShowKey);
-        assert_eq!(told(other), (404, "the key a does not exist".to_owned()));
-        let few = Refusal::from(Error::TooFewSigners { expected: 2, found: 1 });
-        assert_eq!(told(few), (422, "1 of the operators signed the statement, 2 must".to_owned()));
-    }
-
-    #[test]
-    fn already_done_says_what_was_made() {
-        let Refusal::Problem(problem) = Refusal::from(Error::AlreadyDone { id: "7f".into() })
-        else {
-            panic!("a problem")
-        };
-        let told: serde_json::Value = serde_json::from_slice(&problem.reply("r").body).unwrap();
-        assert_eq!(told["id"], "7f");
-    }
-}
+mod tests;

@@ -39,6 +39,15 @@ impl Streamed {
     }
 }
 
+/// What a refusal asks for in a header, where its status does not say it.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(crate) enum Wanted {
+    /// The body came in a content coding; another media type is not meant.
+    NoCoding,
+    /// It is no 401, but stands for one.
+    Credential,
+}
+
 #[derive(Clone, Debug)]
 pub(crate) struct Reply {
     pub(crate) status: StatusCode,
@@ -50,10 +59,7 @@ pub(crate) struct Reply {
     pub(crate) retry_after: Option<u32>,
     /// For how many seconds caches may keep it. `None` for not at all.
     pub(crate) max_age: Option<u32>,
-    /// The body came in a content coding.
-    pub(crate) refuses_codings: bool,
-    /// It is no 401, but stands for one.
-    pub(crate) challenges: bool,
+    pub(crate) wanted: Option<Wanted>,
     /// Only with a redirect, which never travels between nodes.
     pub(crate) location: Option<HeaderValue>,
 }
@@ -69,8 +75,7 @@ impl Reply {
             replayed: false,
             retry_after: None,
             max_age: None,
-            refuses_codings: false,
-            challenges: false,
+            wanted: None,
             location: None,
         }
     }
@@ -154,10 +159,10 @@ impl Reply {
         if let Some(seconds) = self.retry_after {
             headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
         }
-        if self.refuses_codings {
+        if self.wanted == Some(Wanted::NoCoding) {
             headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
         }
-        if self.status == StatusCode::UNAUTHORIZED || self.challenges {
+        if self.status == StatusCode::UNAUTHORIZED || self.wanted == Some(Wanted::Credential) {
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         if let Some(location) = self.location {

@@ -1,5 +1,8 @@
 //! The door among three nodes in one process, which know one action of each kind.
 
+mod callers;
+mod paths;
+
 use std::collections::BTreeMap;
 use std::pin::Pin;
 
@@ -16,7 +19,7 @@ use super::*;
 use crate::older::serve_forwarded;
 use crate::reply::Reply;
 use crate::route::{get, post};
-use crate::routes::Table;
+use crate::table::Table;
 
 /// A call of which only the request around it matters.
 pub(crate) fn call() -> Call {
@@ -24,6 +27,7 @@ pub(crate) fn call() -> Call {
         trace: Trace::default(),
         credential: Credential::Digest([1; 32]),
         source: None,
+        is_forwarded: false,
         request_id: "r-1".into(),
         operation: OperationId([1; 16]),
         precondition: Precondition::default(),
@@ -66,6 +70,12 @@ async fn echo(_: Edge<Member>, call: Call) -> Answer {
     Reply::json(&body)
 }
 
+/// As a login by certificate does, it goes by the credential of the request.
+async fn log_in(edge: Edge<Member>, call: Call) -> Answer {
+    let is_certificate = matches!(call.request.credential, Credential::Certificates(_));
+    if is_certificate { by(edge.node().id()) } else { Err(Error::Unauthenticated.into()) }
+}
+
 /// The doors of three nodes.
 struct Doors {
     cluster: Arc<Cluster>,
@@ -92,6 +102,7 @@ fn router(edge: &Edge<Member>) -> Router {
         .on(get("/v1/read", Action::ListKeys, "A read"), read)
         .on(post("/v1/echo", Action::CreateKey, "What came"), echo)
         .on(get("/v1/stale", Action::ShowKey, "A read that may be stale"), whoami)
+        .on(post("/v1/auth/login", Action::Login, "A login"), log_in)
         .on(get("/v1/sys/who", Action::Live, "Of the node"), whoami)
         .router(Door::new(edge.clone(), Duration::from_secs(5)))
 }
@@ -176,7 +187,7 @@ async fn a_member_with_an_older_program_asks_and_is_asked() {
 async fn only_known_callers_learn_what_is_wrong_with_their_request() {
     let doors = doors(2);
     for node in 1..=3 {
-        for call in ["POST /v1/use?dryrun=true", "POST /v1/namespaces/other/keys/a/rotate"] {
+        for call in ["POST /v1/use?dryrun=true", "POST /v1/namespaces/_system/keys/a/rotate"] {
             let mut guessed = request(call);
             let guess = HeaderValue::from_static("Bearer guess");
             guessed.headers_mut().insert("authorization", guess);
@@ -251,7 +262,7 @@ async fn what_can_not_be_served_is_refused_at_the_door() {
     assert_eq!(told.headers["x-strongroom-node"], "1");
     let told = doors.ask(1, "DELETE /v1/keys/a/rotate").await;
     assert!(told.is(405, "method_not_allowed") && told.headers["allow"] == "POST", "{told:?}");
-    assert!(doors.ask(1, "POST /v1/namespaces/other/keys/a/rotate").await.is(404, "not_found"));
+    assert!(doors.ask(1, "POST /v1/namespaces/_system/keys/a/rotate").await.is(404, "not_found"));
     assert!(doors.ask(1, "POST /v1/use?dryrun=true").await.is(400, "malformed"));
 
     let mut anonymous = request(CHANGE);

@@ -67,8 +67,7 @@ pub(crate) fn decode(payload: &Bytes) -> Outcome {
             let location = None;
             Outcome::Answered(Reply {
                 max_age: None,
-                challenges: false,
-                refuses_codings: false,
+                wanted: None,
                 status,
                 body,
                 is_problem,

@@ -6,9 +6,71 @@ use serde_json::{Map, Value, json};
 
 use super::json::text;
 
+const POLICY: &str =
+    r#"permit(principal in Group::"corp/billing", action == Action::"decrypt", resource);"#;
+
 /// An example of a field that its type does not give.
 pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
-    let example = match (schema, field) {
+    let example = of_access(schema, field).or_else(|| of_others(schema, field))?;
+    Some(json!({"examples": [example]}))
+}
+
+/// Of the bodies that say who may do what.
+fn of_access(schema: &str, field: &str) -> Option<Value> {
+    Some(match (schema, field) {
+        ("Login", "jwt") => json!("eyJhbGciOiJFZERTQSJ9.eyJzdWIiOiJhbm4ifQ.c2lnbmF0dXJl"),
+        ("Session", "token") => json!("sr.9f86d081884c7d659a2feaa0c55ad015.c2VjcmV0"),
+        ("CreatedMachineSecret", "secret") => {
+            json!("srm.9f86d081884c7d659a2feaa0c55ad015.c2VjcmV0")
+        }
+        ("Session" | "Caller" | "RevokePrincipal" | "ChangedCall", "principal") => {
+            json!("user:corp/ann")
+        }
+        ("Machine", "principal") => json!("machine:9f86d081884c7d659a2feaa0c55ad015"),
+        ("Session" | "Caller", "groups") => json!(["group:corp/billing"]),
+        ("CreateBinding" | "Binding" | "PermittedSubject", "subject") => {
+            json!("group:corp/billing")
+        }
+        ("CreateBinding" | "Binding", "role") => json!("user"),
+        ("Binding" | "Policy" | "Reason" | "PermittedSubject", "scope") => {
+            json!("namespace:default")
+        }
+        ("RefuseCredential", "sha256") => {
+            json!("2c26b46b68ffc68ff99b453c1d30413413422d706483bfa0f98a5e886266e7ae")
+        }
+        ("Issuer" | "LoginIssuer", "name") => json!("corp"),
+        ("PutIssuer" | "Issuer" | "LoginIssuer", "url") => json!("https://login.example.org"),
+        ("PutIssuer" | "Issuer", "audiences") => json!(["strongroom"]),
+        // The key of RFC 8037, A.2. With it, nothing is fetched for whoever tries the example.
+        ("PutIssuer" | "Issuer", "keys") => json!([{
+            "kty": "OKP", "crv": "Ed25519", "kid": "1", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo",
+        }]),
+        ("PutIssuer" | "Issuer", "subject") => json!({"type": "user", "claim": "sub"}),
+        ("IssuerLogin" | "LoginIssuer", "client_id") => json!("strongroom"),
+        ("IssuerLogin" | "LoginIssuer", "scopes") => json!(["openid"]),
+        ("CreateMachine" | "Machine" | "CreateNamespace" | "Namespace", "name") => json!("billing"),
+        ("Machine", "session_ttl") | ("RenewToken", "ttl") => json!("1h"),
+        ("CreateMachineSecret", "uses") => json!(1),
+        ("Quotas" | "QuotasPatch", "keys") => json!(100),
+        ("Policy" | "DraftPolicy" | "Reason", "id") | ("PermittedSubject", "by") => {
+            json!("billing-decrypts")
+        }
+        ("PutPolicy" | "Policy" | "DraftPolicy", "text") => json!(POLICY),
+        ("PutPolicy" | "Policy", "description") => json!("Billing reads card numbers"),
+        ("TestPolicy", "put") => json!([{"id": "billing-decrypts", "text": POLICY}]),
+        ("Explain" | "WhoCan" | "ChangedCall", "action") => json!("decrypt"),
+        ("Explanation", "decision") | ("ChangedCall", "after") => json!("allow"),
+        ("Explanation", "forbids" | "grants" | "missing_context") => json!([]),
+        ("ChangedCall", "before") => json!("deny"),
+        ("ChangedCall", "by") => json!(["billing-decrypts"]),
+        ("Reason", "effect") => json!("permit"),
+        ("PermittedSubject", "via") => json!("policy"),
+        _ => return None,
+    })
+}
+
+fn of_others(schema: &str, field: &str) -> Option<Value> {
+    Some(match (schema, field) {
         ("CreateJoinToken", "name_pattern" | "zone")
         | ("Wrap", "key")
         | ("RestoreKey", "name")
@@ -72,8 +134,7 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         ("ScheduleDestruction", "after") => json!("30d"),
         (_, "period" | "kek_rotation_period") => json!("90d"),
         _ => return None,
-    };
-    Some(json!({"examples": [example]}))
+    })
 }
 
 /// An example of a whole schema. What may be missing is there where an example is given for it.

@@ -7,12 +7,13 @@ use domain::KekPolicy;
 use serde::Serialize;
 use serde_json::{Value, json};
 use terms::limits::{
-    AAD_MAX, BACKUP_RECIPIENTS_MAX, CONTEXT_MAX, DERIVED_BITS_MAX, DESCRIPTION_MAX,
-    JOIN_TOKEN_USES_MAX, KEEP_MAX, KEY_MATERIAL_MAX, LABEL_MAX, LABELS_MAX, PAGE_SIZE_MAX,
-    PLAINTEXT_MAX, RANDOM_MAX, REASON_MAX, ROTATE_BYTES_MIN, SINK_TEXT_MAX, SUBJECT_MAX,
-    TOKEN_NAME_MAX, WITNESSES_MAX,
+    AAD_MAX, BACKUP_RECIPIENTS_MAX, CONTEXT_MAX, DERIVED_BITS_MAX, DESCRIPTION_MAX, GROUPS_MAX,
+    ISSUER_KEYS_MAX, JOIN_TOKEN_USES_MAX, JWT_MAX, KEEP_MAX, KEY_MATERIAL_MAX, LABEL_MAX,
+    LABELS_MAX, NAMESPACE_POLICIES_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, POLICY_DESCRIPTION_MAX,
+    POLICY_TEXT_MAX, RANDOM_MAX, REASON_MAX, ROTATE_BYTES_MIN, SINK_TEXT_MAX, SOURCES_MAX,
+    SUBJECT_MAX, SUBJECT_NAME_MAX, TESTED_CALLS_MAX, TOKEN_NAME_MAX, WITNESSES_MAX,
 };
-use terms::{Algorithm, KeyName, NodeName, Scheme, host};
+use terms::{Algorithm, KeyName, Name, NodeName, Right, Scheme, host};
 
 /// One line of text: no control characters. Invisible ones are refused too, but generators do not agree on how
 /// a pattern names them.
@@ -28,6 +29,8 @@ const TIME: &str = r"^(19[7-9]\d|[2-9]\d{3})-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{
 const SPAN: &str = "^([0-9]{1,8}(s|m|h|d|w)|[0-9]{1,19}ms){1,6}$";
 const PLAIN_NAME: &str = "^[a-z0-9][a-z0-9-]{0,62}$";
 const ID: &str = "^[0-9a-f]{32}$";
+/// Audiences, scopes and the like of one issuer.
+const ISSUER_WORDS_MAX: usize = 16;
 
 /// The limits of a named schema itself.
 pub(super) fn of_schema(name: &str) -> Option<Value> {
@@ -75,13 +78,15 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         ("Wrap", "key_material") => bytes(KEY_MATERIAL_MAX),
         ("CompromiseRequest", "reason") => line(1, REASON_MAX),
         ("Import", "import_id") => json!({"pattern": ID}),
-        // That of an `AuditKey` may be 0.
-        (_, "version" | "decrypt_from" | "protect_from") if schema != "AuditKey" => {
+        // These may be 0.
+        (_, "version" | "decrypt_from" | "protect_from")
+            if !matches!(schema, "AuditKey" | "CallContext") =>
+        {
             json!({"minimum": 1, "maximum": u32::MAX})
         }
         (_, "statement" | "signature" | "signatures") => json!({"minLength": 4}),
-        ("CreateKey", "labels") => labels(&json!("string")),
-        ("UpdateKey", "labels") => labels(&json!(["string", "null"])),
+        ("CreateKey" | "CreateNamespace", "labels") => labels(&json!("string")),
+        ("UpdateKey" | "UpdateNamespace", "labels") => labels(&json!(["string", "null"])),
         ("CsrRequest" | "SelfSigned", "subject") => json!({"maxLength": SUBJECT_MAX}),
         ("AuditText", "text")
         | ("SinkOptionsPatch", "ca")
@@ -128,15 +133,67 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
             json!({"maxItems": host::LISTED_MAX, "items": name})
         }
         ("SettingsPatch", "rewrap_rate") => json!({"maximum": u32::MAX}),
+        _ => return of_access(schema, field),
+    })
+}
+
+/// The same for the requests that say who may do what.
+fn of_access(schema: &str, field: &str) -> Option<Value> {
+    Some(match (schema, field) {
+        ("CreateMachine" | "CreateNamespace", "name")
+        | ("Login", "issuer" | "machine")
+        | ("DraftPolicy", "id") => json!({"pattern": Name::PATTERN}),
+        ("Login", "jwt" | "secret") => json!({"minLength": 1, "maxLength": JWT_MAX}),
+        ("CreateToken" | "CreateMachine" | "CreateMachineSecret", "source") => {
+            list(SOURCES_MAX, json!({"pattern": "^[0-9A-Fa-f:.]+(/[0-9]+)?$"}))
+        }
+        ("CreateMachineSecret", "uses") => json!({"minimum": 1, "maximum": u32::MAX}),
+        ("Quotas" | "QuotasPatch", _) | ("CallContext", "version") => json!({"maximum": u32::MAX}),
+        ("CreateBinding", "subject") => holder("user|service|group"),
+        ("RevokePrincipal" | "Explain", "principal") => holder("user|service"),
+        ("RefuseCredential", "sha256") => json!({"pattern": "^[0-9a-fA-F]{64}$"}),
+        ("PutPolicy" | "DraftPolicy", "text") => {
+            json!({"minLength": 1, "maxLength": POLICY_TEXT_MAX})
+        }
+        ("PutPolicy", "description") => {
+            json!({"pattern": TEXT, "maxLength": POLICY_DESCRIPTION_MAX})
+        }
+        ("TestPolicy", "put") => json!({"maxItems": NAMESPACE_POLICIES_MAX}),
+        ("TestPolicy", "delete") => {
+            list(NAMESPACE_POLICIES_MAX as usize, json!({"pattern": Name::PATTERN}))
+        }
+        ("TestPolicy", "last") => json!({"minimum": 1, "maximum": TESTED_CALLS_MAX}),
+        ("Explain" | "WhoCan", "action") => json!({"enum": Right::ALL}),
+        ("Explain" | "WhoCan", "key") => key_name(),
+        ("Explain", "groups") => json!({"maxItems": GROUPS_MAX}),
+        ("CallContext", "source") => json!({"pattern": "^[0-9A-Fa-f:.]+$"}),
+        ("CallContext", "aad") | ("PutIssuer", "roots_pem" | "ca_pem") => {
+            json!({"maxLength": wire::BODY_MAX})
+        }
+        ("PutIssuer", "url" | "jwks_url") => line(1, SINK_TEXT_MAX),
+        ("PutIssuer", "keys") => json!({"maxItems": ISSUER_KEYS_MAX}),
+        ("PutIssuer", "trust_domain") => {
+            json!({"pattern": format!("^(spiffe://)?[a-z0-9._-]{{1,{SUBJECT_NAME_MAX}}}$")})
+        }
+        ("PutIssuer", "audiences") | ("IssuerMfa", _) | ("IssuerLogin", "scopes") => {
+            list(ISSUER_WORDS_MAX, line(1, SUBJECT_NAME_MAX))
+        }
+        ("IssuerSubject" | "IssuerGroups", "claim") | ("IssuerLogin", "client_id") => {
+            line(1, SUBJECT_NAME_MAX)
+        }
+        ("IssuerGroups", "patterns") => {
+            let name = string(line(1, SUBJECT_NAME_MAX));
+            json!({"maxProperties": GROUPS_MAX, "propertyNames": name, "additionalProperties": name})
+        }
         _ => return None,
     })
 }
 
 /// The schema of a parameter in a path or a query string.
 pub(super) fn of_parameter(path: &str, name: &str) -> Value {
-    let mut schema = match name {
+    let schema = match name {
         "name" => key_name(),
-        "ns" => json!({"pattern": PLAIN_NAME}),
+        "ns" | "policy" | "issuer" | "machine" => json!({"pattern": Name::PATTERN}),
         "id" if path.contains("/sinks/") => json!({"pattern": PLAIN_NAME}),
         "version" => return number(u32::MAX.into()),
         "from" | "to" if path.ends_with("/entries") => {
@@ -154,8 +211,24 @@ pub(super) fn of_parameter(path: &str, name: &str) -> Value {
         "If-Match" | "If-None-Match" => json!({"pattern": r#"^("[0-9]{1,18}"|\*)$"#}),
         _ => json!({}),
     };
+    string(schema)
+}
+
+fn string(mut schema: Value) -> Value {
     schema["type"] = json!("string");
     schema
+}
+
+/// Of texts.
+fn list(most: usize, item: Value) -> Value {
+    json!({"maxItems": most, "items": string(item)})
+}
+
+/// A token, a machine, or somebody of these kinds whom an issuer names.
+fn holder(kinds: &str) -> Value {
+    let (name, id) = (Name::PATTERN.trim_matches(['^', '$']), ID.trim_matches(['^', '$']));
+    let subject = format!("{}{{1,{SUBJECT_NAME_MAX}}}", LINE.trim_matches(['^', '*', '$']));
+    json!({"pattern": format!("^(token:{id}|machine:{name}|({kinds}):{name}/{subject})$")})
 }
 
 /// Exactly one of two fields. Of a `oneOf` generators would make two types; they pass over an `if`.

@@ -66,16 +66,19 @@ pub(super) fn of(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> V
 /// Who may, and what a schema can not say of the whole request.
 fn described(route: &Route) -> String {
     let roles: Vec<String> = roles(route).map(|role| format!("`{role}`")).collect();
+    let is_of_cluster = route.action.right().is_some_and(Right::is_of_cluster)
+        || route.path.starts_with("/v1/cluster/");
+    let there = if is_of_cluster { " at the cluster" } else { "" };
     let who = match (route.action.right(), &roles[..]) {
         (None, _) if route.action.is_public() => "Needs no token.".to_owned(),
-        (None, _) => "For every caller who is known.".to_owned(),
+        (None, _) => "Needs a credential, and no role.".to_owned(),
         (Some(right), []) => format!("Needs a policy that permits `{right}`: no role has it."),
         (Some(right), [role]) => {
-            format!("Needs the role {role}, or a policy that permits `{right}`.")
+            format!("Needs the role {role}{there}, or a policy that permits `{right}`.")
         }
         (Some(right), roles) => {
             format!(
-                "Needs one of the roles {}, or a policy that permits `{right}`.",
+                "Needs one of the roles {}{there}, or a policy that permits `{right}`.",
                 roles.join(", ")
             )
         }
@@ -94,29 +97,35 @@ fn roles(route: &Route) -> impl Iterator<Item = TokenRole> {
 fn tag(path: &str) -> &'static str {
     match path.split('/').nth(2) {
         Some("sys" | "openapi.json") => "system",
+        _ if path.contains("/bindings") || path.contains("/policies") => "access",
         Some("cluster" | "tokens" | "audit") => "cluster",
         Some(
-            "auth" | "principals" | "credentials" | "issuers" | "machines" | "bindings"
-            | "policies" | "explain" | "who-can" | "namespaces",
+            "auth" | "principals" | "credentials" | "issuers" | "machines" | "explain" | "who-can"
+            | "namespaces",
         ) => "access",
         _ => "keys",
     }
 }
 
 fn headers(route: &Route) -> &'static [(&'static str, &'static str)] {
+    const ONCE: (&str, &str) = (
+        "Idempotency-Key",
+        "The same request under the same key happens once, also when it is repeated. At most 255 \
+         characters.",
+    );
+    const SAME: (&str, &str) =
+        ("If-Match", "The `ETag` that the resource must still have. Not every kind has one.");
     match route.kind {
+        // Its answer is a secret, which is not kept, and nothing has a revision.
+        _ if route.action == Action::Login => &[],
+        _ if route.method == Method::PUT => {
+            &[ONCE, SAME, ("If-None-Match", "`*` creates the resource, and replaces none.")]
+        }
         Kind::Read if route.has_revision() => &[(
             "If-None-Match",
             "The `ETag` of the answer that the caller has. While it is the same, the answer is 304.",
         )],
-        Kind::Change | Kind::Once => &[
-            (
-                "Idempotency-Key",
-                "The same request under the same key happens once, also when it is repeated. At most 255 \
-                 characters.",
-            ),
-            ("If-Match", "The `ETag` that the resource must still have. Not every kind has one."),
-        ],
+        Kind::Change | Kind::Once => &[ONCE, SAME],
         Kind::Node | Kind::Here | Kind::Read | Kind::Use => &[],
     }
 }
@@ -172,7 +181,7 @@ fn responses(route: &Route, schemas: &Schemas, has_links: bool) -> Value {
         let schema = if media_type == JSON { json!({"type": "object"}) } else { binary };
         done["content"] = json!({media_type: {"schema": schema}});
     }
-    if has_links && let Some(links) = links::of(route.action) {
+    if has_links && let Some(links) = links::of(route) {
         done["links"] = links;
     }
     let mut responses = Map::new();

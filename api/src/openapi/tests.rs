@@ -51,7 +51,29 @@ const CONTRACT: &str = "
     POST /v1/keys/{name}/csr  POST /v1/keys/{name}/certificates  GET /v1/keys/{name}/certificates
     POST /v1/keys/{name}/wrap  POST /v1/keys/{name}/unwrap  POST /v1/keys/{name}/import-parameters
     POST /v1/keys/{name}/import  POST /v1/keys/{name}/export  POST /v1/keys/{name}/backup
-    POST /v1/keys/restore  GET /v1/backup-recipient";
+    POST /v1/keys/restore  GET /v1/backup-recipient
+    POST /v1/auth/login  POST /v1/auth/logout  GET /v1/auth/self  GET /v1/auth/issuers
+    POST /v1/tokens/{id}/renew  POST /v1/principals/revoke  POST /v1/credentials/refuse
+    PUT /v1/issuers/{issuer}  GET /v1/issuers/{issuer}  DELETE /v1/issuers/{issuer}
+    GET /v1/issuers  POST /v1/issuers/{issuer}/refresh
+    POST /v1/machines  GET /v1/machines  GET /v1/machines/{machine}  DELETE /v1/machines/{machine}
+    POST /v1/machines/{machine}/secrets  DELETE /v1/machines/{machine}/secrets/{id}
+    POST /v1/bindings  GET /v1/bindings  DELETE /v1/bindings/{id}
+    POST /v1/cluster/bindings  GET /v1/cluster/bindings  DELETE /v1/cluster/bindings/{id}
+    PUT /v1/policies/{policy}  GET /v1/policies/{policy}  DELETE /v1/policies/{policy}
+    GET /v1/policies  POST /v1/policies/test  GET /v1/policies/schema
+    PUT /v1/cluster/policies/{policy}  GET /v1/cluster/policies/{policy}
+    DELETE /v1/cluster/policies/{policy}  GET /v1/cluster/policies  POST /v1/cluster/policies/test
+    PUT /v1/keys/{name}/policies/{policy}  GET /v1/keys/{name}/policies/{policy}
+    DELETE /v1/keys/{name}/policies/{policy}  GET /v1/keys/{name}/policies
+    POST /v1/explain  POST /v1/who-can
+    POST /v1/namespaces  GET /v1/namespaces  GET /v1/namespaces/{ns}  PATCH /v1/namespaces/{ns}
+    DELETE /v1/namespaces/{ns}  POST /v1/namespaces/{ns}/freeze  POST /v1/namespaces/{ns}/thaw";
+
+/// How the paths begin that every namespace has, and those among them that are the cluster's.
+const NAMESPACED: &str = "keys decrypt random hash jwks backup-recipient audit/entries audit/tail
+    tokens machines bindings policies explain who-can";
+const SHARED: [&str; 2] = ["GET /v1/audit/entries/{leaf}/proof", "GET /v1/policies/schema"];
 
 fn parsed() -> Value {
     document(crate::routes::table().routes.iter())
@@ -72,8 +94,13 @@ fn the_document_is_the_contract() {
     assert_eq!(document["openapi"], "3.1.0");
     let words: Vec<&str> = CONTRACT.split_whitespace().collect();
     let mut expected: BTreeSet<String> = words.chunks(2).map(|call| call.join(" ")).collect();
-    let namespaced = |call: &String| call.replace("/v1/keys", "/v1/namespaces/{ns}/keys");
-    expected.extend(expected.iter().map(namespaced).collect::<Vec<_>>());
+    let begins =
+        |call: &str| NAMESPACED.split_whitespace().any(|it| call.contains(&format!("/v1/{it}")));
+    let namespaced =
+        expected.iter().filter(|call| begins(call) && !SHARED.contains(&call.as_str()));
+    expected.extend(
+        namespaced.map(|call| call.replace("/v1/", "/v1/namespaces/{ns}/")).collect::<Vec<_>>(),
+    );
     assert_eq!(operations(&document), expected);
 }
 
@@ -158,7 +185,7 @@ fn enumerations_are_the_words_of_the_api() {
         words.iter().map(|word| text(word).to_owned()).collect::<Vec<_>>()
     };
     let all = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect::<Vec<_>>();
-    assert_eq!(words("TokenRole"), all(&["officer", "user", "auditor", "operator"]));
+    assert_eq!(words("TokenRole"), all(&["officer", "user", "auditor", "operator", "admin"]));
     assert_eq!(
         words("KeyState"),
         all(&[
@@ -231,6 +258,8 @@ fn no_description_speaks_of_the_code() {
     visit(&parsed(), "", &mut |path, fields| {
         let Some(Value::String(text)) = fields.get("description") else { return };
         texts += 1;
+        // Callers write `Service::"a"` in policies.
+        let text = text.replace("::\"", "\"");
         for trace in ["[`", "::", "serde", "Clone", "/// ", "`POST ", "`GET ", "`PATCH "] {
             assert!(!text.contains(trace), "{path}: {trace:?} in {text:?}");
         }
@@ -244,12 +273,74 @@ fn every_operation_says_who_may_call_it() {
     for (path, item) in document["paths"].as_object().unwrap() {
         for operation in item.as_object().unwrap().values() {
             let named = operation["security"].as_array().is_some_and(|roles| !roles.is_empty());
-            assert_eq!(named, !path.starts_with("/v1/sys") && path != "/v1/jwks", "{path}");
+            let public =
+                ["/v1/jwks", "/v1/namespaces/{ns}/jwks", "/v1/auth/login", "/v1/auth/issuers"];
+            assert_eq!(
+                named,
+                !path.starts_with("/v1/sys") && !public.contains(&path.as_str()),
+                "{path}"
+            );
             assert!(text(&operation["description"]).starts_with("Needs "), "{path}");
         }
     }
     let roles = &document["paths"]["/v1/random"]["post"]["security"];
     assert_eq!(*roles, json!([{"bearer": ["officer"]}, {"bearer": ["user"]}]));
+    let export = &document["paths"]["/v1/keys/{name}/export"]["post"];
+    assert_eq!(export["security"], json!([{"bearer": []}]));
+    assert!(text(&export["description"]).contains("a policy that permits `export_key`"));
+}
+
+#[test]
+fn every_operation_has_a_known_tag_and_the_parameters_of_its_path() {
+    let document = parsed();
+    let tags: Vec<_> =
+        document["tags"].as_array().unwrap().iter().map(|tag| &tag["name"]).collect();
+    for (path, item) in document["paths"].as_object().unwrap() {
+        let named: Vec<_> = path.split(['{', '}']).skip(1).step_by(2).collect();
+        for operation in item.as_object().unwrap().values() {
+            assert!(tags.contains(&&operation["tags"][0]), "{path}");
+            let parameters = operation["parameters"].as_array().unwrap();
+            let own: Vec<_> = parameters.iter().filter(|it| it["in"] == "path").collect();
+            assert_eq!(own.iter().map(|it| text(&it["name"])).collect::<Vec<_>>(), named, "{path}");
+            for parameter in own.iter().filter(|it| it["name"] != "tile") {
+                let schema = &parameter["schema"];
+                assert!(
+                    schema["pattern"].is_string() || schema["maximum"].is_number(),
+                    "{parameter}"
+                );
+            }
+        }
+    }
+}
+
+/// It is compared between nodes and between releases.
+#[test]
+fn the_members_of_every_object_are_sorted() {
+    visit(&parsed(), "", &mut |path, fields| assert!(fields.keys().is_sorted(), "{path}"));
+}
+
+#[test]
+fn the_examples_of_access_are_read_as_what_they_stand_for() {
+    fn read<T: serde::de::DeserializeOwned>(content: &Value) {
+        let example = &content.as_object().unwrap().values().next().unwrap()["example"];
+        T::deserialize(example).unwrap_or_else(|error| panic!("{example}: {error}"));
+    }
+    fn both<A: serde::de::DeserializeOwned, B: serde::de::DeserializeOwned>(operation: &Value) {
+        read::<A>(&operation["requestBody"]["content"]);
+        let answers = &operation["responses"];
+        read::<B>(&answers.get("201").unwrap_or(&answers["200"])["content"]);
+    }
+    let paths = &parsed()["paths"];
+    both::<wire::Login, wire::Session>(&paths["/v1/auth/login"]["post"]);
+    both::<wire::PutIssuer, wire::Issuer>(&paths["/v1/issuers/{issuer}"]["put"]);
+    both::<wire::CreateMachine, wire::Machine>(&paths["/v1/machines"]["post"]);
+    both::<wire::CreateBinding, wire::Binding>(&paths["/v1/bindings"]["post"]);
+    both::<wire::PutPolicy, wire::Policy>(&paths["/v1/policies/{policy}"]["put"]);
+    both::<wire::TestPolicy, wire::PolicyTest>(&paths["/v1/policies/test"]["post"]);
+    both::<wire::Explain, wire::Explanation>(&paths["/v1/explain"]["post"]);
+    both::<wire::WhoCan, wire::Permitted>(&paths["/v1/who-can"]["post"]);
+    both::<wire::CreateNamespace, wire::Namespace>(&paths["/v1/namespaces"]["post"]);
+    both::<wire::UpdateNamespace, wire::Namespace>(&paths["/v1/namespaces/{ns}"]["patch"]);
 }
 
 #[test]
@@ -261,8 +352,8 @@ fn links_lead_to_operations_and_their_parameters() {
         if let (Some(Value::String(id)), Some(Value::Array(parameters))) =
             (fields.get("operationId"), fields.get("parameters"))
         {
-            let names: Vec<_> =
-                parameters.iter().map(|one| text(&one["name"]).to_owned()).collect();
+            let in_path = parameters.iter().filter(|one| one["in"] == "path");
+            let names: BTreeSet<_> = in_path.map(|one| text(&one["name"]).to_owned()).collect();
             operations.insert(id.clone(), names);
         }
         let known = fields.get("links").and_then(Value::as_object);
@@ -270,9 +361,7 @@ fn links_lead_to_operations_and_their_parameters() {
     });
     assert!(links.len() > 10);
     for link in links {
-        let parameters = &operations[text(&link["operationId"])];
-        for name in link["parameters"].as_object().unwrap().keys() {
-            assert!(parameters.contains(name), "{link}");
-        }
+        let given = link["parameters"].as_object().unwrap().keys().cloned().collect();
+        assert_eq!(operations[text(&link["operationId"])], given, "{link}");
     }
 }

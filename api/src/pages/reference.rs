@@ -7,12 +7,14 @@ use serde_json::Value;
 use super::frame::page;
 use super::html::{paragraphs, text};
 
-const METHODS: [&str; 4] = ["get", "post", "patch", "delete"];
+const METHODS: [&str; 5] = ["get", "post", "put", "patch", "delete"];
 
 pub(super) fn page_of(document: &Value) -> String {
     let mut content = paragraphs(says(document, "/info/description"));
-    content += "<p>The same for programs: <a href=\"/v1/openapi.json\">/v1/openapi.json</a>. Every path \
-                below <code>/v1/keys</code> is also served below <code>/v1/namespaces/default/keys</code>.</p>\n";
+    content += "<p>The same for programs: <a href=\"/v1/openapi.json\">/v1/openapi.json</a>. The paths \
+                of keys, tokens, machines, bindings, policies and entries of the audit log are those of the \
+                namespace <code>default</code>. For another one, <code>/v1/namespaces/{ns}</code> stands in the \
+                place of <code>/v1</code>.</p>\n";
     for tag in document["tags"].as_array().into_iter().flatten() {
         let name = says(tag, "/name");
         let _ = writeln!(content, "<h2>{}</h2>", text(says(tag, "/description")));
@@ -31,11 +33,11 @@ pub(super) fn page_of(document: &Value) -> String {
 
 /// Without those that are there again for a namespace.
 fn operations(document: &Value) -> impl Iterator<Item = (&str, &str, &Value)> {
-    let own = |(path, _): &(&str, _)| !path.contains("{ns}");
-    fields(&document["paths"]).filter(own).flat_map(|(path, item)| {
+    let all = fields(&document["paths"]).flat_map(|(path, item)| {
         let of = move |method: &'static str| Some((path, method, item.get(method)?));
         METHODS.into_iter().filter_map(of)
-    })
+    });
+    all.filter(|(.., operation)| !says(operation, "/operationId").ends_with("_in_namespace"))
 }
 
 fn of_operation(path: &str, method: &str, operation: &Value) -> String {

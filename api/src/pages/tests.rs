@@ -12,7 +12,7 @@ use wire::Code;
 
 use super::*;
 use crate::door::Door;
-use crate::routes::Table;
+use crate::table::Table;
 
 async fn got(path: &str) -> (Response, String) {
     let document = crate::openapi::document(crate::routes::table().routes.iter());

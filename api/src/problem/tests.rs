@@ -1,0 +1,113 @@
+use super::*;
+
+#[test]
+fn every_error_has_its_line() {
+    let text = || "x".to_owned();
+    let table = [
+        (Error::Unauthenticated, 401, Code::Unauthenticated),
+        (Error::Forbidden, 403, Code::Forbidden),
+        (Error::AboveCeiling(text()), 403, Code::Forbidden),
+        (Error::Frozen, 403, Code::Frozen),
+        (Error::InvalidPolicy(vec![(0, text())]), 422, Code::InvalidPolicy),
+        (Error::QuotaExceeded(text()), 422, Code::QuotaExceeded),
+        (Error::Superseded, 503, Code::NoLeader),
+        (Error::NotFound(text()), 404, Code::NotFound),
+        (Error::AlreadyExists(text()), 409, Code::AlreadyExists),
+        (Error::WrongState(text()), 409, Code::WrongState),
+        (Error::AlreadyDone { id: text() }, 409, Code::AlreadyDone),
+        (Error::RevisionMismatch, 412, Code::RevisionMismatch),
+        (Error::Invalid(text()), 422, Code::InvalidArgument),
+        (Error::UnsupportedForKey(text()), 422, Code::UnsupportedForKey),
+        (Error::IdempotencyKeyReused, 422, Code::IdempotencyKeyReused),
+        (Error::Cryptographic, 422, Code::CryptographicFailure),
+        (Error::TooFewSigners { expected: 2, found: 1 }, 422, Code::CryptographicFailure),
+        (Error::RateLimited(text()), 429, Code::RateLimited),
+        (Error::HsmUnavailable, 503, Code::HsmUnavailable),
+        (Error::StorageFull, 503, Code::StorageFull),
+        (Error::ShuttingDown, 503, Code::ShuttingDown),
+        (Error::Internal("CKR_SECRET_CAUSE".to_owned()), 500, Code::Internal),
+        (Error::NotLeader { leader: Some(NodeId(2)) }, 503, Code::NoLeader),
+        (Error::OutcomeUnknown, 504, Code::OutcomeUnknown),
+    ];
+    for (error, status, code) in table {
+        let shown = format!("{error:?}");
+        let reply = Refusal::from(error).reply("r-1");
+        assert_eq!(reply.status.as_u16(), status, "{shown}");
+        assert_eq!(reply.retry_after.is_some(), matches!(status, 429 | 503), "{shown}");
+        let told: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
+        assert_eq!(told["code"], code.as_str());
+        assert_eq!(told["status"], status);
+        assert_eq!(told["request_id"], "r-1");
+        assert!(!told.to_string().contains("CKR_"), "{told}");
+    }
+}
+
+#[test]
+fn older_members_are_told_who_leads() {
+    let leader = Some(NodeId(2));
+    assert!(matches!(
+        Refusal::from(Error::NotLeader { leader }),
+        Refusal::NotLeader { leader: Some(NodeId(2)) }
+    ));
+    assert!(matches!(Refusal::from(Error::OutcomeUnknown), Refusal::Unknown));
+    assert!(matches!(Refusal::from(Error::DryRun), Refusal::DryRun));
+}
+
+#[test]
+fn whoever_may_not_is_told_who_may() {
+    let or = "or a policy that permits it, and no policy that forbids it";
+    let policy = "it needs a policy that permits it, and none that forbids it";
+    for (action, expected) in [
+        (Action::Encrypt, format!("`encrypt` needs the role `user` {or}")),
+        (Action::DecryptAny, format!("`decrypt` needs the role `user` {or}")),
+        (Action::DrawRandom, format!("`draw_random` needs the role `officer` or `user` {or}")),
+        (
+            Action::ThawNamespace,
+            format!("`thaw_namespace` needs the role `admin` at the cluster {or}"),
+        ),
+        (Action::ExportKey, format!("`export_key` is in no role: {policy}")),
+    ] {
+        assert_eq!(told(Refusal::from(Error::Forbidden).of(action)), (403, expected));
+    }
+    let other = Refusal::from(Error::NotFound("the key a".into())).of(Action::ShowKey);
+    assert_eq!(told(other), (404, "the key a does not exist".to_owned()));
+    let few = Refusal::from(Error::TooFewSigners { expected: 2, found: 1 });
+    assert_eq!(told(few), (422, "1 of the operators signed the statement, 2 must".to_owned()));
+}
+
+#[test]
+fn already_done_says_what_was_made() {
+    let Refusal::Problem(problem) = Refusal::from(Error::AlreadyDone { id: "7f".into() }) else {
+        panic!("a problem")
+    };
+    let told: serde_json::Value = serde_json::from_slice(&problem.reply("r").body).unwrap();
+    assert_eq!(told["id"], "7f");
+}
+
+#[test]
+fn a_refusal_that_says_why_keeps_its_words() {
+    let above = Refusal::from(Error::AboveCeiling("you do not hold `user`".into()));
+    assert_eq!(told(above.of(Action::CreateToken)), (403, "you do not hold `user`".to_owned()));
+}
+
+#[test]
+fn an_invalid_policy_is_told_with_every_fault_and_its_place() {
+    let faults = vec![(7, "first".to_owned()), (30, "second".to_owned())];
+    let reply = Refusal::from(Error::InvalidPolicy(faults)).reply("r");
+    let told: wire::Problem = serde_json::from_slice(&reply.body).unwrap();
+    assert_eq!(told.detail.as_deref(), Some("at byte 7: first"));
+    let errors: Vec<_> = told.errors.iter().map(|it| (it.offset, it.message.as_str())).collect();
+    assert_eq!(errors, [(7, "first"), (30, "second")]);
+}
+
+/// Clients wait for a quota, and give up on a credential.
+#[test]
+fn of_all_429_only_that_for_a_refused_credential_challenges() {
+    let challenges = |refusal: Refusal| {
+        let response = refusal.reply("r").into_response(HeaderValue::from_static("r"), NodeId(1));
+        assert_eq!(response.status(), 429);
+        response.headers().contains_key("www-authenticate")
+    };
+    assert!(challenges(edge::Refusal::TooManyFailures.into()));
+    assert!(!challenges(Error::RateLimited("a quota".into()).into()));
+}
