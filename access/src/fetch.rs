@@ -100,13 +100,18 @@ impl Access {
         })
     }
 
-    pub(crate) async fn fetch_for(&self, name: &Name) -> Result<NoteKeys, Error> {
+    pub(crate) fn fetching_issuer(&self, name: &Name) -> Result<(Issuer, IssuerBody), Error> {
         let (issuer, body) = self.stored_issuer(name)?;
         if body.config.fetching().is_none() {
             return Err(Error::WrongState(format!(
                 "the issuer {name} has no keys that are fetched"
             )));
         }
+        Ok((issuer, body))
+    }
+
+    pub(crate) async fn fetch_for(&self, name: &Name) -> Result<NoteKeys, Error> {
+        let (issuer, body) = self.fetching_issuer(name)?;
         let (keys, fetch) = self.fetch(name, &body.config).await;
         let keys = keys.filter(|keys| *keys != body.keys);
         Ok(NoteKeys { name: issuer.name, configured: issuer.configured, keys, fetch })
@@ -182,8 +187,11 @@ impl Access {
                 continue;
             }
             let (issuer, IssuerBody { config, .. }) = self.stored_issuer(&issuer.name)?;
-            let is_its =
-                |of: &&JwtIssuer| of.review && (shown.of.is_some() || of.rules.url == jwt.issuer());
+            // Another cluster's `url` is that of its API server. Our own knows its tokens under any issuer's name.
+            let is_its = |of: &&JwtIssuer| {
+                let is_elsewhere = self.own_kubernetes(issuer.kind, of).is_none();
+                of.review && (of.rules.url == jwt.issuer() || (shown.of.is_some() && is_elsewhere))
+            };
             let Some(of) = config.jwts().filter(is_its) else { continue };
             let _place = self.reviews.acquire().await.map_err(|_| Error::ShuttingDown)?;
             let answer = self.ask_kubernetes(of, &shown.text).await.map_err(|error| {
@@ -192,11 +200,14 @@ impl Access {
             })?;
             let identity =
                 identity::reviewed(&answer, &of.rules.audiences, &config.patterns, self.lane.now());
+            let mut identity = identity.map_err(|_| Error::Unauthenticated)?;
+            // Or a revoked principal could log in again with the token that it had.
+            identity.issued_at = identity.issued_at.min(jwt.issued_at().unwrap_or_default());
             return Ok(Some(Credential::Reviewed {
                 issuer: issuer.name,
                 revision: issuer.revision,
-                digests: digests(shown.text.as_bytes(), jwt.twin()),
-                identity: Arc::new(identity.map_err(|_| Error::Unauthenticated)?),
+                digests: digests(shown.text.as_bytes(), jwt.twin().as_deref()),
+                identity: Arc::new(identity),
             }));
         }
         Ok(None)

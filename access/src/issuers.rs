@@ -49,7 +49,7 @@ impl Access {
     ) -> Result<Changed<wire::Issuer>, Error> {
         self.admit_to_fetch(invocation).await?;
         if invocation.dry_run {
-            return self.stored_issuer(name).and(Err(Error::DryRun));
+            return self.fetching_issuer(name).and(Err(Error::DryRun));
         }
         let _fetches = self.fetches_of(name).lock_owned().await;
         let note = self.fetch_for(name).await?;

@@ -5,6 +5,6 @@ use meters::Counter;
 meters::metrics! {
     /// Attempts of this node, as the leader, to fetch the keys of an issuer.
     FETCHES: Counter = "strongroom_issuer_fetches_total";
-    /// Those that failed. `strongroom issuer show` says why.
+    /// Attempts to fetch the keys of an issuer that failed. `strongroom issuer show` says why.
     FETCH_FAILURES: Counter = "strongroom_issuer_fetch_failures_total";
 }

@@ -3,7 +3,7 @@
 use decision::{Caller, Error, Invocation, Seen, Sight, principal_of};
 use domain::{Binding, Holder, Sighting, view};
 use policy::{Effect, Kind, Mentions, Policy, Principals, Statement};
-use terms::{Scope, TokenRole};
+use terms::{AuthMethod, Scope, TokenRole};
 use wire::PermittedSubject;
 
 use crate::explain::{Supposed, last_groups};
@@ -22,6 +22,8 @@ enum Whom {
 struct Finding<'a> {
     sight: &'a Sight<'a>,
     call: &'a Supposed<'a>,
+    /// How callers are supposed to have come in.
+    came_by: (Option<AuthMethod>, bool),
     /// Empty unless they were asked for.
     seen: Vec<Sighting>,
     found: Vec<PermittedSubject>,
@@ -46,7 +48,8 @@ impl Access {
             let call = &Supposed::of(sight, invocation, &asked.action, &context)?;
             let seen =
                 if asked.seen { view::sightings(sight, None, LOOKED_AT)? } else { Vec::new() };
-            let mut finding = Finding { sight, call, seen, found: Vec::new() };
+            let came_by = (context.method, context.mfa.unwrap_or(false));
+            let mut finding = Finding { sight, call, came_by, seen, found: Vec::new() };
             let is_whole = call.is_frozen() || finding.run()?;
             let is_cut = !is_whole || finding.found.len() > LISTED_MAX;
             finding.found.truncate(LISTED_MAX);
@@ -112,7 +115,8 @@ impl<'a> Finding<'a> {
         }
         let caller = if let Whom::Holder(Holder::Principal(principal)) = whom {
             let groups = last_groups(self.sight, principal)?;
-            let Some(caller) = self.sight.imagine(principal, &groups, None, false)? else {
+            let (method, mfa) = self.came_by;
+            let Some(caller) = self.sight.imagine(principal, &groups, method, mfa)? else {
                 return Ok(());
             };
             Some(caller)
@@ -174,10 +178,12 @@ impl<'a> Finding<'a> {
     /// `None` where its conditions ask for what is not known.
     fn holds(&self, statement: &Statement, caller: Option<&Caller>) -> Option<bool> {
         let Supposed { site, right, context, known, .. } = self.call;
-        // Those of a caller are what he usually has, not what was asked about.
-        let known = known.without(Mentions::METHOD | Mentions::MFA);
-        let known = if caller.is_some() { known | Mentions::PRINCIPAL } else { known };
-        let question = site.question(caller.unwrap_or(self.sight.caller()), *right, *context);
+        let known = if caller.is_some() { *known | Mentions::PRINCIPAL } else { *known };
+        let (method, mfa) = (self.came_by.0.unwrap_or(AuthMethod::Jwt), self.came_by.1);
+        let anybody =
+            policy::Caller::new(Kind::User, String::new(), String::new(), Vec::new(), method, mfa);
+        let mut question = site.question(self.sight.caller(), *right, *context);
+        question.caller = caller.map_or(&anybody, |caller| &caller.subject);
         let holds = || statement.holds(&question).unwrap_or(statement.effect() == Effect::Forbid);
         known.contains(statement.mentions()).then(holds)
     }

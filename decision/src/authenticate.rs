@@ -208,7 +208,7 @@ impl Authenticating<'_> {
                 Ok((identity, Some(identity::fingerprint(&body.keys[key]))))
             }))
         };
-        self.vouched(&check, &|| digests(text, jwt.twin()))
+        self.vouched(&check, &|| digests(text, jwt.twin().as_deref()))
     }
 
     fn certificate(&self, chain: &[Vec<u8>]) -> Result<Verified, Stranger> {
@@ -218,7 +218,7 @@ impl Authenticating<'_> {
             let checked = identity::verify_chain(chain, rules, &config.patterns, self.view.now);
             Some(checked.map(|identity| (identity, None)))
         };
-        self.vouched(&check, &|| digests(leaf, identity::certificate_twin(leaf)))
+        self.vouched(&check, &|| digests(leaf, identity::certificate_twin(leaf).as_deref()))
     }
 
     /// By the first issuer that does, in the order of their names. `check` passes over those of another kind.

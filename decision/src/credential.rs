@@ -65,6 +65,6 @@ impl fmt::Debug for Credential {
 }
 
 /// All by which it may have been refused: anybody can make a second form of some signatures.
-pub fn digests(shown: &[u8], twin: Option<Vec<u8>>) -> Vec<[u8; 32]> {
-    [shown].into_iter().chain(twin.as_deref()).map(|it| Sha256::digest(it).into()).collect()
+pub fn digests(shown: &[u8], twin: Option<&[u8]>) -> Vec<[u8; 32]> {
+    [shown].into_iter().chain(twin).map(|it| Sha256::digest(it).into()).collect()
 }

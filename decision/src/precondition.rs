@@ -39,7 +39,9 @@ impl Precondition {
     pub fn expected(&self, current: Option<Revision>) -> Option<Revision> {
         let holds = match current {
             Some(current) => self.holds_for(current),
-            None => self.any_of.as_ref().is_none_or(Vec::is_empty),
+            None => {
+                self.any_of.as_ref().is_none_or(Vec::is_empty) && !self.none_of.contains(&NEVER)
+            }
         };
         (!self.is_empty())
             .then(|| if holds { current.unwrap_or(NEVER) } else { Revision(u64::MAX) })

@@ -55,7 +55,7 @@ pub(crate) fn identity(
 }
 
 /// Seconds since the epoch, with or without a fraction.
-fn time(value: &Value) -> Result<Time, Refused> {
+pub(crate) fn time(value: &Value) -> Result<Time, Refused> {
     let since = value.as_f64().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     since.and_then(|since| since.as_millis().try_into().ok()).map(Time).ok_or(Refused::Malformed)
 }

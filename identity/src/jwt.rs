@@ -65,6 +65,11 @@ impl<'a> Jwt<'a> {
         &self.issuer
     }
 
+    /// Not verified either: for a token that somebody else has vouched for.
+    pub fn issued_at(&self) -> Option<Time> {
+        claims::time(&self.claims["iat"]).ok()
+    }
+
     pub fn kid(&self) -> Option<&str> {
         self.kid.as_deref()
     }
