@@ -168,6 +168,7 @@ mod tests {
             edge: NodeId(1),
             source,
             details,
+            basis: None,
         };
         let (decided_at, versions, aad, again) = Default::default();
         let (operation, intent) = (OperationId([0; 16]), Intent::Release);

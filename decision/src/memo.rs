@@ -40,7 +40,7 @@ impl<K: Eq + Hash, V: Clone> Memo<K, V> {
 
 #[cfg(test)]
 mod tests {
-    use super::Memo;
+    use super::*;
 
     #[test]
     fn what_is_asked_for_stays_and_the_rest_goes() {
@@ -51,6 +51,6 @@ mod tests {
             assert_eq!(memo.get(&0), Some(0));
         }
         assert_eq!(memo.get(&1), None);
-        assert!(memo.generations.lock().unwrap().iter().map(|it| it.len()).sum::<usize>() <= 8);
+        assert!(memo.generations.lock().unwrap().iter().map(HashMap::len).sum::<usize>() <= 8);
     }
 }

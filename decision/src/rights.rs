@@ -98,25 +98,23 @@ permits! {
 
 #[cfg(test)]
 mod tests {
+    use terms::TokenRole;
+
     use super::*;
 
     /// Duties are apart: no single role both makes keys and uses them, or runs the cluster too.
     #[test]
     fn no_role_has_two_duties() {
-        let duties: [(&str, &[TokenRole]); 4] = [
-            ("changes keys", ChangeKeys::DUTIES.roles),
-            ("uses keys", UseKeys::DUTIES.roles),
-            ("changes tokens", ChangeAccess::DUTIES.roles),
-            ("changes the cluster", ChangeCluster::DUTIES.roles),
-        ];
-        for (duty, allowed) in duties {
-            assert!(!allowed.contains(&TokenRole::Auditor), "an auditor {duty}");
-            for (other, others) in duties {
-                let keys = |name: &str| name.ends_with("keys");
-                if duty != other && (keys(duty) || keys(other)) {
-                    assert!(allowed.iter().all(|role| !others.contains(role)), "{duty}, {other}");
-                }
-            }
-        }
+        // Several may revoke a grant, or draw random bytes.
+        let is_shared = |right: Right| right.revokes() || right == Right::DrawRandom;
+        let roles = |covers: fn(Option<Right>) -> bool| -> Vec<_> {
+            let duties = || Right::ALL.iter().filter(|it| covers(Some(**it)) && !is_shared(**it));
+            TokenRole::ALL.iter().copied().filter(|role| duties().any(|it| role.has(*it))).collect()
+        };
+        assert_eq!(roles(ChangeKeys::covers), [TokenRole::Officer]);
+        assert_eq!(roles(UseKeys::covers), [TokenRole::User]);
+        assert_eq!(roles(ExportKeys::covers), []);
+        assert_eq!(roles(ChangeCluster::covers), [TokenRole::Operator]);
+        assert_eq!(roles(ChangeAccess::covers), [TokenRole::Operator, TokenRole::Admin]);
     }
 }

@@ -1,5 +1,7 @@
 //! Stories, laws and golden files of the whole state machine.
 
+mod access;
+mod access_changes;
 mod authority;
 mod changes;
 mod clock;

@@ -47,7 +47,7 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 2 => again::<(Namespace, String)>,
                 3 => again::<KeyVersion>,
                 4 => again::<Token>,
-                5 => again::<TokenId>,
+                5 | 62 | 63 => again::<TokenId>,
                 6 => again::<Member>,
                 7 => again::<KekEpoch>,
                 8 => again::<JoinToken>,
@@ -56,13 +56,13 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 11 => again::<Answered>,
                 12 => again::<Expiring>,
                 13 | 15 | 28 => again::<u64>,
-                14 | 16 | 27 | 51 => again::<()>,
+                14 | 16 | 27 => again::<()>,
                 17 => again::<Cluster>,
                 18 => again::<Settings>,
                 19 | 41 => again::<Time>,
                 20 => again::<Authority>,
                 21 => again::<Kit>,
-                22 | 52 => again::<Vec<u8>>,
+                22 | 52 | 70 => again::<Vec<u8>>,
                 23 => again::<Succession>,
                 24 => again::<Wraps>,
                 25 => again::<KekPolicy>,
@@ -88,10 +88,27 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 48 => again::<crate::Witness>,
                 49 => again::<crate::Witnessed>,
                 50 => again::<Vec<crate::Transition>>,
+                51 => again::<terms::KeyId>,
                 53 => again::<crate::KeySettings>,
                 54 => again::<crate::Sweep>,
                 55 => again::<terms::Version>,
                 56 => again::<crate::Deletion>,
+                57 => again::<crate::Access>,
+                58 => again::<crate::NamespaceRecord>,
+                59 => again::<crate::Counts>,
+                60 => again::<crate::Account>,
+                61 => again::<crate::TokenDetails>,
+                64..=66 => again::<crate::Binding>,
+                67 => again::<crate::Policy>,
+                68 => again::<(terms::Scope, terms::Name)>,
+                69 => again::<crate::Issuer>,
+                71 => again::<crate::KeysFetched>,
+                72 => again::<crate::Machine>,
+                73 => again::<terms::MachineId>,
+                74 => again::<crate::MachineSecret>,
+                75 => again::<(terms::MachineId, TokenId)>,
+                76 => again::<crate::RefusedCredential>,
+                77 => again::<crate::Sighting>,
                 other => panic!("table {other} is not known here"),
             },
             name: hex::encode(record),
@@ -210,9 +227,8 @@ fn commands_are_the_golden_ones() {
     compare("commands-founding.txt", commands(samples::commands_of_founding()));
 }
 
-#[test]
-fn the_audit_log_is_the_golden_one() {
-    let (replica, told) = super::trail::life();
+/// Of a life in which commands have attributions.
+fn compare_audited((replica, told): (super::replica::Replica, Vec<Command>), files: [&str; 3]) {
     let command = |it: &Command| Sample {
         name: it.change.name().into(),
         bytes: it.to_bytes(),
@@ -223,9 +239,23 @@ fn the_audit_log_is_the_golden_one() {
         bytes: bytes.clone(),
         again: |bytes| Ok(audit::Leaf::parse(bytes).unwrap().into_bytes()),
     };
-    compare("commands-audit.txt", told.iter().map(command).collect());
-    compare("leaves.txt", replica.leaves.iter().map(leaf).collect());
-    compare("records-audit.txt", records(replica));
+    compare(files[0], told.iter().map(command).collect());
+    compare(files[1], replica.leaves.iter().map(leaf).collect());
+    compare(files[2], records(replica));
+}
+
+#[test]
+fn the_audit_log_is_the_golden_one() {
+    compare_audited(
+        super::trail::life(),
+        ["commands-audit.txt", "leaves.txt", "records-audit.txt"],
+    );
+}
+
+#[test]
+fn access_is_the_golden_one() {
+    let files = ["commands-access.txt", "leaves-access.txt", "records-access.txt"];
+    compare_audited(super::access_changes::life(), files);
 }
 
 #[test]

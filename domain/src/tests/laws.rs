@@ -11,14 +11,14 @@ use super::changes::*;
 use super::replica::*;
 use super::samples;
 use crate::{
-    AccessChange, AuthorityChange, CancelKeyDestruction, CancelVersionDestruction, Change,
-    ClusterChange, Command, DisableKey, DisableVersion, DropKit, Effects, EnableKey, EnableVersion,
-    EpochState, EvictLost, ExposureChange, ForgetEpoch, JoinChange, KekChange, KekPolicyPatch,
-    KeyChange, KeyPatch, KitChange, MemberChange, MoveMember, NextVersion, PatchKekPolicy,
-    PatchSettings, Principal, ProposeEscrowedEpoch, Receipt, Reject, RetireEpoch, RevokeToken,
-    Rewrap, RewrappedVersion, RotateExposed, RotateKey, ScheduleKeyDestruction,
-    ScheduleVersionDestruction, SetStanding, SettingsPatch, Standing, SuccessionChange,
-    SwitchFormat, Tick, UpdateKey, Wrapped, apply, view,
+    AuthorityChange, CancelKeyDestruction, CancelVersionDestruction, Change, ClusterChange,
+    Command, DisableKey, DisableVersion, DropKit, Effects, EnableKey, EnableVersion, EpochState,
+    EvictLost, ExposureChange, ForgetEpoch, JoinChange, KekChange, KekPolicyPatch, KeyChange,
+    KeyPatch, KitChange, MemberChange, MoveMember, NextVersion, PatchKekPolicy, PatchSettings,
+    Principal, ProposeEscrowedEpoch, Receipt, Reject, RetireEpoch, RevokeToken, Rewrap,
+    RewrappedVersion, RotateExposed, RotateKey, ScheduleKeyDestruction, ScheduleVersionDestruction,
+    SetStanding, SettingsPatch, Standing, SuccessionChange, SwitchFormat, Tick, UpdateKey, Wrapped,
+    apply, view,
 };
 
 /// Numbers that a command is made of, with the state at hand: small pools, so that things meet.
@@ -245,6 +245,7 @@ fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
             | ClusterChange::PatchSafeguards(_)
             | ClusterChange::PatchAuditSettings(_)
             | ClusterChange::PatchKeySettings(_)
+            | ClusterChange::PatchMinting(_)
             | ClusterChange::PatchKekPolicy(_) => Vec::new(),
         },
         Change::Key(change) => match change {
@@ -270,13 +271,9 @@ fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
             | KeyChange::ScheduleVersionDestruction(_)
             | KeyChange::CancelVersionDestruction(_) => Vec::new(),
         },
-        Change::Access(change) => match change {
-            AccessChange::CreateToken(_)
-            | AccessChange::RevokeToken(_)
-            | AccessChange::RecordFounding(_)
-            | AccessChange::ReplaceFirstToken(_)
-            | AccessChange::ClaimFirstToken(_) => Vec::new(),
-        },
+        Change::Access(_) | Change::Namespace(_) | Change::Policy(_) | Change::Issuer(_) => {
+            Vec::new()
+        }
         Change::Join(change) => match change {
             JoinChange::CreateJoinToken(_)
             | JoinChange::RequestJoin(_)

@@ -20,6 +20,7 @@ const NONE: LifePatch = LifePatch {
     uses_max: Edit::Keep,
     bytes_max: Edit::Keep,
     destruction_unused_for: Edit::Keep,
+    policy_only: Edit::Keep,
 };
 
 fn hours(count: u64) -> Edit<terms::Time> {
@@ -159,7 +160,7 @@ proptest! {
             let is_allowed = before.allows(next.operation())
                 && (!of_version || state(&replica, "a").allows(Operation::Maintain));
             let answer = replica.tell(step("a", of_version.then_some(V1), next.clone()));
-            prop_assert_eq!(answer.map(drop).map_err(|it| it.code()), if is_allowed { Ok(()) } else { Err("wrong_state") });
+            prop_assert_eq!(answer.as_ref().map(drop).map_err(Reject::code), if is_allowed { Ok(()) } else { Err("wrong_state") });
             let (after, later) = of(&replica);
             prop_assert!(phase.compromise().is_none() || later == phase, "a compromise is for good");
             prop_assert!(after != State::Enabled || later == Phase::Active);

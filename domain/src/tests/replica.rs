@@ -203,6 +203,11 @@ pub(super) fn text(outcome: &Result<Receipt, Reject>) -> String {
         Ok(Receipt::Kit(kit)) => format!("kit {}", kit_statement(kit).name),
         Ok(Receipt::Verdicts(verdicts)) => format!("{:?}", verdicts.each),
         Ok(Receipt::Sink(sink)) => format!("sink {} at {}", sink.id, sink.position()),
+        Ok(Receipt::Binding(binding)) => format!("{} of {}", binding.role, binding.scope),
+        Ok(Receipt::Machine(machine)) => format!("machine {}", machine.name),
+        Ok(Receipt::Secret(_)) => "secret".into(),
+        Ok(Receipt::Namespace(namespace)) => format!("{} {:?}", namespace.name, namespace.state),
+        Ok(Receipt::Put(put)) => if put.is_new { "new" } else { "replaced" }.into(),
         Ok(Receipt::Done) => "done".into(),
         Err(reject) => reject.to_string(),
     }
@@ -212,12 +217,10 @@ pub(super) fn text(outcome: &Result<Receipt, Reject>) -> String {
 pub(super) fn check(records: &Map) {
     let mut under = BTreeMap::<Epoch, BTreeSet<(KeyId, Version)>>::new();
     let (mut dying, mut dying_versions, mut rotating) = Default::default();
-    for namespace in [Namespace::default(), Namespace::system()] {
-        for key in view::keys(records, &namespace, None, 1_000).unwrap() {
-            assert_eq!(view::key_by_id(records, key.id).unwrap().as_ref(), Some(&key));
-            check_key(records, &key, &mut under, &mut dying_versions);
-            queue(&mut dying, &mut rotating, &key);
-        }
+    for key in view::all_keys(records, None, usize::MAX).unwrap() {
+        assert_eq!(view::key_by_id(records, key.id).unwrap().as_ref(), Some(&key));
+        check_key(records, &key, &mut under, &mut dying_versions);
+        queue(&mut dying, &mut rotating, &key);
     }
     let due = |kind| -> BTreeSet<(Time, KeyId, Version)> {
         let found = records.scan(&at::all_due(kind), None, usize::MAX).unwrap();
@@ -261,6 +264,7 @@ pub(super) fn check(records: &Map) {
         assert!(epoch.state != EpochState::Retired || wraps == 0, "{} is over", epoch.epoch);
     }
     check_exposures(records);
+    super::access::check(records);
     assert!(under.is_empty(), "nothing is under an unknown epoch: {under:?}");
 
     for token in view::tokens(records).unwrap() {

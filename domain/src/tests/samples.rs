@@ -398,6 +398,7 @@ fn the_life_has_one_of_every_change_and_all_are_accepted() {
         commands_of_founding(),
         super::trail::life().1,
         super::life::life().1,
+        super::access_changes::life().1,
     ]
     .concat();
     for (command, outcome) in commands.iter().zip(&outcomes) {

@@ -32,7 +32,7 @@ pub(super) fn caller() -> Principal {
     Principal::Token(TokenId(id(TOKEN)))
 }
 
-fn attribution(action: Action) -> Attribution {
+pub(super) fn attribution(action: Action) -> Attribution {
     Attribution {
         action,
         attempt: 1,
@@ -40,6 +40,7 @@ fn attribution(action: Action) -> Attribution {
         edge: N2,
         source: Some([10, 0, 0, 1].into()),
         details: Vec::new(),
+        basis: None,
     }
 }
 
@@ -58,8 +59,9 @@ pub(super) fn decided(replica: &Replica, records: &[Vec<u8>]) -> Uses {
     let basis = Basis {
         key: Some(key_name("k")),
         by: caller(),
-        roles: [terms::TokenRole::User].into(),
-        namespace,
+        roles: [terms::TokenRole::User].into_iter().collect(),
+        namespace: Some(namespace),
+        policies: Vec::new(),
         anchors,
         valid_until: None,
     };

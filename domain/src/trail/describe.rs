@@ -47,7 +47,7 @@ impl<R: Records> Applying<'_, R> {
         }
         if let Some(basis) = command.basis() {
             leaf.roles = basis.roles.bits();
-            leaf.namespace = basis.namespace.as_deref().unwrap_or_default().to_owned();
+            basis.namespace.as_deref().unwrap_or_default().clone_into(&mut leaf.namespace);
             leaf.policies.clone_from(&basis.policies);
         } else if let Principal::Token(id) = command.by {
             let token = access::view::token(&self.draft, id)?;

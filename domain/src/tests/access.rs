@@ -1,0 +1,275 @@
+//! Stories of tokens, bindings, machines, namespaces and issuers, and what is always true of their records.
+
+use proptest::prelude::*;
+use terms::{BindingId, MachineId, Minting, Namespace, Scope, Span, TokenId, TokenRole};
+
+use super::access_changes::*;
+use super::changes::*;
+use super::replica::{Map, Replica, plan};
+use super::trail::audited;
+use crate::machine::records::table;
+use crate::machine::tables;
+use crate::*;
+
+/// Counts are those of the records, and no index leads to what is gone.
+pub(super) fn check(records: &Map) {
+    if view::access(records).unwrap().is_none() {
+        assert!(records.keys().all(|record| record[0] < tables::ACCESS), "before access began");
+        return;
+    }
+    let size = |table: u8| records.keys().filter(|record| record[0] == table).count();
+    let tokens: Vec<TokenDetails> = table(records, tables::TOKEN_DETAILS).unwrap();
+    let bindings: Vec<Binding> = table(records, tables::BINDING).unwrap();
+    let machines: Vec<Machine> = table(records, tables::MACHINE).unwrap();
+    let of_groups = bindings.iter().filter(|it| matches!(it.holder, Holder::Group(..))).count();
+    let offspring = tokens.iter().filter(|it| it.session.is_some() || !it.parents.is_empty());
+    for (index, expected) in [
+        (tables::TOKEN, tokens.len()),
+        (tables::TOKEN_NAME, tokens.len()),
+        (tables::OFFSPRING, offspring.count()),
+        (tables::BINDING_OF, bindings.len()),
+        (tables::GROUP_BINDING, of_groups),
+        (tables::MACHINE_NAME, machines.len()),
+        (tables::SECRET_DIGEST, size(tables::SECRET)),
+    ] {
+        assert_eq!(size(index), expected, "table {index}");
+    }
+    for Binding { holder, .. } in &bindings {
+        if let Holder::Principal(Principal::Token(id)) = holder {
+            assert!(view::token(records, *id).unwrap().is_some(), "{holder} is gone and bound");
+        }
+    }
+    let keys = view::all_keys(records, None, usize::MAX).unwrap();
+    for NamespaceRecord { name, .. } in view::namespaces(records, None, usize::MAX).unwrap() {
+        let scope = Scope::Namespace(name.clone());
+        let counts = view::counts(records, &scope).unwrap();
+        let lives = |key: &&Key| key.namespace == name && key.state.destroyed_at().is_none();
+        let is_made = |it: &&Binding| it.scope == scope && it.origin == BindingOrigin::Made;
+        let found = [
+            keys.iter().filter(lives).count(),
+            tokens.iter().filter(|it| it.namespace == name && it.session.is_none()).count(),
+            machines.iter().filter(|it| it.namespace == name).count(),
+            bindings.iter().filter(is_made).count(),
+        ];
+        let counted = [counts.keys, counts.tokens, counts.machines, counts.bindings];
+        assert_eq!(counted.map(|count| count as usize), found, "{name}");
+    }
+    let sessions = tokens.iter().filter(|it| it.session.is_some()).count();
+    assert_eq!(view::counts(records, &Scope::Cluster).unwrap().sessions as usize, sessions);
+}
+
+fn exist(replica: &Replica, tokens: &[u8]) -> Vec<u8> {
+    let exists = |it: &u8| view::token(&replica.records, token_id(*it)).unwrap().is_some();
+    tokens.iter().copied().filter(exists).collect()
+}
+
+fn key_of_team(name: &str) -> Change {
+    create(name, |key| key.namespace = team())
+}
+
+fn delete_team() -> Change {
+    DeleteNamespace { name: team(), expected: None }.into()
+}
+
+#[test]
+fn tokens_of_before_keep_what_they_could_do() {
+    let mut replica = audited();
+    let roles = [TokenRole::Operator, TokenRole::User].into();
+    replica.ok(CreateToken {
+        id: token_id(5),
+        name: "ops".into(),
+        digest: [5; 32],
+        roles,
+        ttl: None,
+    });
+    replica.ok(BeginAccess { minting: Minting::Open });
+    let held = |id: TokenId| -> Vec<String> {
+        let all = view::bindings_of(&replica.records, &Holder::Principal(Principal::Token(id)));
+        all.unwrap().iter().map(|it| format!("{} {} {:?}", it.role, it.scope, it.origin)).collect()
+    };
+    let expected = [
+        "operator cluster WithToken",
+        "admin cluster Inherited",
+        "user namespace:default WithToken",
+    ];
+    assert_eq!(held(token_id(5)), expected);
+    assert_eq!(held(TokenId(id(1))).len(), TokenRole::ALL.len(), "the bootstrap token");
+    let before = view::access(&replica.records).unwrap();
+    replica.ok(BeginAccess { minting: Minting::Within });
+    assert_eq!(view::access(&replica.records).unwrap(), before, "it begins once");
+}
+
+#[test]
+fn a_child_ends_with_its_parent_and_never_outlives_it() {
+    let mut replica = with_access();
+    for change in [issue(10, |_| {}), child(11, &[10]), child(12, &[10, 11]), child(13, &[10])] {
+        replica.ok(change);
+    }
+    replica.ok(RevokeToken { id: token_id(11) });
+    assert_eq!(exist(&replica, &[10, 11, 12, 13]), [10, 13]);
+    replica.ok(RenewToken { id: token_id(13), ttl: Span::from_hours(100) });
+    let renewed = view::token(&replica.records, token_id(13)).unwrap().unwrap();
+    assert_eq!(renewed.expires_at, Some(BEGIN.plus(DAY)));
+    replica.ok(RevokeToken { id: token_id(10) });
+    assert!(exist(&replica, &[10, 13]).is_empty());
+}
+
+#[test]
+fn a_secret_logs_in_as_often_as_it_may_and_its_sessions_end_with_it() {
+    let mut replica = with_access();
+    replica.story([(machine(JOB, "job"), "machine job"), (secret(20, Some(2)), "secret")]);
+    for change in [secret(21, None), login(30, 20), login(31, 20), login(32, 21)] {
+        replica.ok(change);
+    }
+    assert_eq!(replica.no(login(33, 20)), Reject::Revoked);
+    replica.ok(RevokeSecret { machine: JOB, id: token_id(20) });
+    assert_eq!(exist(&replica, &[30, 31, 32]), [32], "though it was used up");
+    replica.pass(DAY);
+    assert!(exist(&replica, &[32]).is_empty(), "a session goes when it ends");
+    assert_eq!(view::secrets(&replica.records, JOB).unwrap(), []);
+}
+
+#[test]
+fn quotas_refuse_one_more_and_never_a_removal() {
+    let mut replica = with_access();
+    let one = Some(1);
+    let quotas = Quotas {
+        keys: one,
+        tokens: one,
+        machines: one,
+        policies: one,
+        bindings: one,
+        ..Quotas::default()
+    };
+    replica.ok(set_quotas(quotas));
+    for (first, second, what) in [
+        (key_of_team("a"), key_of_team("b"), "keys"),
+        (issue(10, |_| {}), issue(11, |_| {}), "tokens"),
+        (machine(JOB, "job"), machine(MachineId([7; 16]), "more"), "machines"),
+        (
+            put_policy(in_team(), "p"),
+            put_policy(Scope::Key(team(), key_name("a")), "p"),
+            "policies",
+        ),
+        (bind(1, "user:idp/u1"), bind(2, "group:idp/ops"), "bindings"),
+    ] {
+        replica.ok(first);
+        assert_eq!(replica.no(second).to_string(), format!("{what} of namespace:team: at most 1"));
+    }
+    replica.ok(set_quotas(Quotas { tokens: Some(0), policies: Some(0), ..quotas }));
+    replica.story([
+        (put_policy(in_team(), "p"), "replaced"),
+        (RevokeToken { id: token_id(10) }.into(), "done"),
+    ]);
+}
+
+#[test]
+fn a_namespace_goes_when_it_is_empty_and_its_name_stays_taken() {
+    let mut replica = with_access();
+    for change in [machine(JOB, "job"), bind(1, "group:idp/ops"), put_policy(in_team(), "p")] {
+        replica.ok(change);
+    }
+    assert!(replica.no(delete_team()).to_string().contains("machines: 1"));
+    replica.story([(revoke_machine("job"), "done"), (delete_team(), "done")]);
+    let left = [tables::POLICY, tables::NAMING, tables::GROUP_BINDING];
+    assert!(!replica.records.keys().any(|record| left.contains(&record[0])));
+    assert!(matches!(
+        replica.no(create_namespace("team", Quotas::default())),
+        Reject::AlreadyExists(_)
+    ));
+    let default = DeleteNamespace { name: Namespace::default(), expected: None };
+    assert!(matches!(replica.no(default), Reject::WrongState(_)));
+}
+
+#[test]
+fn only_a_new_configuration_of_an_issuer_ends_its_sessions() {
+    let mut replica = with_access();
+    let mut put = |audience, keys| {
+        replica.ok(put_issuer(audience, keys));
+        let issuer = view::issuer(&replica.records, &name("idp")).unwrap().unwrap();
+        let keys = view::issuer_body(&replica.records, &issuer).unwrap().keys;
+        (issuer.configured, issuer.revision, keys)
+    };
+    let first = put("kms", Some(issuer_keys(1)));
+    assert_eq!(put("kms", Some(issuer_keys(1))), first, "the same again");
+    assert_eq!(put("kms", None), first, "a fetch that failed");
+    let rotated = put("kms", Some(issuer_keys(2)));
+    assert!(rotated.0 == first.0 && rotated.1 > first.1);
+    let other = put("other", None);
+    assert!(other.0 > rotated.1 && other.2.is_empty(), "keys of before vouch for nothing new");
+}
+
+#[test]
+fn a_statement_of_the_operators_recovers_access_once() {
+    let mut replica = with_access();
+    let recover = |number, token| RecoverAccess {
+        number,
+        id: token_id(token),
+        digest: [token; 32],
+        ttl: HOUR,
+    };
+    let used = "the state does not allow that: the statement was used: sign anew";
+    replica.story([
+        (recover(2, 10).into(), used),
+        (recover(1, 10).into(), "token recovery"),
+        (recover(1, 11).into(), used),
+    ]);
+}
+
+#[test]
+fn a_restore_lets_no_credential_of_the_backup_in() {
+    let (mut replica, _) = life();
+    let bootstrap = Token { id: token_id(50), digest: [50; 32], ..initialise().token };
+    let callers = Callers::Dropped { bootstrap: bootstrap.clone().into() };
+    replica.succeed(&Plan { callers, ..plan(&replica) }).unwrap();
+    let records = &replica.records;
+    assert_eq!(view::tokens(records).unwrap(), [bootstrap]);
+    assert_eq!(
+        (view::issuers(records).unwrap(), view::secrets(records, JOB).unwrap()),
+        (vec![], vec![])
+    );
+    assert_eq!(view::group_bindings(records, &in_team()).unwrap().len(), 1, "rules stay");
+    assert!(view::refused(records, &[3; 32]).unwrap().is_some(), "and so do refusals");
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(48))]
+
+    /// The replica calls [`check`] after each.
+    #[test]
+    fn counts_and_indexes_hold_whatever_is_told(dice in prop::collection::vec((0..14u8, 0..4u8), 60)) {
+        let mut replica = with_access();
+        for (kind, die) in dice {
+            let (token, key) = (10 + die, ["a", "b"][usize::from(die % 2)]);
+            let change = match kind {
+                0 => issue(token, |_| {}),
+                1 if exist(&replica, &[token]).is_empty() => continue,
+                1 => child(20 + die, &[token]),
+                2 => RevokeToken { id: token_id(token) }.into(),
+                3 => machine(JOB, "job"),
+                4 => revoke_machine("job"),
+                5 if view::secret_by_digest(&replica.records, &[30 + die; 32]).unwrap().is_some() => continue,
+                5 => secret(30 + die, Some(die.into())),
+                6 => login(40 + die, 30 + die),
+                7 => bind(replica.index, ["group:idp/a", "user:idp/a"][usize::from(die % 2)]),
+                8 => {
+                    let all = view::bindings(&replica.records, &in_team(), None, 9).unwrap();
+                    let id = all.get(usize::from(die)).map_or(BindingId([0; 16]), |it| it.id);
+                    DeleteBinding { scope: in_team(), id, expected: None }.into()
+                }
+                9 => key_of_team(key),
+                10 => {
+                    let target = Target { namespace: team(), ..target(key) };
+                    ScheduleKeyDestruction { target, after: Some(DAY) }.into()
+                }
+                11 => set_quotas(Quotas { tokens: Some(die.into()), ..Quotas::default() }),
+                12 => RevokeSecret { machine: JOB, id: token_id(30 + die) }.into(),
+                _ => {
+                    replica.pass(Span::from_hours(9 * u64::from(die)));
+                    continue;
+                }
+            };
+            drop(replica.tell(change));
+        }
+    }
+}
