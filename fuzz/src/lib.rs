@@ -5,8 +5,10 @@
 
 #![forbid(unsafe_code)]
 
+mod credentials;
 mod keys;
 mod messages;
+mod policies;
 mod records;
 mod requests;
 mod storage;
@@ -18,12 +20,16 @@ pub type Target = fn(&[u8]) -> bool;
 
 pub const TARGETS: &[(&str, Target)] = &[
     ("ciphertext", messages::ciphertext),
+    ("client-chain", credentials::client_chain),
     ("command", records::command),
     ("der", keys::der),
     ("import-blob", messages::import_blob),
+    ("jwks", credentials::jwks),
+    ("jwt", credentials::jwt),
     ("leaf", records::leaf),
     ("log-record", storage::log_record),
     ("pem", keys::pem),
+    ("policy", policies::policy),
     ("public-key", keys::public_key),
     ("request", requests::request),
     ("share", records::share),

@@ -1,0 +1,138 @@
+//! What callers show to say who they are, and what their issuers answer.
+//!
+//! No changed input keeps a good signature, so credentials are read twice: as they are, and signed anew.
+
+use std::collections::BTreeSet;
+use std::sync::LazyLock;
+
+use aws_lc_rs::signature::Ed25519KeyPair;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use identity::{Identity, Jwt};
+use terms::issuer::{
+    CertificateRules, GroupPatterns, JwtAlgorithm, JwtKey, JwtRules, SubjectSource,
+};
+use terms::limits::{GROUPS_MAX, SUBJECT_NAME_MAX};
+use terms::text::is_plain_line;
+use terms::{Span, Time};
+
+const NOW: Time = Time(1_800_000_000_000);
+const ISSUER: &str = "https://id.example";
+
+static KEYS: LazyLock<Vec<JwtKey>> = LazyLock::new(|| {
+    identity::read_keys(include_bytes!("../seeds/jwks/good-keys"), &algorithms()).expect("a seed")
+});
+/// The Ed25519 key among [`KEYS`], which is also that of the first of [`ROOTS`].
+static SIGNER: LazyLock<Ed25519KeyPair> = LazyLock::new(|| {
+    Ed25519KeyPair::from_seed_unchecked(&[7; 32]).expect("any 32 bytes are a key")
+});
+const ROOTS: [&[u8]; 2] = [
+    include_bytes!("../seeds/client-chain/root-ed25519"),
+    include_bytes!("../seeds/client-chain/root-p256"),
+];
+
+fn algorithms() -> BTreeSet<JwtAlgorithm> {
+    JwtAlgorithm::ALL.iter().copied().collect()
+}
+
+fn audiences() -> BTreeSet<String> {
+    ["kms".into()].into()
+}
+
+fn patterns() -> GroupPatterns {
+    [("*a*i*".into(), "matched".into())].into()
+}
+
+fn is_sound(identity: &Identity) {
+    assert!((identity.valid_from..identity.valid_until).contains(&NOW));
+    assert!(identity.groups.len() <= GROUPS_MAX && identity.groups.is_sorted_by(|a, b| a < b));
+    for name in identity.groups.iter().chain([&identity.subject]) {
+        assert!((1..=SUBJECT_NAME_MAX).contains(&name.len()) && is_plain_line(name));
+    }
+}
+
+/// A JWT, or the claims of one.
+pub(crate) fn jwt(bytes: &[u8]) -> bool {
+    let rules = JwtRules {
+        url: ISSUER.into(),
+        audiences: audiences(),
+        algorithms: algorithms(),
+        max_age: Span::from_hours(1),
+        subject_claim: "sub".into(),
+        groups_claim: Some("/realm/groups".into()),
+        mfa_amr: ["otp".into()].into(),
+        mfa_acr: ["gold".into()].into(),
+    };
+    let twin = |text: &[u8]| Jwt::parse(text).ok()?.twin();
+    let verify = |text: &[u8]| Jwt::parse(text)?.verify(&rules, &KEYS, &patterns(), NOW);
+    let shown = verify(bytes);
+    if let Some(other) = twin(bytes) {
+        assert_eq!((&verify(&other), twin(&other).as_deref()), (&shown, Some(bytes)));
+    }
+
+    let signed = [br#"{"alg":"EdDSA"}"#, bytes].map(|it| URL_SAFE_NO_PAD.encode(it)).join(".");
+    let anew = format!("{signed}.{}", URL_SAFE_NO_PAD.encode(SIGNER.sign(signed.as_bytes())));
+    let accepted = [shown, verify(anew.as_bytes())].into_iter().flatten().inspect(|(it, _)| {
+        is_sound(it);
+        identity::service_account(it.clone()).iter().for_each(is_sound);
+    });
+    accepted.count() > 0
+}
+
+/// A JWKS, a discovery document, or the answer to a review of a token.
+pub(crate) fn jwks(bytes: &[u8]) -> bool {
+    let keys = identity::read_keys(bytes, &algorithms()).unwrap_or_default();
+    for key in &keys {
+        assert_eq!(identity::read_key(&identity::write_key(key), &algorithms()).as_ref(), Ok(key));
+    }
+    !keys.is_empty()
+        | identity::jwks_uri(bytes, ISSUER).is_ok()
+        | identity::reviewed(bytes, &audiences(), &patterns(), NOW).inspect(is_sound).is_ok()
+}
+
+/// Certificates in DER, one after the other, under each way to find their subject.
+pub(crate) fn client_chain(bytes: &[u8]) -> bool {
+    let shown = certificates(bytes);
+    let _ = identity::check_root(&shown[0]);
+    let twin = identity::certificate_twin(&shown[0]);
+    let with_leaf = |leaf| [&[leaf], &shown[1..]].concat();
+    let (twin, anew) = (twin.map(with_leaf), signed_anew(&shown[0]).map(with_leaf));
+
+    let sources = SubjectSource::ALL.iter().map(|source| (*source, None));
+    let accepted =
+        sources.chain([(SubjectSource::Uri, Some("prod.example".into()))]).filter(|it| {
+            let (subject_from, trust_domain) = it.clone();
+            let rules =
+                CertificateRules { roots: ROOTS.map(Vec::from).into(), subject_from, trust_domain };
+            let verify = |chain: &[Vec<u8>]| {
+                identity::verify_chain(chain, &rules, &patterns(), NOW).ok().inspect(is_sound)
+            };
+            let identity = verify(&shown);
+            if let (Some(twin), Some(_)) = (&twin, &identity) {
+                assert_eq!(verify(twin), identity);
+            }
+            identity.is_some() | anew.as_deref().and_then(verify).is_some()
+        });
+    accepted.count() > 0
+}
+
+/// Cuts where a length of two bytes says. The rest is the last one, so there is always one.
+fn certificates(mut bytes: &[u8]) -> Vec<Vec<u8>> {
+    let mut chain = Vec::new();
+    while let [_, 0x82, high, low, ..] = *bytes
+        && let length = 4 + usize::from(u16::from_be_bytes([high, low]))
+        && let Some((first, rest @ [_, ..])) = bytes.split_at_checked(length)
+    {
+        chain.push(first.to_vec());
+        bytes = rest;
+    }
+    chain.push(bytes.to_vec());
+    chain
+}
+
+/// Takes it for a certificate of Ed25519: a head of 4 bytes, what is signed, 10 bytes, and a signature of 64.
+fn signed_anew(leaf: &[u8]) -> Option<Vec<u8>> {
+    let (before, _) = leaf.split_last_chunk::<64>()?;
+    let (signed, _) = before.get(4..)?.split_last_chunk::<10>()?;
+    Some([before, SIGNER.sign(signed).as_ref()].concat())
+}
