@@ -16,6 +16,7 @@ pub mod ext4;
 pub mod history;
 pub mod hosts;
 pub mod isolated;
+pub mod issuer;
 pub mod kube;
 mod machine;
 pub mod memory;

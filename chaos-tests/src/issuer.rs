@@ -1,0 +1,14 @@
+//! Identity providers for stories: a [`Signer`] of JWTs, a [`Provider`] that publishes keys and
+//! reviews tokens on loopback, and an [`Authority`] for client certificates.
+//!
+//! They share no code with the service, and sign whatever a story asks for, valid or not.
+
+mod authority;
+mod provider;
+mod signer;
+mod template;
+
+pub use self::authority::{Authority, ClientCertificate, Name};
+pub use self::provider::{Asked, Fault, Provider};
+pub use self::signer::{Signer, encoded};
+pub use self::template::{AUDIENCE, blank, now, sha256};

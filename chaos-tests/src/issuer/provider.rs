@@ -1,0 +1,231 @@
+//! An identity provider on loopback: discovery, a key set, and the `TokenReview` of Kubernetes.
+
+use std::collections::HashMap;
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt, BufReader};
+use tokio::net::TcpListener;
+use tokio::task::{JoinHandle, JoinSet};
+use tokio_rustls::TlsAcceptor;
+use wire::PutIssuer;
+
+use super::authority::Authority;
+use super::signer::{Signer, fetching};
+
+const DISCOVERY: &str = "/.well-known/openid-configuration";
+const KEYS: &str = "/keys";
+const REVIEWS: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
+
+/// Serves until it is dropped. It starts without keys.
+#[derive(Debug)]
+pub struct Provider {
+    pub url: String,
+    /// The authority of its certificate, if it speaks TLS.
+    pub ca_pem: Option<String>,
+    state: Arc<Mutex<State>>,
+    server: JoinHandle<()>,
+}
+
+/// What goes wrong with every answer but that of discovery.
+#[derive(Clone, Debug, Default)]
+pub enum Fault {
+    #[default]
+    None,
+    /// Closes the connection without an answer.
+    Dead,
+    /// Sends the head, and then a byte a second.
+    Slow,
+    /// A valid answer, padded to 1 MiB.
+    Huge,
+    /// 302 to this URL.
+    Redirect(String),
+}
+
+/// A request that it got.
+#[derive(Clone, Debug)]
+pub struct Asked {
+    pub path: String,
+    pub bearer: Option<String>,
+    pub body: Value,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    url: String,
+    keys: Vec<Value>,
+    /// From a token to the `status` of its review.
+    reviews: HashMap<String, Value>,
+    fault: Fault,
+    asked: Vec<Asked>,
+}
+
+impl Provider {
+    /// Over plain HTTP.
+    pub async fn start() -> Self {
+        Self::listen(None).await
+    }
+
+    /// Over TLS, with an authority of its own.
+    pub async fn start_tls() -> Self {
+        Self::listen(Some(&Authority::new("Provider"))).await
+    }
+
+    async fn listen(authority: Option<&Authority>) -> Self {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let scheme = if authority.is_some() { "https" } else { "http" };
+        let url = format!("{scheme}://{}", listener.local_addr().expect("it is bound"));
+        let state = Arc::new(Mutex::new(State { url: url.clone(), ..State::default() }));
+        let server = tokio::spawn(serve(listener, authority.map(acceptor), Arc::clone(&state)));
+        Self { url, ca_pem: authority.map(|it| it.root_pem.clone()), state, server }
+    }
+
+    /// As [`Signer::issuer`], but the keys are fetched from here.
+    pub fn issuer(&self) -> PutIssuer {
+        PutIssuer { ca_pem: self.ca_pem.clone(), ..fetching(&self.url) }
+    }
+
+    pub fn jwks_url(&self) -> String {
+        format!("{}{KEYS}", self.url)
+    }
+
+    /// Replaces the key set.
+    pub fn publish(&self, signers: &[&Signer]) {
+        lock(&self.state).keys = signers.iter().map(|signer| signer.jwk()).collect();
+    }
+
+    pub fn fail(&self, fault: Fault) {
+        lock(&self.state).fault = fault;
+    }
+
+    /// Sets the `status` of this token's reviews. Other tokens are not authenticated.
+    pub fn review_as(&self, token: &str, status: Value) {
+        lock(&self.state).reviews.insert(token.to_owned(), status);
+    }
+
+    /// How often the key set was asked for.
+    pub fn fetches(&self) -> usize {
+        lock(&self.state).asked.iter().filter(|asked| asked.path == KEYS).count()
+    }
+
+    pub fn reviews(&self) -> Vec<Asked> {
+        self.asked().into_iter().filter(|asked| asked.path == REVIEWS).collect()
+    }
+
+    /// All requests so far.
+    pub fn asked(&self) -> Vec<Asked> {
+        lock(&self.state).asked.clone()
+    }
+}
+
+impl Drop for Provider {
+    fn drop(&mut self) {
+        self.server.abort();
+    }
+}
+
+fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+    state.lock().expect("nobody panics with it")
+}
+
+fn acceptor(authority: &Authority) -> TlsAcceptor {
+    let own = authority.server_certificate(&[]);
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let config = rustls::ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .expect("the provider has them")
+        .with_no_client_auth()
+        .with_single_cert(own.chain, own.key)
+        .expect("the key is that of the certificate");
+    TlsAcceptor::from(Arc::new(config))
+}
+
+async fn serve(listener: TcpListener, tls: Option<TlsAcceptor>, state: Arc<Mutex<State>>) {
+    let mut connections = JoinSet::new();
+    while let Ok((stream, _)) = listener.accept().await {
+        let (tls, state) = (tls.clone(), Arc::clone(&state));
+        connections.spawn(async move {
+            match tls {
+                Some(tls) => exchange(tls.accept(stream).await?, &state).await,
+                None => exchange(stream, &state).await,
+            }
+        });
+    }
+}
+
+/// One request of HTTP/1.1, and its answer.
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    state: &Mutex<State>,
+) -> io::Result<()> {
+    let mut stream = BufReader::new(stream);
+    let asked = read(&mut stream).await?;
+    let (mut status, body, fault) = lock(state).answer(asked);
+    let mut body = body.to_string();
+    match &fault {
+        Fault::None | Fault::Slow => {}
+        Fault::Dead => return Ok(()),
+        Fault::Huge => body.push_str(&" ".repeat(1 << 20)),
+        Fault::Redirect(to) => status = format!("302 Found\r\nlocation: {to}"),
+    }
+    let head = format!(
+        "HTTP/1.1 {status}\r\ncontent-type: application/json\r\ncontent-length: {}\r\n\
+         connection: close\r\n\r\n",
+        body.len()
+    );
+    stream.write_all(head.as_bytes()).await?;
+    if let Fault::Slow = fault {
+        for byte in body.bytes() {
+            stream.write_u8(byte).await?;
+            stream.flush().await?;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    } else {
+        stream.write_all(body.as_bytes()).await?;
+    }
+    stream.shutdown().await
+}
+
+async fn read(stream: &mut BufReader<impl AsyncRead + Unpin>) -> io::Result<Asked> {
+    let mut line = String::new();
+    stream.read_line(&mut line).await?;
+    let path = line.split(' ').nth(1).ok_or(io::ErrorKind::InvalidData)?.to_owned();
+    let (mut length, mut bearer) = (0, None);
+    loop {
+        line.clear();
+        stream.read_line(&mut line).await?;
+        let Some((name, value)) = line.split_once(':') else { break };
+        if name.eq_ignore_ascii_case("content-length") {
+            length = value.trim().parse().map_err(io::Error::other)?;
+        } else if name.eq_ignore_ascii_case("authorization") {
+            bearer = value.trim().strip_prefix("Bearer ").map(str::to_owned);
+        }
+    }
+    let mut body = vec![0; length];
+    stream.read_exact(&mut body).await?;
+    Ok(Asked { path, bearer, body: serde_json::from_slice(&body).unwrap_or_default() })
+}
+
+impl State {
+    fn answer(&mut self, asked: Asked) -> (String, Value, Fault) {
+        let (status, body) = match asked.path.as_str() {
+            DISCOVERY => {
+                ("200 OK", json!({ "issuer": self.url, "jwks_uri": format!("{}{KEYS}", self.url) }))
+            }
+            KEYS => ("200 OK", json!({ "keys": self.keys })),
+            REVIEWS => {
+                let token = asked.body["spec"]["token"].as_str().unwrap_or_default();
+                let unknown = json!({ "user": {}, "error": "invalid bearer token" });
+                let mut review = asked.body.clone();
+                review["status"] = self.reviews.get(token).cloned().unwrap_or(unknown);
+                ("201 Created", review)
+            }
+            _ => ("404 Not Found", json!({})),
+        };
+        let fault = if asked.path == DISCOVERY { Fault::None } else { self.fault.clone() };
+        self.asked.push(asked);
+        (status.to_owned(), body, fault)
+    }
+}

@@ -1,0 +1,155 @@
+//! One key of an issuer, and the JWTs that it signs.
+
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::rsa::KeySize;
+use aws_lc_rs::signature::{
+    ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RSA_PKCS1_SHA256,
+    RsaKeyPair,
+};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use serde_json::{Value, json};
+use wire::{IssuerGroups, IssuerKind, IssuerMfa, PutIssuer};
+
+use super::template::{AUDIENCE, blank, now};
+
+const LIFE_SECONDS: u64 = 50 * 60;
+/// Where the modulus is in the `RSAPublicKey` of a key of 2,048 bits.
+const MODULUS: std::ops::Range<usize> = 9..9 + 256;
+
+/// A new key with a `kid` of its own. Two signers with one `url` are two keys of one issuer.
+#[derive(Debug)]
+pub struct Signer {
+    /// The `iss` of its JWTs.
+    pub url: String,
+    pub kid: String,
+    key: Key,
+}
+
+#[derive(Debug)]
+enum Key {
+    Es256(EcdsaKeyPair),
+    Rs256(RsaKeyPair),
+    EdDsa(Ed25519KeyPair),
+}
+
+impl Signer {
+    pub fn es256(url: &str) -> Self {
+        let key = EcdsaKeyPair::generate(&ECDSA_P256_SHA256_FIXED_SIGNING).expect("a key");
+        Self::of(url, Key::Es256(key))
+    }
+
+    pub fn rs256(url: &str) -> Self {
+        Self::of(url, Key::Rs256(RsaKeyPair::generate(KeySize::Rsa2048).expect("a key")))
+    }
+
+    pub fn eddsa(url: &str) -> Self {
+        Self::of(url, Key::EdDsa(Ed25519KeyPair::generate().expect("a key")))
+    }
+
+    fn of(url: &str, key: Key) -> Self {
+        Self { url: url.to_owned(), kid: unique(), key }
+    }
+
+    /// An issuer with this key pasted in. Groups are in the claim `groups`, and `"amr": ["mfa"]`
+    /// means a second factor.
+    pub fn issuer(&self) -> PutIssuer {
+        PutIssuer { keys: Some(vec![self.jwk()]), ..fetching(&self.url) }
+    }
+
+    /// A valid JWT, different from every other.
+    pub fn jwt(&self, subject: &str) -> String {
+        self.jwt_with(subject, &json!({}))
+    }
+
+    /// A JWT with these claims added or replaced; `null` removes one.
+    pub fn jwt_with(&self, subject: &str, changes: &Value) -> String {
+        self.sign(&self.header(), &self.claims(subject, changes))
+    }
+
+    pub fn header(&self) -> Value {
+        json!({ "alg": self.algorithm(), "typ": "JWT", "kid": self.kid })
+    }
+
+    /// The claims of [`jwt_with`](Self::jwt_with).
+    pub fn claims(&self, subject: &str, changes: &Value) -> Value {
+        let now = now();
+        let mut claims = json!({
+            "iss": self.url, "aud": AUDIENCE, "sub": subject,
+            "iat": now, "exp": now + LIFE_SECONDS, "jti": unique(),
+        });
+        let all = claims.as_object_mut().expect("an object");
+        all.extend(changes.as_object().expect("changes are an object").clone());
+        all.retain(|_, value| !value.is_null());
+        claims
+    }
+
+    /// Signs with its own algorithm, whatever the header says.
+    pub fn sign(&self, header: &Value, claims: &Value) -> String {
+        let signed = format!("{}.{}", encoded(header.to_string()), encoded(claims.to_string()));
+        let (message, random) = (signed.as_bytes(), SystemRandom::new());
+        let signature = match &self.key {
+            Key::Es256(key) => encoded(key.sign(&random, message).expect("signed")),
+            Key::EdDsa(key) => encoded(key.sign(message)),
+            Key::Rs256(key) => {
+                let mut signature = vec![0; key.public_modulus_len()];
+                key.sign(&RSA_PKCS1_SHA256, &random, message, &mut signature).expect("signed");
+                encoded(signature)
+            }
+        };
+        format!("{signed}.{signature}")
+    }
+
+    pub fn jwk(&self) -> Value {
+        let public = self.public();
+        let mut jwk = match &self.key {
+            Key::Es256(_) => {
+                let (x, y) = public[1..].split_at(32);
+                json!({ "kty": "EC", "crv": "P-256", "x": encoded(x), "y": encoded(y) })
+            }
+            Key::Rs256(_) => json!({ "kty": "RSA", "n": encoded(&public[MODULUS]), "e": "AQAB" }),
+            Key::EdDsa(_) => json!({ "kty": "OKP", "crv": "Ed25519", "x": encoded(public) }),
+        };
+        jwk["kid"] = json!(self.kid);
+        jwk["alg"] = json!(self.algorithm());
+        jwk["use"] = json!("sig");
+        jwk
+    }
+
+    /// RSA: `RSAPublicKey` in DER. ECDSA: the uncompressed point. Ed25519: its 32 bytes.
+    pub fn public(&self) -> &[u8] {
+        match &self.key {
+            Key::Es256(key) => key.public_key().as_ref(),
+            Key::Rs256(key) => key.public_key().as_ref(),
+            Key::EdDsa(key) => key.public_key().as_ref(),
+        }
+    }
+
+    fn algorithm(&self) -> &'static str {
+        match self.key {
+            Key::Es256(_) => "ES256",
+            Key::Rs256(_) => "RS256",
+            Key::EdDsa(_) => "EdDSA",
+        }
+    }
+}
+
+/// An issuer of JWTs whose keys are found at `url`.
+pub(super) fn fetching(url: &str) -> PutIssuer {
+    PutIssuer {
+        url: Some(url.to_owned()),
+        audiences: vec![AUDIENCE.to_owned()],
+        groups: Some(IssuerGroups { claim: Some("groups".to_owned()), ..IssuerGroups::default() }),
+        mfa: Some(IssuerMfa { amr: vec!["mfa".to_owned()], ..IssuerMfa::default() }),
+        ..blank(IssuerKind::Jwt)
+    }
+}
+
+/// One of the three parts of a JWT.
+pub fn encoded(bytes: impl AsRef<[u8]>) -> String {
+    URL_SAFE_NO_PAD.encode(bytes)
+}
+
+fn unique() -> String {
+    format!("{:016x}", getrandom::u64().expect("the operating system has randomness"))
+}

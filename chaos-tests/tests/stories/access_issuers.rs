@@ -1,0 +1,216 @@
+//! What the stories of authentication share: a cluster that is asked through all of its nodes.
+//!
+//! Every caller comes from a loopback address of its own. So a refusal is the 401 of its
+//! credential, and never the 429 of an address that failed too often.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::issuer::{ClientCertificate, Provider};
+use client::{Client, Place, Request, Response};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use tokio::net::{TcpListener, TcpSocket};
+use wire::{Caller, CreateBinding, Issuer, PutIssuer, PutPolicy, Session, TokenRole};
+
+/// More than the 5 s that a node gives an issuer.
+const ANSWER_MAX: Duration = Duration::from_secs(20);
+
+/// Three nodes, and a key `k`.
+pub(crate) struct Realm {
+    pub(crate) cluster: DevCluster,
+    /// With the bootstrap token.
+    pub(crate) admin: Client,
+    /// Where the URLs point that nobody is to fetch.
+    pub(crate) bystander: Provider,
+    /// The body of every 401.
+    refusal: Value,
+    next_source: AtomicU32,
+}
+
+/// The credential of a request.
+#[derive(Clone, Copy)]
+pub(crate) enum Shown<'a> {
+    Nothing,
+    Bearer(&'a str),
+    Certificate(&'a ClientCertificate),
+}
+
+impl<'a> From<&'a String> for Shown<'a> {
+    fn from(text: &'a String) -> Self {
+        Self::Bearer(text)
+    }
+}
+
+impl<'a> From<&'a Session> for Shown<'a> {
+    fn from(session: &'a Session) -> Self {
+        Self::Bearer(session.token.as_ref().expect("it is not sealed"))
+    }
+}
+
+impl<'a> From<&'a ClientCertificate> for Shown<'a> {
+    fn from(certificate: &'a ClientCertificate) -> Self {
+        Self::Certificate(certificate)
+    }
+}
+
+impl Realm {
+    pub(crate) async fn start() -> Self {
+        let cluster = DevCluster::start(&Plan::default()).await;
+        let admin = cluster.client_with(ANSWER_MAX).with_deadline(ANSWER_MAX);
+        admin.create_key(&typed(json!({"name": "k"}))).await.unwrap();
+        let stranger = cluster.direct(0).with_token("sr.nobody.nothing").unwrap();
+        let refusal = body(&stranger.send(who_am_i()).await.unwrap());
+        assert_eq!(refusal["code"], "unauthenticated");
+        let next_source = AtomicU32::new(Ipv4Addr::new(127, 1, 0, 1).to_bits());
+        Self { cluster, admin, bystander: Provider::start().await, refusal, next_source }
+    }
+
+    /// The `iss` of an issuer whose keys are pasted in.
+    pub(crate) fn url(&self, issuer: &str) -> String {
+        format!("{}/{issuer}", self.bystander.url)
+    }
+
+    /// Waits for the followers too: a node asks for certificates once it knows an issuer of them.
+    pub(crate) async fn put_issuer(&self, name: &str, issuer: &PutIssuer) -> Issuer {
+        let put = self.admin.put_issuer(name, issuer).await;
+        let put = put.unwrap_or_else(|error| panic!("issuer {name}: {error}"));
+        self.cluster.await_caught_up().await;
+        put
+    }
+
+    pub(crate) async fn bind_user(&self, subject: &str) {
+        let binding = CreateBinding { subject: subject.to_owned(), role: TokenRole::User };
+        self.admin.create_binding(&Place::Namespace, &binding).await.unwrap();
+    }
+
+    pub(crate) async fn put_policy(&self, id: &str, text: &str) {
+        let policy = PutPolicy { text: text.to_owned(), ..PutPolicy::default() };
+        self.admin.put_policy(&Place::Namespace, id, &policy).await.unwrap();
+    }
+
+    /// Every node takes it, as the same caller.
+    pub(crate) async fn known(&self, shown: impl Into<Shown<'_>>) -> Caller {
+        let answers = self.ask_all(shown.into(), &who_am_i()).await;
+        let callers: Vec<Caller> = answers.iter().map(|answer| answer.json().unwrap()).collect();
+        assert!(callers.iter().all(|caller| *caller == callers[0]), "{callers:?}");
+        callers[0].clone()
+    }
+
+    /// No node takes it, to read or to use a key.
+    pub(crate) async fn refused(&self, what: &str, shown: impl Into<Shown<'_>>) {
+        let shown = shown.into();
+        for request in [who_am_i(), encrypt()] {
+            for answer in self.ask_all(shown, &request).await {
+                self.assert_refusal(what, &answer);
+            }
+        }
+    }
+
+    /// Whether it encrypts with `k`. All nodes agree.
+    pub(crate) async fn encrypts(&self, shown: impl Into<Shown<'_>>) -> bool {
+        let answers = self.ask_all(shown.into(), &encrypt()).await;
+        let statuses: Vec<_> = answers.iter().map(|answer| answer.status.as_u16()).collect();
+        assert!(statuses == [200; 3] || statuses == [403; 3], "{statuses:?}");
+        statuses[0] == 200
+    }
+
+    /// At a follower.
+    pub(crate) async fn login(&self, shown: Shown<'_>, login: &Value) -> Session {
+        let client = self.client(self.follower().await, shown).await;
+        client.send(log_in(login)).await.unwrap().json().unwrap()
+    }
+
+    pub(crate) async fn login_refused(&self, what: &str, shown: Shown<'_>, login: &Value) {
+        for answer in self.ask_all(shown, &log_in(login)).await {
+            self.assert_refusal(what, &answer);
+        }
+    }
+
+    pub(crate) fn assert_refusal(&self, what: &str, answer: &Response) {
+        assert_eq!((answer.status.as_u16(), &body(answer)), (401, &self.refusal), "{what}");
+    }
+
+    pub(crate) async fn follower(&self) -> usize {
+        (self.cluster.leader().await + 1) % self.cluster.nodes.len()
+    }
+
+    async fn ask_all(&self, shown: Shown<'_>, request: &Request) -> Vec<Response> {
+        let mut answers = Vec::new();
+        for node in 0..self.cluster.nodes.len() {
+            answers.push(self.client(node, shown).await.send(request.clone()).await.unwrap());
+        }
+        answers
+    }
+
+    /// From an address that nobody had before.
+    pub(crate) async fn client(&self, node: usize, shown: Shown<'_>) -> Client {
+        let source = Ipv4Addr::from_bits(self.next_source.fetch_add(1, Ordering::Relaxed));
+        self.client_from(source, node, shown).await
+    }
+
+    /// It has one connection, and repeats nothing.
+    pub(crate) async fn client_from(
+        &self,
+        source: Ipv4Addr,
+        node: usize,
+        shown: Shown<'_>,
+    ) -> Client {
+        let relay = relay(source, self.cluster.nodes[node].address.parse().unwrap()).await;
+        let builder = Client::builder([relay.to_string()]).ca_file(&self.cluster.ca).unwrap();
+        let builder = match shown {
+            Shown::Nothing => builder,
+            Shown::Bearer(text) => builder.token(text),
+            Shown::Certificate(own) => builder
+                .certificate_pem(own.chain_pem.clone(), own.key_pem.clone().into_bytes().into()),
+        };
+        builder.attempt_timeout(ANSWER_MAX).deadline(ANSWER_MAX).build().unwrap().pinned(0)
+    }
+}
+
+/// Passes one connection on, so that it comes from `source`.
+async fn relay(source: Ipv4Addr, target: SocketAddr) -> SocketAddr {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(async move {
+        let (mut caller, _) = listener.accept().await?;
+        drop(listener);
+        let socket = TcpSocket::new_v4()?;
+        socket.bind((source, 0).into())?;
+        let mut node = socket.connect(target).await?;
+        caller.set_nodelay(true)?;
+        node.set_nodelay(true)?;
+        tokio::io::copy_bidirectional(&mut caller, &mut node).await
+    });
+    address
+}
+
+pub(crate) fn who_am_i() -> Request {
+    Request::get("/v1/auth/self")
+}
+
+pub(crate) fn log_in(login: &Value) -> Request {
+    Request::usage("/v1/auth/login").json(login).unwrap()
+}
+
+pub(crate) fn by_jwt(jwt: &str) -> Value {
+    json!({"method": "jwt", "jwt": jwt})
+}
+
+fn encrypt() -> Request {
+    Request::usage("/v1/keys/k/encrypt").json(&json!({"plaintext": "aGk="})).unwrap()
+}
+
+/// The body of a request, from its JSON.
+pub(crate) fn typed<T: DeserializeOwned>(body: Value) -> T {
+    serde_json::from_value(body).unwrap()
+}
+
+/// Without the id of its request.
+fn body(answer: &Response) -> Value {
+    let mut body: Value = serde_json::from_slice(&answer.body).unwrap();
+    body.as_object_mut().unwrap().remove("request_id");
+    body
+}

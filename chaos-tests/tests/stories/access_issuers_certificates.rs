@@ -1,0 +1,106 @@
+//! Client certificates as credentials, at the leader and at the followers that pass them on.
+
+use chaos_tests::issuer::Name::{Common, Dns, Email, Uri};
+use chaos_tests::issuer::{Authority, now};
+use serde_json::json;
+use wire::{AuthMethod, PutIssuer, SubjectSource};
+
+use super::access_issuers::{Realm, Shown, typed};
+use super::support::{figure, half_turn};
+
+const WORKLOAD: &str = "spiffe://corp.test/ns/payments/api";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_certificate_names_its_holder_under_its_own_authority_only() {
+    let _turn = half_turn().await;
+    let realm = Realm::start().await;
+    let names = [Uri("urn:app:1"), Dns("app.corp.test"), Email("alice@corp.test"), Common("app")];
+    let mut refused = 0;
+    for (issuer, from, principal) in [
+        ("uri", SubjectSource::Uri, "service:uri/urn:app:1"),
+        ("dns", SubjectSource::Dns, "service:dns/app.corp.test"),
+        ("email", SubjectSource::Email, "user:email/alice@corp.test"),
+        ("cn", SubjectSource::CommonName, "service:cn/app"),
+    ] {
+        let (root, second) = (Authority::new(issuer), Authority::new(issuer));
+        realm.put_issuer(issuer, &root.issuer(from)).await;
+        let own = root.certificate(&names);
+        let caller = realm.known(&own).await;
+        assert_eq!(caller.principal, principal);
+        assert_eq!(caller.method, wire::Word::from(AuthMethod::Certificate));
+        assert!(!realm.encrypts(&own).await, "{principal} has no role yet");
+        realm.bind_user(principal).await;
+        assert!(realm.encrypts(&own).await, "{principal}");
+        assert!(realm.encrypts(&root.intermediate("Below").certificate(&names)).await);
+
+        // Certificates are public: anybody can show the true chain behind a leaf of his own.
+        let mut before_the_true_chain = second.certificate(&names);
+        before_the_true_chain.chain_pem += &(own.chain_pem.clone() + &root.root_pem);
+        let mut with_its_root = second.certificate(&names);
+        with_its_root.chain_pem += &second.root_pem;
+        for (what, certificate) in [
+            ("a second CA", second.certificate(&names)),
+            ("its intermediate", second.intermediate("Below").certificate(&names)),
+            ("a second CA that is sent along", with_its_root),
+            ("a second CA, before the true chain", before_the_true_chain),
+            ("no name of the kind", root.certificate(&[])),
+        ] {
+            realm.refused(&format!("{issuer}: {what}"), &certificate).await;
+            refused += 1;
+        }
+    }
+    refused += spiffe(&realm).await;
+    figure("certificates, each refused by three nodes in two calls", refused);
+}
+
+async fn spiffe(realm: &Realm) -> usize {
+    let root = Authority::new("Mesh");
+    let issuer = PutIssuer {
+        trust_domain: Some("corp.test".to_owned()),
+        groups: typed(json!({"patterns": {"spiffe://corp.test/ns/payments/*": "payments"}})),
+        ..root.issuer(SubjectSource::Uri)
+    };
+    realm.put_issuer("mesh", &issuer).await;
+    let by_certificate = r#"permit (principal in Group::"mesh/payments",
+        action == Action::"encrypt", resource) when { context.method == "certificate" };"#;
+    realm.put_policy("payments", by_certificate).await;
+
+    let below = root.intermediate("Region").intermediate("Zone");
+    let own = below.certificate(&[Uri(WORKLOAD), Dns("api.corp.test")]);
+    let caller = realm.known(&own).await;
+    assert_eq!(caller.principal, format!("service:mesh/{WORKLOAD}"));
+    assert_eq!(caller.groups, ["group:mesh/payments"]);
+    assert!(realm.encrypts(&own).await);
+    assert!(!realm.encrypts(&below.certificate(&[Uri("spiffe://corp.test/ns/sales/api")])).await);
+
+    // A refused token is not made up for by the certificate of its connection.
+    let both = realm.client(realm.follower().await, Shown::Certificate(&own)).await;
+    assert!(both.with_token("sr.nobody.nothing").unwrap().whoami().await.is_err());
+
+    let name = [Uri(WORKLOAD)];
+    let mut alone = below.certificate(&name);
+    alone.chain_pem = alone.chain_pem.split_inclusive("END CERTIFICATE-----\n").take(1).collect();
+    let cases = [
+        ("without its intermediates", alone),
+        ("another trust domain", below.certificate(&[Uri("spiffe://other.test/ns/payments/api")])),
+        ("a longer domain", below.certificate(&[Uri("spiffe://corp.test.other.test/api")])),
+        ("another scheme", below.certificate(&[Uri("https://corp.test/ns/payments/api")])),
+        ("two URIs", below.certificate(&[Uri(WORKLOAD), Uri("spiffe://corp.test/other")])),
+        ("expired", below.certificate_during(&name, now() - 7_200..now() - 3_600)),
+        ("not yet valid", below.certificate_during(&name, now() + 3_600..now() + 7_200)),
+        ("of a server", below.server_certificate(&name)),
+    ];
+    for (what, certificate) in &cases {
+        realm.refused(what, certificate).await;
+        let login = json!({"method": "certificate"});
+        realm.login_refused(what, certificate.into(), &login).await;
+    }
+
+    // A connection that is open does not keep what its handshake showed.
+    let open = realm.client(realm.follower().await, Shown::Certificate(&own)).await;
+    open.whoami().await.unwrap();
+    let roots_pem = Some(Authority::new("Mesh").root_pem);
+    realm.put_issuer("mesh", &PutIssuer { roots_pem, ..issuer }).await;
+    assert_eq!(open.whoami().await.unwrap_err().code(), Some(wire::Code::Unauthenticated));
+    cases.len()
+}

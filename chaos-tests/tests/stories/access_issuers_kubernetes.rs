@@ -1,0 +1,148 @@
+//! The tokens of Kubernetes service accounts: checked by pasted keys, or by a `TokenReview`.
+
+use std::fs;
+
+use chaos_tests::issuer::{AUDIENCE, Fault, Provider, Signer};
+use serde_json::{Value, json};
+use wire::{IssuerKind, PutIssuer, Time};
+
+use super::access_issuers::{Realm, Shown, log_in};
+use super::support::half_turn;
+
+const ACCOUNT: &str = "system:serviceaccount:payments:api";
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_pod_is_known_by_pasted_keys_or_by_a_review() {
+    let _turn = half_turn().await;
+    let mut realm = Realm::start().await;
+    by_pasted_keys(&realm).await;
+
+    let server = Provider::start_tls().await;
+    let key = Signer::es256(&server.url);
+    server.publish(&[&key]);
+    realm.put_issuer("reviewed", &PutIssuer { review: true, ..kubernetes(server.issuer()) }).await;
+    realm.bind_user("group:reviewed/ns:payments").await;
+    by_review_at_the_issuer(&realm, &server, &key).await;
+    by_review_with_the_token_of_the_node(&mut realm, &server, &key).await;
+}
+
+fn kubernetes(issuer: PutIssuer) -> PutIssuer {
+    PutIssuer { kind: IssuerKind::Kubernetes, groups: None, mfa: None, ..issuer }
+}
+
+/// As the kubelet projects it.
+fn projected(key: &Signer, namespace: &str, audience: &str) -> String {
+    let claims = json!({
+        "aud": [audience],
+        "kubernetes.io": {
+            "namespace": namespace,
+            "pod": {"name": "api-0", "uid": "5e0bd49b-f040-43b0-99b7-22765a53f7f3"},
+            "serviceaccount": {"name": "api", "uid": "14ee3fa4-a7e2-420f-9f9a-dbc4507c3798"},
+        },
+    });
+    key.jwt_with(&format!("system:serviceaccount:{namespace}:api"), &claims)
+}
+
+fn login(token: &str) -> Value {
+    json!({"method": "kubernetes", "jwt": token})
+}
+
+fn authenticated() -> Value {
+    let groups = ["system:serviceaccounts", "system:serviceaccounts:payments"];
+    let user = json!({"username": ACCOUNT, "groups": groups});
+    json!({"authenticated": true, "user": user, "audiences": [AUDIENCE]})
+}
+
+async fn by_pasted_keys(realm: &Realm) {
+    let key = Signer::rs256(&realm.url("pasted"));
+    realm.put_issuer("pasted", &kubernetes(key.issuer())).await;
+    realm.bind_user("group:pasted/ns:payments").await;
+    let token = projected(&key, "payments", AUDIENCE);
+    let caller = realm.known(&token).await;
+    assert_eq!(caller.principal, format!("service:pasted/{ACCOUNT}"));
+    assert_eq!(caller.groups, ["group:pasted/ns:payments"]);
+    assert!(realm.encrypts(&token).await);
+    assert!(realm.encrypts(&realm.login(Shown::Nothing, &login(&token)).await).await);
+    assert!(!realm.encrypts(&projected(&key, "sales", AUDIENCE)).await);
+    realm.refused("a token for the API server", &projected(&key, "payments", &key.url)).await;
+    realm.refused("no service account", &key.jwt("system:node:worker-1")).await;
+    assert_eq!(realm.bystander.asked().len(), 0);
+}
+
+async fn by_review_at_the_issuer(realm: &Realm, server: &Provider, key: &Signer) {
+    let token = projected(key, "payments", AUDIENCE);
+    server.review_as(&token, authenticated());
+    realm.refused("a token that is good for a login only", &token).await;
+    let session = realm.login(Shown::Nothing, &login(&token)).await;
+    assert_eq!(session.principal, format!("service:reviewed/{ACCOUNT}"));
+    assert!(session.expires_at.0 <= Time::now().0 + 600_000);
+    assert!(realm.encrypts(&session).await);
+    let [review] = &server.reviews()[..] else { panic!("one login, one review") };
+    assert_eq!(review.bearer.as_ref(), Some(&token));
+    assert_eq!(review.body["spec"], json!({"token": token, "audiences": [AUDIENCE]}));
+
+    for (what, field, value) in [
+        ("its pod is gone", "authenticated", json!(false)),
+        ("no audience is echoed", "audiences", json!([])),
+        ("another audience is echoed", "audiences", json!([server.url])),
+        ("it is no service account", "user", json!({"username": "kubernetes-admin"})),
+    ] {
+        let mut status = authenticated();
+        status[field] = value;
+        server.review_as(&token, status);
+        realm.login_refused(what, Shown::Nothing, &login(&token)).await;
+    }
+
+    // A good signature is no substitute for a review that can not be had.
+    server.review_as(&token, authenticated());
+    server.fail(Fault::Dead);
+    let client = realm.client(realm.follower().await, Shown::Nothing).await;
+    let status = client.send(log_in(&login(&token))).await.unwrap().status;
+    assert!(status == 401 || status == 503, "{status}");
+    assert!(realm.encrypts(&session).await, "no review is on the path of a use");
+    server.fail(Fault::None);
+}
+
+async fn by_review_with_the_token_of_the_node(realm: &mut Realm, other: &Provider, key: &Signer) {
+    let (server, folder) = (Provider::start_tls().await, realm.cluster.folder());
+    let (token_file, ca_file) = (folder.join("token"), folder.join("kubernetes.pem"));
+    fs::write(&token_file, "of-the-node\n").unwrap();
+    fs::write(&ca_file, server.ca_pem.as_ref().unwrap()).unwrap();
+    let table = format!(
+        "\n[access.kubernetes]\nurl = \"{}\"\ntoken_file = \"{}\"\nca_file = \"{}\"\n",
+        server.url,
+        token_file.display(),
+        ca_file.display()
+    );
+    let node = realm.follower().await;
+    realm.cluster.reconfigure(node, |config| config + &table).await;
+    realm.cluster.lead(node).await;
+
+    // An issuer that names no authority of its own is the cluster in which the node runs.
+    let own = Signer::es256(&realm.url("own"));
+    for (name, url) in [("own", &own.url), ("second", &realm.url("second"))] {
+        let issuer = PutIssuer { review: true, url: Some(url.clone()), ..kubernetes(own.issuer()) };
+        realm.put_issuer(name, &issuer).await;
+    }
+    let token = projected(&own, "payments", AUDIENCE);
+    realm.login_refused("the API server does not know it", Shown::Nothing, &login(&token)).await;
+    server.review_as(&token, authenticated());
+    let session = realm.login(Shown::Nothing, &login(&token)).await;
+    assert_eq!(session.principal, format!("service:own/{ACCOUNT}"));
+    let reviewer = |server: &Provider| server.reviews().pop().unwrap().bearer.unwrap();
+    assert_eq!(reviewer(&server), "of-the-node");
+
+    // The kubelet replaces the file while the node runs.
+    fs::write(&token_file, "renewed").unwrap();
+    realm.login(Shown::Nothing, &login(&token)).await;
+    assert_eq!(reviewer(&server), "renewed");
+    assert_eq!(realm.bystander.asked().len(), 0);
+
+    // Another cluster never sees the token of the node, and no pod passes for one of another.
+    let foreign = projected(key, "payments", AUDIENCE);
+    other.review_as(&foreign, authenticated());
+    realm.login(Shown::Nothing, &login(&foreign)).await;
+    assert_eq!(reviewer(other), foreign);
+    let as_another = json!({"method": "kubernetes", "jwt": token, "issuer": "second"});
+    realm.login_refused("under the name of another issuer", Shown::Nothing, &as_another).await;
+}
