@@ -5,24 +5,13 @@ use std::net::SocketAddr;
 use std::str::FromStr;
 
 use chaos_tests::dev_cluster::DevCluster;
-use serde::Deserialize;
 use wire::CreateKey;
 
 use crate::load::{Load, Request, Target};
 
 pub fn target(cluster: &DevCluster) -> Target {
-    #[derive(Deserialize)]
-    struct Description {
-        nodes: Vec<Process>,
-    }
-    #[derive(Deserialize)]
-    struct Process {
-        pid: u32,
-    }
-    let description = fs::read(cluster.folder().join("data/cluster.json")).expect("it is there");
-    let Description { nodes } = serde_json::from_slice(&description).expect("it has the processes");
     let addresses = cluster.nodes.iter().map(|node| address(&node.address)).collect();
-    let processes = nodes.iter().map(|process| process.pid).collect();
+    let processes = cluster.nodes.iter().map(|node| node.process_id).collect();
     let ca = fs::read_to_string(&cluster.ca).expect("the CA is a file");
     Target::new(addresses, processes, &cluster.token, &ca)
 }

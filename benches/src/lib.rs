@@ -7,6 +7,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod access;
 pub mod bare;
 pub mod cluster;
 pub mod cpu;

@@ -52,6 +52,8 @@ pub enum Protocol {
 pub enum Load {
     /// The same request each time.
     Same(Request),
+    /// Each connection has one of these, and sends it each time.
+    Each(Arc<[Request]>),
     /// A new request each time, made from a unique name.
     New(Arc<dyn Fn(String) -> Request + Send + Sync>),
 }
@@ -136,6 +138,18 @@ impl Target {
         connection.exchange(request).await
     }
 
+    /// How long each of these takes, one after another on one connection.
+    pub async fn time_each(&self, requests: impl IntoIterator<Item = &Request>) -> Vec<Duration> {
+        let mut connection = Connection::open(self, self.addresses[0]).await;
+        let mut times = Vec::new();
+        for request in requests {
+            let began = Instant::now();
+            connection.exchange(request).await;
+            times.push(began.elapsed());
+        }
+        times
+    }
+
     /// Keeps `connections` busy for so long. Handshakes come before, and so does a warm-up.
     pub async fn drive(
         &self,
@@ -200,6 +214,7 @@ impl fmt::Debug for Load {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Same(request) => f.debug_tuple("Same").field(&request.path).finish(),
+            Self::Each(requests) => f.debug_tuple("Each").field(&requests.len()).finish(),
             Self::New(_) => f.write_str("New"),
         }
     }
@@ -242,6 +257,7 @@ async fn call(
         let Some(since) = schedule.next(measured.end).await else { break };
         match &load {
             Load::Same(request) => connection.exchange(request).await,
+            Load::Each(requests) => connection.exchange(&requests[index % requests.len()]).await,
             Load::New(make) => connection.exchange(&make(format!("{index}-{answered}"))).await,
         };
         answered += 1;

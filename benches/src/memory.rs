@@ -9,7 +9,12 @@ use std::path::Path;
 /// # Panics
 /// When the kernel does not say.
 pub fn resident() -> (u64, u64) {
-    let status = fs::read_to_string("/proc/self/status").expect("a process can read its own");
+    resident_of(std::process::id())
+}
+
+/// The same of another process.
+pub fn resident_of(process: u32) -> (u64, u64) {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).expect("it runs");
     let field = |name: &str| {
         let line = status.lines().find_map(|line| line.strip_prefix(name)).expect("it is there");
         let kib = line.split_whitespace().nth(1).and_then(|kib| kib.parse::<u64>().ok());

@@ -208,9 +208,10 @@ pub fn begin_audit() -> [Command; 2] {
 
 /// A batch of encryptions under a key of [`create_key`]. Failed items get the same leaves, and are not counted.
 pub fn encryptions(number: u64, key: u64, count: u64, is_counted: bool) -> Command {
-    let (roles, namespace, anchors, valid_until) = Default::default();
+    let (roles, namespace, policies, anchors, valid_until) = Default::default();
     let by = Principal::Token(TokenId(id(4, 1)));
-    let basis = Basis { key: Some(name(key)), by, roles, namespace, anchors, valid_until };
+    let basis =
+        Basis { key: Some(name(key)), by, roles, namespace, policies, anchors, valid_until };
     let used = VersionUse {
         key: key_id(key),
         version: Version(1),
@@ -229,6 +230,7 @@ pub fn encryptions(number: u64, key: u64, count: u64, is_counted: bool) -> Comma
             edge: NodeId(1),
             source: None,
             details: Vec::new(),
+            basis: None,
         },
         basis: 0,
         decided_at: None,

@@ -1,6 +1,7 @@
 //! Rounds of several subjects, what they come to, and how it is said.
 
 use std::fmt::Write as _;
+use std::process::ExitCode;
 
 use serde::Serialize;
 
@@ -102,6 +103,18 @@ fn count(round: &Round) -> f64 {
     round.requests as f64
 }
 
+/// What a measurement must come to, and whether it did.
+pub type Bar = (&'static str, bool);
+
+/// Says how each bar went. A miss is a failure at full size only: a sample is too short to tell.
+pub fn judge(bars: &[Bar], is_full_size: bool) -> ExitCode {
+    for (bar, holds) in bars {
+        println!("{}: {bar}", if *holds { "holds" } else { "MISSED" });
+    }
+    let is_missed = is_full_size && bars.iter().any(|(_, holds)| !holds);
+    if is_missed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+}
+
 /// Markdown, which is good to read as it is.
 pub fn table(rows: &[Row]) -> String {
     let mut table = "| subject | requests/s | server CPU µs/request | load CPU µs/request | p50 ms | p99 ms | p99.9 ms |\n\
@@ -120,7 +133,15 @@ pub fn table(rows: &[Row]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::Spread;
+    use super::{ExitCode, Spread, judge};
+
+    #[test]
+    fn a_missed_bar_fails_a_full_run_and_no_sample() {
+        let bars = [("held", true), ("missed", false)];
+        assert_eq!(judge(&bars, true), ExitCode::FAILURE);
+        assert_eq!(judge(&bars, false), ExitCode::SUCCESS);
+        assert_eq!(judge(&bars[..1], true), ExitCode::SUCCESS);
+    }
 
     #[test]
     fn the_middle_of_an_even_number_lies_between_two() {

@@ -1,21 +1,50 @@
-//! The measurement at its smallest: that it works, not what it comes to.
+//! The measurements at their smallest: that they work, not what they come to.
 
 use std::process::Command;
+use std::sync::Mutex;
 
 #[test]
 fn every_subject_is_measured() {
-    let output = Command::new(env!("CARGO_BIN_EXE_encrypt-rate"))
-        .env("BENCH_CONNECTIONS", "8")
-        .output()
-        .expect("it starts");
+    let figures = [
+        "encrypt, one node: requests/s, ratio to bare",
+        "encrypt, three nodes: requests/s, ratio to bare",
+        "create, three nodes: requests/s",
+    ];
+    states(
+        Command::new(env!("CARGO_BIN_EXE_encrypt-rate")).env("BENCH_CONNECTIONS", "8"),
+        &figures,
+    );
+}
+
+/// The program itself asserts that the policies decide, and that every refusal is a 401.
+#[test]
+fn policies_are_measured_against_roles_and_one_refusal_against_another() {
+    let figures = [
+        "source and label, one node: ratio by CPU second",
+        "aad, three nodes: ratio by CPU second",
+        "401 at the leader: median us of an unknown token, of a wrong secret",
+        "401 at the follower: median us of an unknown token, of a wrong secret",
+    ];
+    states(&mut Command::new(env!("CARGO_BIN_EXE_access-cost")), &figures);
+}
+
+/// The program itself asserts who may encrypt, and the length of every list.
+#[test]
+fn principals_of_every_kind_outlast_a_kill_and_are_listed() {
+    let figures = ["from the start after a kill to the first encryption", "resident MiB at most"];
+    states(&mut Command::new(env!("CARGO_BIN_EXE_access-scale")), &figures);
+}
+
+fn states(measurement: &mut Command, figures: &[&str]) {
+    // One load at a time: two would starve each other's clusters.
+    static TURN: Mutex<()> = Mutex::new(());
+    let turn = TURN.lock();
+    let output = measurement.output().expect("it starts");
+    drop(turn);
     let text = String::from_utf8_lossy(&output.stdout);
     let complaint = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{text}\n{complaint}");
-    for figure in [
-        "FIGURE encrypt, one node: requests/s, ratio to bare = ",
-        "FIGURE encrypt, three nodes: requests/s, ratio to bare = ",
-        "FIGURE create, three nodes: requests/s = ",
-    ] {
-        assert!(text.contains(figure), "no {figure} in {text}");
+    for figure in figures {
+        assert!(text.contains(&format!("FIGURE {figure} = ")), "no {figure} in {text}");
     }
 }

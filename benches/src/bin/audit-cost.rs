@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use benches::cluster::{metrics, size, target};
 use benches::load::{Load, Pace, Round, Target};
-use benches::report::{Row, Spread, rate, server_cpu_us};
+use benches::report::{Bar, Row, Spread, judge, rate, server_cpu_us};
 use benches::scrape::{buckets, median, sum};
 use chaos_tests::dev_cluster::released::Start;
 use chaos_tests::dev_cluster::{DevCluster, binary};
@@ -21,18 +21,13 @@ use wire::Bytes64;
 /// On a slower disk the callers of a closed loop wait for it, whatever the program does.
 const SYNC_US_MAX: f64 = 500.0;
 
-type Bar = (&'static str, bool);
-
 #[tokio::main]
 async fn main() -> ExitCode {
     let audited = start(binary()).await;
     let mut bars = Vec::from(cost_of_records(&audited).await);
     bars.push(cost_of_a_dead_webhook().await);
     bars.push(flood(&audited).await);
-    for (bar, holds) in &bars {
-        println!("{}: {bar}", if *holds { "holds" } else { "MISSED" });
-    }
-    if bars.iter().all(|(_, holds)| *holds) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    judge(&bars, true)
 }
 
 async fn cost_of_records(audited: &DevCluster) -> [Bar; 4] {

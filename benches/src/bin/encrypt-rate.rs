@@ -77,7 +77,7 @@ async fn main() {
         for (subject, target, load, pace) in &plan {
             let load = match load {
                 Load::New(_) => create(target, &format!("round{number}")),
-                Load::Same(request) => Load::Same(request.clone()),
+                Load::Same(_) | Load::Each(_) => load.clone(),
             };
             let span = Duration::from_secs_f64(sizes.seconds);
             let round = target.drive(&load, *pace, sizes.connections, span).await;

@@ -1,0 +1,238 @@
+//! What policies cost: encrypt under them, in turns with a cluster that has built-in roles alone.
+//! Then whether the time of a 401 tells an unknown token from a wrong secret.
+//!
+//! Sizes come from the environment: `BENCH_SECONDS` a measurement, `BENCH_ROUNDS`, `BENCH_PRINCIPALS`
+//! (with two policies each), `BENCH_BINDINGS`, `BENCH_REFUSALS`. With 50 principals it fails when a
+//! bar is missed.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use benches::access::{admin, issuer, many, post, text};
+use benches::cluster::{size, target};
+use benches::load::{Load, Pace, Request, Target};
+use benches::report::{Bar, Row, Spread, judge, rate, server_cpu_us};
+use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::random::Random;
+use client::{Client, Place};
+use serde_json::{Value, json};
+use wire::{Bytes64, PutPolicy};
+
+const PRINCIPALS_FULL: usize = 50;
+/// Each has a key with its label.
+const TEAMS: usize = 5;
+const LOOPBACK: &str = "127.0.0.0/8";
+
+/// A cluster with the keys of the teams, and the tokens that use them.
+struct Side {
+    cluster: DevCluster,
+    admin: Client,
+    ids: Vec<String>,
+    tokens: Vec<String>,
+}
+
+/// What a permit asks for, besides source and label.
+#[derive(Clone, Copy, PartialEq)]
+enum Aad {
+    Any,
+    OfItsTeam,
+}
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    let principals = size("BENCH_PRINCIPALS", TEAMS);
+    let (by_label, _) = cost("source and label, one node", 1, principals, Aad::Any).await;
+    let (by_aad, plain) = cost("aad, three nodes", 3, principals, Aad::OfItsTeam).await;
+    let bars: [Bar; 3] = [
+        ("policies on source and label: 0.95 by CPU second", by_label >= 0.95),
+        ("policies on aad: 0.8 by CPU second", by_aad >= 0.8),
+        ("the medians of two kinds of 401 are within 5 %", refusals(plain).await <= 0.05),
+    ];
+    judge(&bars, principals >= PRINCIPALS_FULL)
+}
+
+/// Requests a CPU second with policies, over those with roles. And the side with roles.
+async fn cost(name: &str, nodes: usize, principals: usize, aad: Aad) -> (f64, Side) {
+    let (with, without) = tokio::join!(
+        Side::start(nodes, principals, &[]),
+        Side::start(nodes, principals, &["user"])
+    );
+    with.put_rights(aad).await;
+    with.assert_that_policies_decide(aad).await;
+
+    let sides = [&with, &without].map(|side| (target(&side.cluster), side.load(aad)));
+    let span = Duration::from_secs_f64(size("BENCH_SECONDS", 0.2));
+    let mut measured = [Vec::new(), Vec::new()];
+    for round in 0..size("BENCH_ROUNDS", 1_usize) {
+        for side in [round % 2, 1 - round % 2] {
+            let (target, load) = &sides[side];
+            measured[side].push(target.drive(load, Pace::Closed, 64, span).await);
+        }
+    }
+    for (side, rounds) in ["policies", "roles alone"].into_iter().zip(&measured) {
+        let Row { rate, server_cpu_us, p50_us, .. } = Row::new(side, rounds);
+        println!(
+            "FIGURE {name}, {side}: requests/s, CPU us/request, p50 us = {:.0}, {:.1}, {p50_us}",
+            rate.median, server_cpu_us.median
+        );
+    }
+    let [policies, roles] = &measured;
+    let by_cpu = Spread::of_ratios(roles, policies, server_cpu_us);
+    println!("FIGURE {name}: ratio by rate = {}", Spread::of_ratios(policies, roles, rate).show(3));
+    println!("FIGURE {name}: ratio by CPU second = {}", by_cpu.show(3));
+    (by_cpu.median, without)
+}
+
+impl Side {
+    async fn start(nodes: usize, principals: usize, roles: &[&str]) -> Self {
+        let cluster = DevCluster::start(&Plan { nodes, ..Plan::default() }).await;
+        let admin = admin(&cluster).await;
+        for team in 0..TEAMS {
+            let labels = json!({"team": format!("t{team}"), "stage": "live"});
+            post(&admin, "/v1/keys", &json!({"name": format!("k{team}"), "labels": labels})).await;
+        }
+        let retired = json!({"name": "retired", "labels": {"team": "t0", "stage": "retired"}});
+        post(&admin, "/v1/keys", &retired).await;
+        let made = many(principals, async |number| {
+            post(&admin, "/v1/tokens", &json!({"name": format!("p{number}"), "roles": roles})).await
+        })
+        .await;
+        let [ids, tokens] =
+            ["id", "token"].map(|it| made.iter().map(|one| text(one, it)).collect());
+        Self { cluster, admin, ids, tokens }
+    }
+
+    /// For each token a permit, a forbid and a role that does not encrypt. Other people have the
+    /// rest of the bindings.
+    async fn put_rights(&self, aad: Aad) {
+        for (number, id) in self.ids.iter().enumerate() {
+            self.put_permit(number, LOOPBACK, aad).await;
+            let forbid = format!(
+                r#"forbid (principal == Token::"{id}", action in Action::"use_keys", resource is Key)
+                when {{ resource.hasTag("stage") && resource.getTag("stage") == "retired" }};"#
+            );
+            self.put_policy(&format!("forbid-{number}"), forbid).await;
+        }
+        let _provider = issuer(&self.admin, "corp").await;
+        many(size("BENCH_BINDINGS", 20), async |number| {
+            let (subject, role) = match self.ids.get(number) {
+                Some(id) => (format!("token:{id}"), "auditor"),
+                None if number % 4 == 0 => (format!("group:corp/g{number}"), "user"),
+                None => (format!("user:corp/u{number}"), "user"),
+            };
+            post(&self.admin, "/v1/bindings", &json!({"subject": subject, "role": role})).await
+        })
+        .await;
+    }
+
+    async fn put_permit(&self, number: usize, network: &str, aad: Aad) {
+        let (id, team) = (&self.ids[number], number % TEAMS);
+        let on_aad = match aad {
+            Aad::Any => String::new(),
+            Aad::OfItsTeam => format!(r#"&& context has aad && context.aad like "t{team}/*""#),
+        };
+        let permit = format!(
+            r#"permit (principal == Token::"{id}", action == Action::"encrypt", resource is Key)
+            when {{ context.source.isInRange(ip("{network}"))
+                && resource.hasTag("team") && resource.getTag("team") == "t{team}" {on_aad} }};"#
+        );
+        self.put_policy(&format!("permit-{number}"), permit).await;
+    }
+
+    async fn put_policy(&self, id: &str, text: String) {
+        let policy = PutPolicy { text, ..PutPolicy::default() };
+        self.admin.put_policy(&Place::Namespace, id, &policy).await.expect("it is valid");
+    }
+
+    /// Each condition refuses somebody, and the audit log names the permit.
+    async fn assert_that_policies_decide(&self, aad: Aad) {
+        let first = self.admin.with_token(&self.tokens[0]).expect("it is a token");
+        let encrypt = async |key: &str, aad: &str| {
+            let request = client::Request::usage(path(key)).json(&body(aad)).expect("it is JSON");
+            first.send(request).await.expect("it answers")
+        };
+        assert_eq!(encrypt("k1", "t0/1").await.status, 403, "the key of another team");
+        assert_eq!(encrypt("retired", "t0/1").await.status, 403, "a retired key");
+        assert_eq!(encrypt("k0", "t1/1").await.status == 403, aad == Aad::OfItsTeam, "another aad");
+        self.put_permit(0, "127.9.0.0/16", aad).await;
+        assert_eq!(encrypt("k0", "t0/1").await.status, 403, "another source");
+        self.put_permit(0, LOOPBACK, aad).await;
+        let leaf = encrypt("k0", "t0/1").await.head().leaf.expect("a use has a leaf");
+        let entry = self.admin.audit_entry(leaf).await.expect("it is recorded");
+        assert_eq!(entry.policies, ["permit-0"]);
+    }
+
+    /// Each connection has one principal. Under a policy on aad no two requests have the same.
+    fn load(&self, aad: Aad) -> Load {
+        let (tokens, count) = (self.tokens.clone(), self.tokens.len());
+        let request = move |connection: usize, name: &str| {
+            let (token, team) = (&tokens[connection % count], connection % count % TEAMS);
+            Request::json(token, &path(&format!("k{team}")), &body(&format!("t{team}/{name}")))
+        };
+        match aad {
+            Aad::Any => Load::Each((0..count).map(|number| request(number, "")).collect()),
+            Aad::OfItsTeam => Load::new(move |name| {
+                let connection = name.split('-').next().and_then(|index| index.parse().ok());
+                request(connection.expect("a name begins with its connection"), &name)
+            }),
+        }
+    }
+}
+
+fn path(key: &str) -> String {
+    format!("/v1/keys/{key}/encrypt")
+}
+
+fn body(aad: &str) -> Value {
+    json!({"plaintext": Bytes64(vec![7; 64]), "aad": Bytes64(aad.into())})
+}
+
+/// By how much the medians differ, at the leader or at a follower, whichever is more.
+async fn refusals(mut side: Side) -> f64 {
+    // Else all but the first twenty would be 429.
+    for node in 0..side.cluster.nodes.len() {
+        side.cluster.reconfigure(node, |config| config + "\n[access]\nfailures_max = 0\n").await;
+    }
+    side.cluster.await_caught_up().await;
+    let (leader, strangers) = (side.cluster.leader().await, target(&side.cluster).for_strangers());
+    let at_leader = difference("leader", &strangers.only(leader), &side.tokens[0]).await;
+    let follower = strangers.only((leader + 1) % side.cluster.nodes.len());
+    at_leader.max(difference("follower", &follower, &side.tokens[0]).await)
+}
+
+async fn difference(name: &str, node: &Target, token: &str) -> f64 {
+    let [prefix, id, secret] = token.split('.').collect::<Vec<_>>()[..] else {
+        panic!("a token has three parts");
+    };
+    let mut random = Random::new(Random::seed());
+    let mixed: Vec<_> = (0..size("BENCH_REFUSALS", 100))
+        .map(|_| {
+            let is_known = random.percent(50);
+            let id = if is_known { id.to_owned() } else { shuffled(id, &mut random) };
+            let token = format!("{prefix}.{id}.{}", shuffled(secret, &mut random));
+            (is_known, Request::json(&token, &path("k0"), &body("")))
+        })
+        .collect();
+    let times = node.time_each(mixed.iter().map(|(_, request)| request)).await;
+    let [unknown, wrong] = [false, true].map(|kind| {
+        let of_kind = mixed.iter().zip(&times).filter(|((is_known, _), _)| *is_known == kind);
+        Spread::of(of_kind.map(|(_, time)| 1e6 * time.as_secs_f64())).median
+    });
+    let difference = (unknown - wrong).abs() / unknown.min(wrong);
+    println!(
+        "FIGURE 401 at the {name}: median us of an unknown token, of a wrong secret = \
+         {unknown:.1}, {wrong:.1} ({:.1} % apart)",
+        100.0 * difference
+    );
+    difference
+}
+
+/// Another text that parses as this one does: the first and the last character, which may have
+/// spare bits, stay.
+fn shuffled(text: &str, random: &mut Random) -> String {
+    let mut characters: Vec<_> = text.chars().collect();
+    for at in 2..characters.len() - 1 {
+        characters.swap(at, 1 + random.index(at));
+    }
+    characters.into_iter().collect()
+}

@@ -1,0 +1,183 @@
+//! A node with two identity providers, three namespaces, many principals and many keys: how fast it
+//! starts, what it takes in memory, and how long its lists take.
+//!
+//! Sizes come from the environment: `SCALE_PRINCIPALS`, `SCALE_KEYS`. Of ten principals one is a
+//! token, one a machine, and eight are people with a session. The bars are those of a million keys
+//! and of lists in docs/performance.md. With 100,000 keys it fails when one is missed.
+
+use std::process::ExitCode;
+use std::time::Duration;
+
+use benches::access::{admin, issuer, many, post, text};
+use benches::cluster::size;
+use benches::memory::resident_of;
+use benches::report::{Spread, judge};
+use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::issuer::Signer;
+use client::{Client, Request};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+
+const KEYS_FULL: usize = 100_000;
+const NAMESPACES: [&str; 3] = ["payments", "search", "billing"];
+const ISSUERS: [&str; 2] = ["corp", "partner"];
+const PAGE: usize = 200;
+
+#[tokio::main]
+async fn main() -> ExitCode {
+    let (principals, keys) = (size("SCALE_PRINCIPALS", 60), size("SCALE_KEYS", 90));
+    assert!(keys >= principals, "each principal uses a key of its own");
+    let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    let client = admin(&cluster).await;
+    let providers = [issuer(&client, ISSUERS[0]).await, issuer(&client, ISSUERS[1]).await];
+    let signers = providers.each_ref().map(|(_, signer)| signer);
+
+    let began = Instant::now();
+    create_keys(&client, keys).await;
+    println!("FIGURE {keys} keys are created in = {:.1?}", began.elapsed());
+    let began = Instant::now();
+    let credentials =
+        many(principals, async |number| principal(&client, number, signers).await).await;
+    println!("FIGURE {principals} principals get their role and log in = {:.1?}", began.elapsed());
+    let (_, filling_mib) = resident_of(cluster.nodes[0].process_id);
+
+    cluster.kill(0);
+    cluster.await_end(0).await;
+    let began = Instant::now();
+    cluster.restart(0).await;
+    let client = admin(&cluster).await;
+    assert_eq!(encrypt(&client, &credentials[0][0], 0).await, 200);
+    let start = began.elapsed();
+    println!("FIGURE from the start after a kill to the first encryption = {start:.2?}");
+    let (started_mib, _) = resident_of(cluster.nodes[0].process_id);
+
+    let began = Instant::now();
+    many(principals, async |number| {
+        for credential in &credentials[number] {
+            assert_eq!(encrypt(&client, credential, number).await, 200, "principal {number}");
+        }
+    })
+    .await;
+    println!("FIGURE every credential encrypts once, in = {:.1?}", began.elapsed());
+    for credential in credentials.iter().step_by(NAMESPACES.len()).take(10).flatten() {
+        assert_eq!(encrypt(&client, credential, 1).await, 403, "another namespace");
+    }
+    let slowest = slowest_list(&client, principals, keys).await;
+    let (used_mib, peak_mib) = resident_of(cluster.nodes[0].process_id);
+    let peak_mib = peak_mib.max(filling_mib);
+    println!(
+        "FIGURE resident MiB after the start, after uses and lists = {started_mib}, {used_mib}"
+    );
+    println!("FIGURE resident MiB at most = {peak_mib}");
+    let bars = [
+        ("it starts in 30 s", start <= Duration::from_secs(30)),
+        ("it takes at most 600 MiB", peak_mib <= 600),
+        ("a list answers in 100 ms", slowest <= 100.0),
+    ];
+    judge(&bars, keys >= KEYS_FULL)
+}
+
+/// Keys and principals go to the namespaces in turn.
+fn path(number: usize, rest: &str) -> String {
+    format!("/v1/namespaces/{}/{rest}", NAMESPACES[number % NAMESPACES.len()])
+}
+
+async fn create_keys(client: &Client, count: usize) {
+    for name in NAMESPACES {
+        post(client, "/v1/namespaces", &json!({"name": name})).await;
+    }
+    many(count, async |number| {
+        let labels = json!({"team": format!("t{}", number % 1_000)});
+        let key = json!({"name": key_name(number), "labels": labels});
+        post(client, &path(number, "keys"), &key).await;
+    })
+    .await;
+}
+
+/// Every namespace has the same names.
+fn key_name(number: usize) -> String {
+    format!("k{}", number / NAMESPACES.len())
+}
+
+/// Makes a user of its namespace, and returns its credentials.
+async fn principal(client: &Client, number: usize, signers: [&Signer; 2]) -> Vec<String> {
+    let name = format!("p{number}");
+    let make = async |rest: &str, body: Value| post(client, &path(number, rest), &body).await;
+    let bind = async |subject: String| {
+        make("bindings", json!({"subject": subject, "role": "user"})).await;
+    };
+    let login = async |login: Value| {
+        text(&post(&client.without_token(), "/v1/auth/login", &login).await, "token")
+    };
+    match number % 10 {
+        0 => vec![text(&make("tokens", json!({"name": name, "roles": ["user"]})).await, "token")],
+        1 => {
+            bind(text(&make("machines", json!({"name": name})).await, "principal")).await;
+            let secret =
+                text(&make(&format!("machines/{name}/secrets"), json!({})).await, "secret");
+            vec![login(json!({"method": "machine", "secret": secret})).await]
+        }
+        _ => {
+            bind(format!("user:{}/{name}", ISSUERS[number % 2])).await;
+            let groups = json!({"groups": ["staff", format!("team-{}", number % 100)]});
+            let jwt = signers[number % 2].jwt_with(&name, &groups);
+            vec![login(json!({"method": "jwt", "jwt": jwt})).await, jwt]
+        }
+    }
+}
+
+/// The status of an encryption with the key of this number.
+async fn encrypt(client: &Client, credential: &str, key: usize) -> u16 {
+    let request = Request::usage(path(key, &format!("keys/{}/encrypt", key_name(key))));
+    let request = request.json(&json!({"plaintext": "aGk="})).expect("it is JSON");
+    let caller = client.with_token(credential).expect("it is a credential");
+    caller.send(request).await.expect("it answers").status.as_u16()
+}
+
+/// In milliseconds, by the median of five. Each list must have exactly what was created.
+async fn slowest_list(client: &Client, principals: usize, keys: usize) -> f64 {
+    let began = Instant::now();
+    let ordered = Request::get(path(0, "keys?order_by=created"));
+    while let Err(error) = client.call::<Value>(ordered.clone()).await {
+        assert!(began.elapsed() < Duration::from_mins(1), "no index: {error}");
+        sleep(Duration::from_millis(20)).await;
+    }
+    println!("FIGURE the first ordered list of keys = {:.2?}", began.elapsed());
+
+    let in_first = |all: usize, is_one: fn(usize) -> bool| {
+        (0..all).step_by(NAMESPACES.len()).filter(|number| is_one(*number)).count()
+    };
+    let lists = [
+        (path(0, "keys"), "keys", in_first(keys, |_| true)),
+        (path(0, "keys?order_by=created"), "keys", in_first(keys, |_| true)),
+        (path(0, "keys?order_by=last_used"), "keys", in_first(keys, |_| true)),
+        (path(0, "keys?label=team:t3"), "keys", in_first(keys, |key| key % 1_000 == 3)),
+        (path(0, "bindings"), "bindings", in_first(principals, |_| true)),
+        (path(0, "bindings?subject=user:partner/p3"), "bindings", 1),
+        (path(0, "bindings?role=admin"), "bindings", 0),
+        (path(0, "tokens"), "tokens", in_first(principals, |number| number % 10 == 0)),
+        (path(0, "machines"), "machines", in_first(principals, |number| number % 10 == 1)),
+        (
+            "/v1/tokens?kind=session".to_owned(),
+            "tokens",
+            (0..principals).filter(|number| number % 10 > 1).count(),
+        ),
+        ("/v1/namespaces".to_owned(), "namespaces", 1 + NAMESPACES.len()),
+        ("/v1/issuers".to_owned(), "issuers", ISSUERS.len()),
+    ];
+    let mut slowest = 0.0_f64;
+    for (path, field, count) in lists {
+        let mut times = Vec::new();
+        for _ in 0..5 {
+            let began = Instant::now();
+            let page = client.call::<Value>(Request::get(&path).query("page_size", PAGE)).await;
+            times.push(1e3 * began.elapsed().as_secs_f64());
+            let page = page.unwrap_or_else(|error| panic!("{path}: {error}")).value;
+            assert_eq!(page[field].as_array().map(Vec::len), Some(count.min(PAGE)), "{path}");
+        }
+        let ms = Spread::of(times);
+        println!("FIGURE `{path}`, a page of {}: ms = {}", count.min(PAGE), ms.show(1));
+        slowest = slowest.max(ms.median);
+    }
+    slowest
+}
