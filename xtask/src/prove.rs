@@ -2,14 +2,14 @@
 //!
 //! A proof is an entry of `xtask/proofs.toml`: a cargo command and the sizes it gets as environment
 //! variables. It states a figure by printing a line `FIGURE name = value`. A failed run is not
-//! recorded, and a proof without figures is a failed one.
+//! recorded, and a proof without figures is a failed one. A proof may instead consist of others, its parts.
 
 mod openapi;
 mod record;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use serde::Deserialize;
 use toml::Spanned;
@@ -27,7 +27,11 @@ struct Proof {
     /// What it proves, in one line.
     says: String,
     /// The cargo command, without `cargo`.
+    #[serde(default)]
     cargo: Vec<String>,
+    /// In place of a command: the proofs that it consists of. Each is recorded by itself too.
+    #[serde(default)]
+    parts: Vec<String>,
     /// The full size.
     #[serde(default)]
     sizes: BTreeMap<String, String>,
@@ -51,13 +55,18 @@ enum Need {
     Openapi,
     /// Verifiers, a witness and receivers for the audit log.
     AuditReaders,
+    /// Other people's identity providers, which need Node.js.
+    IdentityProviders,
     /// The build without an audit log, named to the proof as `STRONGROOM_UNAUDITED`.
     Unaudited,
 }
 
 pub(crate) fn list() -> Outcome {
-    for (name, Proof { says, sizes, .. }) in proofs()? {
+    for (name, Proof { says, sizes, parts, .. }) in proofs()? {
         println!("{name}: {says}");
+        if !parts.is_empty() {
+            println!("    {}", parts.join(", "));
+        }
         for (size, value) in sizes {
             println!("    {size}={value}");
         }
@@ -81,6 +90,48 @@ pub(crate) fn prove(name: &str, overrides: &[String]) -> Outcome {
     }
     // Read before the run, because the sources may change meanwhile.
     let commit = commit()?;
+    let (figures, took) =
+        if proof.parts.is_empty() { run_command(name, proof)? } else { run_parts(&proof.parts)? };
+
+    let overrides: String = overrides.iter().fold(String::new(), |line, size| line + " " + size);
+    let entry = Entry {
+        name,
+        says: &proof.says,
+        command: format!("cargo xtask prove {name}{overrides}"),
+        commit,
+        date: read(&mut program("date", &["-u", "+%FT%H:%MZ"]))?,
+        machine: machine()?,
+        seconds: took.as_secs(),
+        figures,
+    }
+    .text();
+    let path = root().join(record::FILE);
+    let names: Vec<_> = proofs.iter().map(|(name, _)| name.as_str()).collect();
+    fs::write(&path, record::replace(&fs::read_to_string(&path)?, &entry, &names))?;
+    println!("{entry}\nrecorded in {}", record::FILE);
+    Ok(())
+}
+
+/// The figures that a run stated, and how long it took.
+type Stated = (Vec<(String, String)>, Duration);
+
+/// A part that fails does not stop the others: they are of interest all the same.
+fn run_parts(parts: &[String]) -> Outcome<Stated> {
+    let (start, mut figures, mut failures) = (Instant::now(), Vec::new(), Vec::new());
+    for part in parts {
+        match prove(part, &[]) {
+            Ok(()) => figures.push((format!("[{part}](#{part})"), "holds".to_owned())),
+            Err(Failure(why)) => failures.push(format!("{part}: {why}")),
+        }
+    }
+    if failures.is_empty() {
+        Ok((figures, start.elapsed()))
+    } else {
+        Err(Failure(failures.join("\n")))
+    }
+}
+
+fn run_command(name: &str, proof: &Proof) -> Outcome<Stated> {
     tools::system_packages()?;
 
     let mut figures = Vec::new();
@@ -104,6 +155,10 @@ pub(crate) fn prove(name: &str, overrides: &[String]) -> Outcome {
             Need::Engine => command.envs(engine.insert(Engine::start()?).environment()),
             Need::Openapi => command.envs(openapi::tools()?),
             Need::AuditReaders => command.envs(tools::audit_readers()?),
+            Need::IdentityProviders => {
+                let missing = || Failure(format!("{name} needs Node.js with npm"));
+                command.envs([tools::identity_providers()?.ok_or_else(missing)?])
+            }
             Need::Unaudited => command.env("STRONGROOM_UNAUDITED", build_unaudited()?),
         };
     }
@@ -119,24 +174,7 @@ pub(crate) fn prove(name: &str, overrides: &[String]) -> Outcome {
     if figures.is_empty() {
         return Err(Failure(format!("{name} stated no figure ({counts:?}); not recorded")));
     }
-
-    let overrides: String = overrides.iter().fold(String::new(), |line, size| line + " " + size);
-    let entry = Entry {
-        name,
-        says: &proof.says,
-        command: format!("cargo xtask prove {name}{overrides}"),
-        commit,
-        date: read(&mut program("date", &["-u", "+%FT%H:%MZ"]))?,
-        machine: machine()?,
-        seconds: start.elapsed().as_secs(),
-        figures,
-    }
-    .text();
-    let path = root().join(record::FILE);
-    let names: Vec<_> = proofs.iter().map(|(name, _)| name.as_str()).collect();
-    fs::write(&path, record::replace(&fs::read_to_string(&path)?, &entry, &names))?;
-    println!("{entry}\nrecorded in {}", record::FILE);
-    Ok(())
+    Ok((figures, start.elapsed()))
 }
 
 /// All proofs by name, in the order of the file.
@@ -199,14 +237,21 @@ mod tests {
         );
     }
 
+    #[test]
+    fn every_part_is_a_proof_with_a_command() {
+        let proofs = proofs().expect("xtask/proofs.toml is part of the checkout");
+        for part in proofs.iter().flat_map(|(_, proof)| &proof.parts) {
+            let is_it = |(name, proof): &(String, Proof)| name == part && proof.parts.is_empty();
+            assert!(proofs.iter().any(is_it), "{part}");
+        }
+    }
+
     /// A filter that matches no test passes, and would prove nothing.
     #[test]
     fn every_story_that_is_to_prove_something_exists() {
         for (name, proof) in proofs().expect("xtask/proofs.toml is part of the checkout") {
-            assert!(
-                proof.cargo.iter().any(|word| word == "--release" || word == "xtask"),
-                "{name}"
-            );
+            let has_command = proof.cargo.iter().any(|word| word == "--release" || word == "xtask");
+            assert_eq!(has_command, proof.parts.is_empty(), "{name}");
             for story in proof.cargo.iter().filter_map(|word| word.strip_prefix("stories::")) {
                 let (module, test) = story.split_once("::").expect("stories::module::test");
                 let file = root().join(format!("chaos-tests/tests/stories/{module}.rs"));

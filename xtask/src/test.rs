@@ -16,6 +16,7 @@ pub(crate) fn test(arguments: &[String]) -> Outcome {
     command.env("STRONGROOM_PYTHON", tools::python()?);
     command.env("STRONGROOM_CLIENT_PYTHON", tools::client_python()?);
     command.envs(tools::audit_readers()?);
+    command.envs(tools::identity_providers()?);
     command.envs(released.map(|program| ("STRONGROOM_RELEASED", program)));
     command.envs(tools::kryoptic_if_built()?.map(|module| ("KRYOPTIC_MODULE", module)));
     let engine = engine::start_if_possible();

@@ -154,6 +154,33 @@ fn make_venv(home: &Path, packages: &[&str]) -> Outcome<PathBuf> {
     Ok(python)
 }
 
+/// Other people's identity providers, as the variable that names them to tests. `None` without Node.js.
+pub(crate) fn identity_providers() -> Outcome<Option<(&'static str, PathBuf)>> {
+    if !on_path("node") || !on_path("npm") {
+        println!("Node.js with npm is not on the path: the logins at real issuers are skipped");
+        return Ok(None);
+    }
+    Ok(Some(("STRONGROOM_IDP_MODULES", node_modules("idp", "chaos-tests/idp")?)))
+}
+
+/// A `node_modules` in the cache that holds exactly what the lock file in `scripts` names.
+pub(crate) fn node_modules(name: &str, scripts: &str) -> Outcome<PathBuf> {
+    let (home, source) = (cache()?.join("tools").join(name), root().join(scripts));
+    let wanted = fs::read_to_string(source.join("package-lock.json"))?;
+    // Written last, so that an interrupted installation is made again.
+    let installed = home.join("installed");
+    if fs::read_to_string(&installed).ok().as_deref() != Some(&wanted) {
+        println!("Installing the packages of {scripts} into {}", home.display());
+        fs::create_dir_all(&home)?;
+        for file in ["package.json", "package-lock.json"] {
+            fs::copy(source.join(file), home.join(file))?;
+        }
+        run(program("npm", &["ci", "--no-audit", "--no-fund"]).current_dir(&home))?;
+        fs::write(&installed, wanted)?;
+    }
+    Ok(home.join("node_modules"))
+}
+
 /// etcd, which a proof compares with.
 pub(crate) fn etcd() -> Outcome<PathBuf> {
     unpacked("etcd-server", "etcd")

@@ -3,11 +3,10 @@
 //! They come from the registries of their languages into the cache folder. What they need besides is on the path:
 //! Node.js with npm, Java with Maven, and Go.
 
-use std::fs;
 use std::path::PathBuf;
 
-use crate::shell::{Failure, Outcome, on_path, program, root, run};
-use crate::tools::{cache, venv_of};
+use crate::shell::{Failure, Outcome, on_path, program, run};
+use crate::tools::{cache, node_modules, venv_of};
 
 const GENERATOR_VERSION: &str = "7.27.0";
 
@@ -20,29 +19,10 @@ pub(super) fn tools() -> Outcome<[(&'static str, PathBuf); 3]> {
         return Err(Failure(format!("not on the path, and needed to generate clients: {missing}")));
     }
     Ok([
-        ("TOURS_TYPESCRIPT", typescript()?),
+        ("TOURS_TYPESCRIPT", node_modules("openapi-typescript", "chaos-tests/tours/typescript")?),
         ("TOURS_GENERATOR", generator()?),
         ("TOURS_SCHEMATHESIS", schemathesis()?),
     ])
-}
-
-/// The modules that the tour in TypeScript needs, openapi-typescript among them.
-fn typescript() -> Outcome<PathBuf> {
-    let home = cache()?.join("tools/openapi-typescript");
-    let scripts = root().join("chaos-tests/tours/typescript");
-    let wanted = fs::read_to_string(scripts.join("package-lock.json"))?;
-    // Written last, so that an interrupted installation is made again.
-    let installed = home.join("installed");
-    if fs::read_to_string(&installed).ok().as_deref() != Some(&wanted) {
-        println!("Installing the packages of the TypeScript tour into {}", home.display());
-        fs::create_dir_all(&home)?;
-        for file in ["package.json", "package-lock.json"] {
-            fs::copy(scripts.join(file), home.join(file))?;
-        }
-        run(program("npm", &["ci", "--no-audit", "--no-fund"]).current_dir(&home))?;
-        fs::write(&installed, wanted)?;
-    }
-    Ok(home.join("node_modules"))
 }
 
 /// openapi-generator, as one jar.
