@@ -15,11 +15,12 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 use std::time::Duration;
 
-use client::Client;
+use client::{Client, Request};
+use http::Method;
 use serde::Deserialize;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
-use wire::{ClusterStatus, Health, Phase, Role};
+use wire::{ClusterStatus, Health, Minting, Phase, Policy, PutPolicy, Role};
 
 pub(crate) use self::node::NodeDescription;
 use self::node::POLL;
@@ -73,6 +74,10 @@ impl DevCluster {
         command.args(["--nodes", &plan.nodes.to_string(), "--hsm", plan.hsm.word()]);
         command.args(["--base-port", &ports.base.to_string()]);
         command.args(["--audit-segment-leaves", &plan.segment_leaves.to_string()]);
+        // Open is left to the default, which all other stories then show.
+        if plan.minting == Minting::Within {
+            command.args(["--minting", "within"]);
+        }
         if let Some(advertised) = ports.advertised_base {
             command.args(["--peer-advertise-base-port", &advertised.to_string()]);
         }
@@ -141,6 +146,17 @@ impl DevCluster {
     /// A client that asks only this node, once.
     pub fn direct(&self, node: usize) -> Client {
         self.client().pinned(node)
+    }
+
+    /// Lets a token export and back up keys, which no role may. It takes a cluster with open minting.
+    pub async fn permit_export(&self, token: &str) {
+        let id = token.split('.').nth(1).expect("a token has an id");
+        let text = format!(
+            r#"permit(principal == Token::"{id}", action in Action::"export_keys", resource);"#
+        );
+        let request = Request::change(Method::PUT, format!("/v1/cluster/policies/export-{id}"));
+        let request = request.and_then(|it| it.json(&PutPolicy { text, ..PutPolicy::default() }));
+        self.client().call::<Policy>(request.expect("JSON")).await.expect("the policy is put");
     }
 
     pub fn alive(&self) -> Vec<usize> {
@@ -256,6 +272,11 @@ impl DevCluster {
             .expect("written");
         self.kill(node);
         self.restart(node).await;
+    }
+
+    /// From now on it answers every refused credential with 401, and none with 429.
+    pub async fn lift_failure_limit(&mut self, node: usize) {
+        self.reconfigure(node, |config| config + "\n[access]\nfailures_max = 0\n").await;
     }
 
     /// Restarts it as an operator would, with `strongroom server --config F`.

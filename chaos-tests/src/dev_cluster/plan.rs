@@ -1,5 +1,7 @@
 //! What kind of cluster a story starts.
 
+use wire::Minting;
+
 /// The options of a cluster.
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -11,6 +13,7 @@ pub struct Plan {
     pub wire: Wire,
     /// Of the audit log.
     pub segment_leaves: usize,
+    pub minting: Minting,
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -53,6 +56,7 @@ impl Default for Plan {
             zones: &[],
             wire: Wire::Direct,
             segment_leaves: 1 << 16,
+            minting: Minting::Open,
         }
     }
 }

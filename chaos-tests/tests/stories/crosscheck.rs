@@ -17,6 +17,7 @@ async fn other_implementations_agree_both_ways() {
     let Some(python) = tool("STRONGROOM_CLIENT_PYTHON") else { return };
     let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    cluster.permit_export(&cluster.token).await;
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut check = Command::new(python);
     check.arg("-B").arg(here.join("crosscheck/crosscheck.py"));

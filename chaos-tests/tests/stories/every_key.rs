@@ -23,6 +23,7 @@ async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroy
     let (here, there) = (cluster.client(), other.client());
     let draft = post(&here, "/v1/keys", json!({"name": "x", "algorithm": "x-wing"})).await;
     assert_eq!(draft, Err(Code::InvalidArgument));
+    cluster.permit_export(&cluster.token).await;
     allow_all(&here).await;
     allow_all(&there).await;
     let recipient = get(&there, "/v1/backup-recipient").await.unwrap();
@@ -155,6 +156,7 @@ async fn material_comes_once_and_leaves_only_as_its_key_allows() {
     let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let client = cluster.client();
+    cluster.permit_export(&cluster.token).await;
     let key =
         create(&client, json!({"name": "e", "origin": "external", "export": "plaintext"})).await;
     assert_eq!(
@@ -195,14 +197,14 @@ async fn material_comes_once_and_leaves_only_as_its_key_allows() {
         ("sealed/backup", &to),
         ("restore/wrap", &json!({"key": "sealed"})),
     ];
-    for role in [TokenRole::Officer, TokenRole::User] {
+    for roles in [&[TokenRole::Officer, TokenRole::User], TokenRole::ALL] {
         let token =
-            post(&client, "/v1/tokens", json!({"name": "t", "roles": [role]})).await.unwrap();
-        let half = client
+            post(&client, "/v1/tokens", json!({"name": "t", "roles": roles})).await.unwrap();
+        let by_role = client
             .with_header("authorization", &format!("Bearer {}", token["token"].as_str().unwrap()));
         for (path, body) in exports {
             assert_eq!(
-                post(half.as_ref().unwrap(), path, body.clone()).await,
+                post(by_role.as_ref().unwrap(), path, body.clone()).await,
                 Err(Code::Forbidden),
                 "{path}"
             );

@@ -128,6 +128,7 @@ async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
     figure("three voters after", format!("{} ms", begun.elapsed().as_millis()));
     let founded = status.installation.expect("nobody founded it");
     assert!(!founded.operator_key_made, "the operator's key took the place");
+    assert_eq!(client.settings().await.expect("it answers").minting, Some(wire::Minting::Within));
 
     // Its first token was used just now.
     let again =

@@ -41,6 +41,7 @@ impl Desk {
 async fn keys_of_every_kind_are_brought_used_and_retired_by_commands() {
     let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    cluster.permit_export(&cluster.token).await;
     let desk = Desk { cluster, folder: tempfile::tempdir().expect("a folder") };
     desk.write("small", "what do ya want for nothing?");
     desk.write("large", vec![7; 200_000]);

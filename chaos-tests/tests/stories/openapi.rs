@@ -1,5 +1,5 @@
 //! The `OpenAPI` document is true: clients that are generated from it work, what it allows is taken and what it
-//! forbids is refused, and each call needs the duties that it names.
+//! forbids is refused. Whether each call needs the roles that it names is judged in `access_matrix`.
 
 use std::os::unix::fs::symlink;
 
@@ -7,7 +7,7 @@ use chaos_tests::dev_cluster::{DevCluster, Plan};
 use chaos_tests::isolated::enter;
 use chaos_tests::newcomer::said;
 use chaos_tests::tours::{Tour, address, document, tool};
-use client::{Client, Repeat, Request};
+use client::{Repeat, Request};
 use serde_json::Value;
 use wire::{Code, CreateToken, Time, TokenRole};
 
@@ -69,6 +69,9 @@ async fn schemathesis_finds_the_document_true() {
     let (python, schemathesis) = (tools.join("python"), tools.join("schemathesis"));
     let quorum: Vec<_> = cluster.nodes.iter().map(|node| node.id.to_string()).collect();
 
+    // It sends every request with a wrong credential too, and wants 401.
+    cluster.lift_failure_limit(0).await;
+    cluster.permit_export(&cluster.token).await;
     let signed = with_signatures(&mut cluster).await;
     let spare = cluster.nodes.last().expect("it joined").id;
     let walk = Tour::of(&cluster, "schemathesis").await.with("TOUR_DOCUMENT", "openapi.json");
@@ -79,9 +82,12 @@ async fn schemathesis_finds_the_document_true() {
     figure("operations answered 2xx", walked + signed);
 
     let own = token(&cluster, TokenRole::ALL).await;
+    cluster.permit_export(&own).await;
     let tokens = cluster.client().all_tokens().await.expect("the tokens");
-    let tokens: Vec<_> = tokens.into_iter().map(|token| token.id).collect();
-    let judge = Tour::of(&cluster, "schemathesis").await.with("TOUR_OWN_TOKENS", tokens.join(","));
+    let ids: Vec<_> = tokens.iter().map(|token| &*token.id).collect();
+    let judge = Tour::of(&cluster, "schemathesis").await.with("TOUR_OWN_TOKENS", ids.join(","));
+    let bindings: Vec<_> = tokens.iter().flat_map(|it| &it.bindings).map(|it| &*it.id).collect();
+    let judge = judge.with("TOUR_OWN_BINDINGS", bindings.join(","));
     let judge = judge.with("TOUR_QUORUM", quorum.join(","));
     let (address, ca) = (address(&cluster), cluster.ca.display().to_string());
     let (header, examples) = (format!("Authorization: Bearer {own}"), size("TOURS_EXAMPLES", 5));
@@ -152,66 +158,43 @@ async fn operator(cluster: &DevCluster, arguments: &[&str]) -> String {
 }
 
 async fn token(cluster: &DevCluster, roles: &[TokenRole]) -> String {
-    let new = CreateToken { name: "tour".into(), ttl: None, roles: roles.to_vec() };
+    let new = CreateToken { name: "tour".into(), roles: roles.to_vec(), ..CreateToken::default() };
     cluster.client().create_token(&new).await.expect("a token").token
 }
 
-fn client_as(cluster: &DevCluster, token: String) -> Client {
-    let builder = Client::builder([cluster.nodes[0].address.clone()]);
-    let builder = builder.ca_file(&cluster.ca).expect("the CA is a file");
-    builder.token(token).build().expect("the address is good")
-}
-
-/// Every call with the document's own example, as each of the duties: who may not is told who may, and who may
-/// is not refused for the form of the request.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_call_needs_the_duties_that_the_document_names() {
+async fn no_example_of_the_document_is_refused_for_its_form() {
     let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
-    let document = document(&cluster).await;
-    let (mut wrong, mut calls) = (Vec::new(), 0);
-    for role in TokenRole::ALL {
-        let client = client_as(&cluster, token(&cluster, &[*role]).await);
-        for (request, operation) in examples(&document) {
-            let id = operation["operationId"].as_str().expect("an id");
-            let mut named = operation["security"].as_array().into_iter().flatten();
-            let is_open = operation.get("security").is_none();
-            let may = is_open || named.any(|one| one["bearer"] == serde_json::json!([role]));
-            calls += 1;
-            if id == "tail_audit" && may {
-                // Its answer does not end.
-                client.download(request).await.expect("it begins");
-            } else if let Err(why) = as_named(&client, request, may).await {
-                wrong.push(format!("{id} as {role}: {why}"));
+    cluster.permit_export(&cluster.token).await;
+    let (client, examples) = (cluster.direct(0), examples(&document(&cluster).await));
+    figure("examples asked", examples.len());
+    let mut wrong = Vec::new();
+    for (request, id) in examples {
+        if id.starts_with("tail_audit") {
+            // Its answer does not end.
+            client.download(request).await.expect("it begins");
+        } else if let Some(problem) = client.send(request).await.expect("an answer").problem() {
+            let is_wrong = matches!(problem.code, Code::Malformed | Code::InvalidPolicy | Code::Forbidden)
+                // The credential in the example of a login is nobody's.
+                || (problem.code == Code::Unauthenticated && id != "login");
+            if is_wrong {
+                wrong.push(format!("{id}: {problem:?}"));
             }
         }
     }
-    assert!(wrong.is_empty(), "the document does not say who may:\n  {}", wrong.join("\n  "));
-    figure("calls, each as each duty", calls);
+    assert!(wrong.is_empty(), "examples that do not work:\n  {}", wrong.join("\n  "));
 }
 
-async fn as_named(client: &Client, request: Request, may: bool) -> Result<(), String> {
-    let answer = client.send(request).await.map_err(|error| error.to_string())?;
-    let problem = answer.problem();
-    let code = problem.as_ref().map(|problem| problem.code);
-    let detail = problem.and_then(|problem| problem.detail).unwrap_or_default();
-    let told = detail.contains("needs a token with the role");
-    let expected = match code {
-        Some(Code::Forbidden) => !may && told,
-        // Whatever else is answered was decided after the duties were looked at.
-        Some(code) => may && !matches!(code, Code::Malformed | Code::Unauthenticated),
-        None => may,
-    };
-    if expected { Ok(()) } else { Err(format!("{} {code:?} {detail}", answer.status)) }
-}
-
-/// A request for each operation, made of its examples. It changes nothing where that can be asked for.
-fn examples(document: &Value) -> Vec<(Request, Value)> {
+/// A request for each operation with its id, made of its examples. It changes nothing where that can be asked for.
+fn examples(document: &Value) -> Vec<(Request, String)> {
     let mut requests = Vec::new();
     for (path, item) in document["paths"].as_object().expect("paths") {
         for (method, operation) in item.as_object().expect("methods") {
             let path = path.replace("{name}", "payments").replace("{ns}", "default");
-            let path = path
+            let named = ["{policy}", "{machine}", "{issuer}"].into_iter();
+            let path = named
+                .fold(path, |path, name| path.replace(name, "example"))
                 .replace("{version}", "1")
                 .replace("{leaf}", "1")
                 .replace("{tile}", "0/000.p/1");
@@ -228,7 +211,7 @@ fn examples(document: &Value) -> Vec<(Request, Value)> {
             if let Some(body) = content.and_then(|content| content.values().next()) {
                 request = request.json(&body["example"]).expect("JSON");
             }
-            requests.push((request, operation.clone()));
+            requests.push((request, operation["operationId"].as_str().expect("an id").into()));
         }
     }
     requests

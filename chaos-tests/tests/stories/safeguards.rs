@@ -48,7 +48,11 @@ async fn a_short_wait_needs_signatures(cluster: &DevCluster) {
 
 /// Also on connections that know it.
 async fn a_revoked_token_is_refused_by_every_node(cluster: &DevCluster) {
-    let new = CreateToken { name: "brief".into(), ttl: None, roles: vec![TokenRole::Auditor] };
+    let new = CreateToken {
+        name: "brief".into(),
+        roles: vec![TokenRole::Auditor],
+        ..CreateToken::default()
+    };
     let made = cluster.client().create_token(&new).await.unwrap();
     let client = Client::builder(cluster.nodes.iter().map(|node| node.address.clone()));
     let client = client.ca_file(&cluster.ca).unwrap().token(made.token);

@@ -101,7 +101,7 @@ async fn tokens_are_revoked_by_name_and_by_themselves() {
     let client = cluster.client();
     let ttl = Some(Span::from_hours(1));
     for roles in [vec![], vec![TokenRole::User]] {
-        let new = CreateToken { name: "leaving".into(), ttl, roles };
+        let new = CreateToken { name: "leaving".into(), ttl, roles, ..CreateToken::default() };
         let made = client.create_token(&new).await.expect("made");
         let other = client.create_token(&new).await.expect("made");
         let mut leave = cluster.operator_command(&["token", "revoke", "--self"]);

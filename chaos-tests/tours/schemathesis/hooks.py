@@ -1,6 +1,7 @@
 """What schemathesis may not reach, and when a request that the schema allows may be refused after all.
 
-TOUR_OWN_TOKENS are the ids of tokens that must not be revoked, TOUR_QUORUM the ids of nodes that must stay.
+TOUR_OWN_TOKENS and TOUR_OWN_BINDINGS are the ids of tokens and bindings that must not be revoked, TOUR_QUORUM the ids
+of nodes that must stay.
 """
 
 import os
@@ -11,6 +12,7 @@ import schemathesis
 from schemathesis.specs.openapi.checks import negative_data_rejection
 
 OWN_TOKENS = os.environ["TOUR_OWN_TOKENS"].split(",")
+OWN_BINDINGS = os.environ["TOUR_OWN_BINDINGS"].split(",")
 QUORUM = os.environ["TOUR_QUORUM"].split(",")
 
 # Codes and details of what depends on the state, on a clock or on a signature, so that no schema can tell it.
@@ -29,6 +31,16 @@ REASONS = [
     # Texts with a grammar of their own.
     ("malformed", "`public_key`"),
     ("invalid_argument", "PEM|the subject|alternative name"),
+    ("invalid_policy", ""),
+    ("invalid_argument", r"`(source\[|context\.source`|keys\[|roots_pem`|ca_pem`|url` takes|groups` are)"),
+    # Which fields go with which method of a login, or with which kind of issuer.
+    ("malformed", "the methods `jwt` and `kubernetes` take"),
+    ("invalid_argument", "would do nothing for this issuer|`audiences` needs|is from 1s to"),
+    # Names that mean something else, or nothing, in this cluster.
+    ("invalid_argument", "that does not exist|no machine|can not call|`operator` is a role of the cluster"),
+    ("invalid_argument", "`schema` is the path|`machine` names machines"),
+    ("invalid_argument", "this credential is no session|`recipient` is no valid public key"),
+    ("quota_exceeded", ""),
     ("cryptographic_failure", ""),
     ("idempotency_key_reused", ""),
     ("revision_mismatch", ""),
@@ -52,10 +64,18 @@ def as_written(value: Any) -> Any:
 
 @schemathesis.hook
 def before_call(_context: Any, case: Any, _kwargs: Any) -> None:
-    operation = case.operation.definition.raw["operationId"]
+    operation = case.operation.definition.raw["operationId"].removesuffix("_in_namespace")
     path = case.path_parameters or {}
     if operation == "revoke_token" and path.get("id") in OWN_TOKENS:
         path["id"] = "0" * 32
+    if operation.startswith("delete_binding") and path.get("id") in OWN_BINDINGS:
+        path["id"] = "0" * 32
+    if operation in ("freeze_namespace", "update_namespace") and path.get("ns") == "default":
+        # A freeze or a quota there would refuse the rest of the run.
+        path["ns"] = "tour"
+    if operation == "put_issuer" and (case.query or {}).get("dry_run") in (None, False, "false"):
+        # The cluster would fetch keys from whatever the body names.
+        case.query = {**(case.query or {}), "dry_run": "true"}
     if operation in ("cordon_node", "remove_node") and str(path.get("id")) in QUORUM:
         path["id"] = 1 << 40
     options = case.body.get("options") if isinstance(case.body, dict) else None
@@ -65,9 +85,10 @@ def before_call(_context: Any, case: Any, _kwargs: Any) -> None:
     if is_valid(case):
         case.body = as_written(case.body)
         # Some headers are made of letters and digits only, whatever their pattern says.
-        revision = (case.headers or {}).get("If-Match")
-        if revision is not None and not re.fullmatch(r'"[0-9]+"|\*', str(revision)):
-            del case.headers["If-Match"]
+        for name in ["If-Match", "If-None-Match"]:
+            revision = (case.headers or {}).get(name)
+            if revision is not None and not re.fullmatch(r'"[0-9]+"|\*', str(revision)):
+                del case.headers[name]
 
 
 @schemathesis.check

@@ -5,6 +5,7 @@ needs the signatures of operators is done by the command line before.
 """
 
 import base64
+import datetime
 import functools
 import os
 import pathlib
@@ -26,6 +27,9 @@ SPARE = int(os.environ["TOUR_SPARE_NODE"])
 # Asked by the command line, which signs.
 SIGNED = {"approve_join", "grant_joins", "pin_recovery_kit", "rotate_operators"}
 HELLO = base64.b64encode(b"hello").decode()
+POLICY = 'forbid(principal is Token, action == Action::"encrypt", resource) unless { context.mfa };'
+# RFC 8037, A.2.
+JWK = {"kty": "OKP", "crv": "Ed25519", "kid": "tour", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}
 ROTATION_MAX_S = 60
 
 Ask = Callable[..., Any]
@@ -42,6 +46,7 @@ class Walk:
             operation = result.ok()
             self.operations[operation.definition.raw["operationId"]] = operation
         self.done: set[str] = set()
+        self.token = os.environ["STRONGROOM_TOKEN"]
 
     def ask(self, name: str, /, body: Any = None, query: Any = None, **path: Any) -> Any:
         """Sends a request that must succeed; gives the JSON of the answer."""
@@ -52,7 +57,7 @@ class Walk:
         case = self.operations[name].Case(**given)
         response = case.call_and_validate(
             base_url=os.environ["STRONGROOM_ADDR"],
-            headers={"Authorization": f"Bearer {os.environ['STRONGROOM_TOKEN']}"},
+            headers={"Authorization": f"Bearer {self.token}"},
             verify=str(CA),
         )
         if not 200 <= response.status_code < 300:
@@ -63,7 +68,7 @@ class Walk:
 
 
 def keys(walk: Walk, name: str, suffix: str, **place: str) -> None:
-    """Everything that is done with keys, at their own path or in a namespace."""
+    """Everything that is done in a namespace, with its name in the path or without."""
 
     def ask(operation: str, /, body: Any = None, query: Any = None, **path: Any) -> Any:
         return walk.ask(operation + suffix, body, query, **place, **path)
@@ -80,7 +85,7 @@ def keys(walk: Walk, name: str, suffix: str, **place: str) -> None:
     sealed = ask("reencrypt", {"ciphertext": sealed, "aad": HELLO}, name=name)["ciphertext"]
     ask("decrypt", {"ciphertext": sealed, "aad": HELLO}, name=name)
     ask("decrypt", {"batch": [{"ciphertext": sealed, "aad": HELLO}, {"ciphertext": sealed}]}, name=name)
-    walk.ask("decrypt_any", {"ciphertext": sealed, "aad": HELLO})
+    ask("decrypt_any", {"ciphertext": sealed, "aad": HELLO})
     ask("make_data_key", {"bits": 256}, name=name)
     ask("make_data_key", {"bits": 512, "wrapped_only": True}, name=name)
     ask("list_versions", name=name)
@@ -97,6 +102,79 @@ def keys(walk: Walk, name: str, suffix: str, **place: str) -> None:
     signatures(new)
     secrets(new)
     ask("restore_key", transfers(new))
+    ask("draw_random", {"bytes": 32})
+    ask("hash", {"message": HELLO, "algorithm": "sha3-256"})
+    ask("show_jwks")
+    ask("show_backup_recipient")
+    entries = ask("search_audit")["entries"]
+    ask("show_audit_entry", leaf=entries[0]["leaf"])
+
+    machines(walk, ask)
+    token = ask("create_token", {"name": "tour", "ttl": "1h", "roles": ["user"]})
+    ask("list_tokens")
+    ask("renew_token", {}, id=token["id"])
+    ask("explain", {"principal": f"token:{token['id']}", "action": "encrypt", "key": name})
+    ask("who_can", {"action": "encrypt", "key": name, "seen": True})
+    ask("revoke_token", id=token["id"])
+    scope(ask, "")
+    policies(functools.partial(ask, name=name), "_at_key")
+
+
+def machines(walk: Walk, ask: Ask) -> None:
+    """A machine, and a session of it."""
+    ask("create_machine", {"name": "tour"})
+    secret = ask("create_machine_secret", {"uses": 2}, machine="tour")
+    ask("list_machines")
+    ask("show_machine", machine="tour")
+    own, walk.token = walk.token, walk.ask("login", {"method": "machine", "secret": secret["secret"]})["token"]
+    walk.ask("show_self")
+    walk.ask("logout")
+    walk.token = own
+    ask("revoke_machine_secret", machine="tour", id=secret["id"])
+    ask("revoke_machine", machine="tour")
+
+
+def scope(ask: Ask, at: str) -> None:
+    """The bindings and the policies of a namespace or of the cluster."""
+    binding = ask(f"create_binding{at}", {"subject": "group:tour/staff", "role": "user"})
+    ask(f"list_bindings{at}", query={"role": "user"})
+    ask(f"delete_binding{at}", id=binding["id"])
+    ask(f"test_policy{at}", {"put": [{"id": "tour", "text": POLICY}], "last": 100})
+    policies(ask, at)
+
+
+def policies(ask: Ask, at: str) -> None:
+    for description in ["made", "replaced"]:
+        ask(f"put_policy{at}", {"text": POLICY, "description": description}, policy="tour")
+    ask(f"list_policies{at}")
+    ask(f"show_policy{at}", policy="tour")
+    ask(f"delete_policy{at}", policy="tour")
+
+
+def tenants(walk: Walk) -> None:
+    """Issuers and namespaces. Keys are used in `default` and in one of them."""
+    issuer = {"kind": "jwt", "url": "https://tour.test", "audiences": ["tour"], "keys": [JWK]}
+    walk.ask("put_issuer", {**issuer, "login": {"client_id": "tour"}}, issuer="tour")
+    for name in ["list_issuers", "list_login_issuers", "show_policy_schema"]:
+        walk.ask(name)
+    walk.ask("show_issuer", issuer="tour")
+    # The cluster itself is asked for these keys, and has none.
+    fetched = {"kind": "jwt", "url": os.environ["STRONGROOM_ADDR"], "audiences": ["tour"], "ca_pem": CA.read_text()}
+    walk.ask("put_issuer", fetched, issuer="fetched")
+    walk.ask("refresh_issuer", issuer="fetched")
+    walk.ask("create_namespace", {"name": "tour", "quotas": {"keys": 100}})
+    keys(walk, "tour-walk", "")
+    keys(walk, "tour-namespace", "_in_namespace", ns="tour")
+    scope(walk.ask, "_at_cluster")
+    walk.ask("create_namespace", {"name": "brief"})
+    walk.ask("update_namespace", {"labels": {"team": "tour"}, "quotas": {"keys": None}}, ns="brief")
+    walk.ask("list_namespaces")
+    for name in ["show_namespace", "freeze_namespace", "thaw_namespace", "delete_namespace"]:
+        walk.ask(name, ns="brief")
+    walk.ask("revoke_principal", {"principal": "user:tour/ann"})
+    until = datetime.datetime.now(datetime.UTC) + datetime.timedelta(hours=1)
+    walk.ask("refuse_credential", {"sha256": "0" * 64, "until": until.strftime("%Y-%m-%dT%H:%M:%SZ")})
+    walk.ask("delete_issuer", issuer="fetched")
 
 
 def states(new: Callable[..., Ask]) -> None:
@@ -156,10 +234,7 @@ def transfers(new: Callable[..., Ask]) -> Any:
 
 
 def cluster(walk: Walk) -> None:
-    """Tokens, members, and what the cluster stands on."""
-    token = walk.ask("create_token", {"name": "tour", "ttl": "1h", "roles": ["user"]})
-    walk.ask("list_tokens")
-    walk.ask("revoke_token", id=token["id"])
+    """Members, and what the cluster stands on."""
     token = walk.ask("create_join_token", {"name": "n9", "ttl": "1h"})
     walk.ask("list_join_tokens")
     walk.ask("revoke_join_token", id=token["id"])
@@ -217,17 +292,12 @@ def main() -> None:
     walk = Walk()
     for name in ["live", "ready", "settled", "health", "openapi"]:
         walk.ask(name)
-    keys(walk, "tour-walk", "")
-    keys(walk, "tour-namespace", "_in_namespace", ns="default")
-    walk.ask("draw_random", {"bytes": 32})
-    walk.ask("hash", {"message": HELLO, "algorithm": "sha3-256"})
-    walk.ask("show_jwks")
-    walk.ask("show_backup_recipient")
+    tenants(walk)
     audit(walk)
     cluster(walk)
     authority(walk)
     # The answer of `tail_audit` takes ten minutes.
-    missed = set(walk.operations) - walk.done - SIGNED - {"tail_audit"}
+    missed = set(walk.operations) - walk.done - SIGNED - {"tail_audit", "tail_audit_in_namespace"}
     if missed:
         sys.exit(f"not asked: {', '.join(sorted(missed))}")
     print(f"operations answered = {len(walk.done)}")

@@ -175,7 +175,7 @@ async fn fill(cluster: &DevCluster, program: &Path) -> Value {
     }
 
     let token = async |name: &str, role| {
-        let body = CreateToken { name: name.into(), ttl: None, roles: vec![role] };
+        let body = CreateToken { name: name.into(), roles: vec![role], ..CreateToken::default() };
         client.create_token(&body).await.expect("a token")
     };
     let tokens = json!({
