@@ -5,6 +5,25 @@
 //! beside the build and the cluster's folder with its logs.
 
 mod stories {
+    mod access_ceiling;
+    mod access_explain;
+    mod access_issuers;
+    mod access_issuers_certificates;
+    mod access_issuers_jwt;
+    mod access_issuers_keys;
+    mod access_issuers_kubernetes;
+    mod access_issuers_machines;
+    mod access_issuers_real;
+    mod access_issuers_sessions;
+    mod access_limits;
+    mod access_matrix;
+    mod access_namespaces;
+    mod access_node;
+    mod access_policies;
+    mod access_recipes;
+    mod access_revocation;
+    mod access_tenants;
+    mod access_walks;
     mod audit_copies;
     mod audit_disks;
     mod audit_history;
@@ -49,6 +68,7 @@ mod stories {
     mod openapi;
     mod outside;
     mod partition;
+    mod people;
     mod power;
     mod python_client;
     mod quorum_loss;

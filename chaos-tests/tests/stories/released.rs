@@ -7,6 +7,7 @@
 mod kept;
 mod make;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Output;
@@ -17,12 +18,14 @@ use chaos_tests::dev_cluster::{DevCluster, Hsm, binary};
 use chaos_tests::isolated;
 use chaos_tests::newcomer::{Home, run, said};
 use client::Client;
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::time::{Instant, sleep};
-use wire::{KeyState, Time};
+use wire::{Binding, Caller, KeyState, Time};
 
 use self::kept::{Kept, holds, open_all, opened, stored};
+use super::auditor::eventually;
+use super::people::Person;
 use super::support::{half_turn, until_status};
 
 const EMBEDDED: u16 = 26400;
@@ -77,6 +80,8 @@ async fn opens(kept: &Kept, stored: &Stored<'_>) {
     if let Some(granted) = &kept.granted {
         a_node_joins(&cluster, "n5", granted, false).await;
     }
+    newest_format(&cluster).await;
+    old_tokens_keep_their_reach(&cluster, &kept.tokens.operator, &kept.tokens.user).await;
 }
 
 /// One node replays its log with the released program first: both must come to the same state.
@@ -98,6 +103,7 @@ async fn opens_mixed(kept: &Kept, stored: &Stored<'_>) {
     assert!(!kept.late.is_empty(), "nothing was made late");
     assert_eq!(opened(&cluster, kept, &kept.late).await, kept.late.len());
     newest_format(&cluster).await;
+    old_tokens_keep_their_reach(&cluster, &kept.tokens.operator, &kept.tokens.user).await;
     agree(&cluster).await;
 }
 
@@ -225,6 +231,40 @@ pub(crate) async fn newest_format(cluster: &DevCluster) {
         status.format_switch.is_none() && newest == Some(status.format)
     })
     .await;
+}
+
+/// An upgraded cluster is open. Its operator may give every role as before, and its user stays in `default`.
+pub(crate) async fn old_tokens_keep_their_reach(cluster: &DevCluster, operator: &str, user: &str) {
+    let root = Person::first(cluster);
+    let (operator, user) = (root.with_token(operator), root.with_token(user));
+    assert_eq!(root.call("GET /v1/cluster/settings").await.ok()["minting"], "open");
+    let held = async |who: &Person| {
+        let caller: Caller =
+            serde_json::from_value(who.call("GET /v1/auth/self").await.ok()).unwrap();
+        let line = |it: &Binding| format!("{} {} {}", it.role, it.scope, it.inherited);
+        caller.bindings.iter().map(line).collect::<BTreeSet<_>>()
+    };
+    let inherited = ["admin cluster true", "operator cluster false"].map(String::from).into();
+    eventually("the operator inherits `admin`", async || held(&operator).await == inherited).await;
+    assert_eq!(held(&user).await, ["user namespace:default false".to_owned()].into());
+
+    root.key("default", json!({"name": "upgraded"})).await;
+    let minted = operator.ask("POST /v1/tokens", json!({"name": "t", "roles": ["user"]})).await;
+    root.holding(&minted.ok()).encrypt("default", "upgraded").await.ok();
+    user.encrypt("default", "upgraded").await.ok();
+    root.namespace("later").await;
+    user.encrypt("later", "k").await.is("forbidden");
+    root.encrypt("later", "k").await.ok();
+
+    let admins = root.call("GET /v1/cluster/bindings?role=admin").await.ok();
+    let mut admins = admins["bindings"].as_array().unwrap().iter();
+    let binding = admins.find(|it| it["subject"] == operator.principal).expect("it is listed");
+    operator.call("GET /v1/cluster/policies").await.ok();
+    root.call(&format!("DELETE /v1/cluster/bindings/{}", binding["id"].as_str().unwrap()))
+        .await
+        .ok();
+    operator.call("GET /v1/cluster/policies").await.is("forbidden");
+    operator.call("GET /v1/cluster").await.ok();
 }
 
 async fn kit_opens(cluster: &DevCluster) {

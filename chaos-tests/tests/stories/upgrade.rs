@@ -9,10 +9,12 @@ use chaos_tests::dev_cluster::{DevCluster, binary};
 use chaos_tests::history::{Action, Outcome};
 use chaos_tests::random::Random;
 use chaos_tests::workload::{Amount, Caller, Load, Value};
+use serde_json::json;
 use tokio::task::JoinSet;
-use wire::{Code, CreateKey};
+use wire::{Code, CreateKey, CreateToken, TokenRole};
 
-use super::released::{agree, newest_format};
+use super::people::Person;
+use super::released::{agree, newest_format, old_tokens_keep_their_reach};
 use super::support::{clients, figure, judge, size, turn, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -23,6 +25,11 @@ async fn a_released_cluster_is_upgraded_and_back() {
     let rounds = size("CHAOS_ROUNDS", 1);
     let mut cluster = DevCluster::start_of(&Start::of(&released)).await;
     let format = cluster.status().await.format;
+    let mut tokens = Vec::new();
+    for role in [TokenRole::Operator, TokenRole::User] {
+        let new = CreateToken { name: "old".into(), roles: vec![role], ..CreateToken::default() };
+        tokens.push(cluster.client().create_token(&new).await.expect("a token").token);
+    }
     let load = Load::values(&cluster, 0, Amount { keys: 0, values: 0 }, seed);
     let work = Work::start(&cluster, &load, clients(16));
 
@@ -35,6 +42,12 @@ async fn a_released_cluster_is_upgraded_and_back() {
             for code in capitals(&cluster).await {
                 let refused = matches!(code, Some(Code::InvalidArgument | Code::WrongState));
                 assert!(refused, "the old nodes do not know such names: {code:?}");
+            }
+            for node in 0..cluster.nodes.len() {
+                let tenant = json!({"name": "early"});
+                let made =
+                    Person::first(&cluster).at(node).ask("POST /v1/namespaces", tenant).await;
+                assert_ne!(made.word(), "ok", "the old nodes do not know namespaces");
             }
             agree(&cluster).await;
             let now = cluster.status().await.format;
@@ -50,6 +63,7 @@ async fn a_released_cluster_is_upgraded_and_back() {
     assert_eq!(capitals(&cluster).await, [None, taken, taken], "the first makes it");
     let took = began.elapsed();
     let done = work.stop().await;
+    old_tokens_keep_their_reach(&cluster, &tokens[0], &tokens[1]).await;
     cluster.await_caught_up().await;
     agree(&cluster).await;
 
