@@ -40,6 +40,7 @@ REASONS = [
     ("invalid_argument", "that does not exist|no machine|can not call|`operator` is a role of the cluster"),
     ("invalid_argument", "`schema` is the path|`machine` names machines"),
     ("invalid_argument", "this credential is no session|`recipient` is no valid public key"),
+    ("invalid_argument", "takes too long with these policies"),
     ("quota_exceeded", ""),
     ("cryptographic_failure", ""),
     ("idempotency_key_reused", ""),
@@ -68,6 +69,8 @@ def before_call(_context: Any, case: Any, _kwargs: Any) -> None:
     path = case.path_parameters or {}
     if operation == "revoke_token" and path.get("id") in OWN_TOKENS:
         path["id"] = "0" * 32
+    if operation == "revoke_principal" and any(own in str(case.body) for own in OWN_TOKENS):
+        case.body = {"principal": "user:tour/ann"}
     if operation.startswith("delete_binding") and path.get("id") in OWN_BINDINGS:
         path["id"] = "0" * 32
     if operation in ("freeze_namespace", "update_namespace") and path.get("ns") == "default":
