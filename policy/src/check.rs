@@ -4,6 +4,7 @@ use std::sync::LazyLock;
 
 use cedar_policy_core::ast::{EntityUID, PolicySet};
 use cedar_policy_core::extensions::Extensions;
+use cedar_policy_core::fuzzy_match::fuzzy_search;
 use cedar_policy_core::parser::Loc;
 use cedar_policy_core::validator::typecheck::{PolicyCheck, Typechecker};
 use cedar_policy_core::validator::{ValidationError, ValidationMode, Validator, ValidatorSchema};
@@ -35,7 +36,8 @@ pub(crate) static VALIDATOR: LazyLock<Validator> = LazyLock::new(|| {
 pub fn check(scope: &Scope, text: &str) -> Result<(), Vec<Fault>> {
     let mut faults = match syntax::parse(text) {
         Ok(statements) => on_own_stack(|| {
-            let each = statements.into_iter().flat_map(|one| faults(scope, &Statement::new(one)));
+            let each =
+                statements.into_iter().flat_map(|one| faults(scope, text, &Statement::new(one)));
             each.take(FAULTS_MAX).collect()
         }),
         Err(faults) => faults,
@@ -46,7 +48,7 @@ pub fn check(scope: &Scope, text: &str) -> Result<(), Vec<Fault>> {
     if faults.is_empty() { Ok(()) } else { Err(faults) }
 }
 
-fn faults(scope: &Scope, statement: &Statement) -> Vec<Fault> {
+fn faults(scope: &Scope, text: &str, statement: &Statement) -> Vec<Fault> {
     let cedar = &statement.cedar;
     let offset = start(cedar.loc());
     let mut faults = invalid(statement);
@@ -59,6 +61,11 @@ fn faults(scope: &Scope, statement: &Statement) -> Vec<Fault> {
     {
         let offset = uid.loc().map_or(offset, Loc::start);
         faults.extend(impossible(scope, uid).map(|message| Fault::new(offset, message)));
+    }
+    // The state finds the policies of a machine by their text, and the ceiling rests on that.
+    let is_hidden = |named: &Principals| matches!(named, Principals::One(Kind::Service, id) if id.starts_with("machine/") && !text.contains(&**id));
+    if statement.named().any(is_hidden) {
+        faults.push(Fault::new(offset, "write the id of a machine without escapes"));
     }
     // After another fault this would only tell its consequence.
     if faults.is_empty() {
@@ -81,6 +88,11 @@ fn invalid(statement: &Statement) -> Vec<Fault> {
         && (statement.reaches(Level::Namespace) || statement.reaches(Level::Cluster));
     let fault = |error: &ValidationError| {
         let mut fault = Fault::of_cedar(error, start(statement.cedar.loc()));
+        if let ValidationError::UnrecognizedActionId(unknown) = error
+            && let Some(at) = fault.message.find("did you mean")
+        {
+            fault.message.replace_range(at.., &nearest_action(&unknown.actual_action_id));
+        }
         if is_not_only_on_keys && matches!(error, ValidationError::UnsafeAttributeAccess(_)) {
             fault.message.push_str(
                 " (if it is about keys only, write `resource is Key` in the head: some of its \
@@ -101,6 +113,13 @@ fn invalid(statement: &Statement) -> Vec<Fault> {
     let set = PolicySet::singleton(statement.cedar.clone());
     let result = VALIDATOR.validate_with_level(&set, ValidationMode::Strict, LEVEL);
     result.validation_errors().map(fault).collect()
+}
+
+/// Cedar compares the bare id with whole names, and so suggests any short one.
+fn nearest_action(unknown: &str) -> String {
+    let mut all: Vec<_> = VALIDATOR.schema().action_ids().map(|it| it.name().to_string()).collect();
+    all.sort();
+    format!("did you mean `{}`?", fuzzy_search(unknown, &all).unwrap_or_default())
 }
 
 /// Why no request in the scope has this entity of a head.
@@ -128,8 +147,20 @@ fn impossible(scope: &Scope, uid: &EntityUID) -> Option<String> {
                 Namespace::new(id).err().map(|error| format!("the name of a Namespace {error}"))
             }
         },
-        Type::Principal(Kind::User | Kind::Service) | Type::Group | Type::Action => None,
+        Type::Principal(Kind::User | Kind::Service) | Type::Group => misnamed(id).map(Into::into),
+        Type::Action => None,
     }
+}
+
+/// Bindings take other forms of a name, and a forbid that copies them would protect nothing.
+fn misnamed(id: &str) -> Option<&'static str> {
+    if ["user:", "service:", "group:"].iter().any(|kind| id.starts_with(kind)) {
+        return Some("in a policy, leave out the kind and its colon: \"<issuer>/<subject>\"");
+    }
+    let is_by_name = id.strip_prefix("machine/").is_some_and(|machine| !is_id(machine));
+    (is_by_name || id.starts_with("machine:")).then_some(
+        "a machine is Service::\"machine/<id>\", with its id of 32 lower-case hexadecimal digits",
+    )
 }
 
 /// Why the heads of a statement match no request in the scope.

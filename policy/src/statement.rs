@@ -128,6 +128,17 @@ impl Statement {
         self.literals.iter().any(|literal| literal.include(caller))
     }
 
+    /// Whether it is a forbid that may hold for one caller and not for another.
+    pub fn singles_out(&self) -> bool {
+        self.effect == Effect::Forbid
+            && (self.principals != Principals::Any || self.mentions().contains(Mentions::PRINCIPAL))
+    }
+
+    /// The principals and groups in its head and in its conditions.
+    pub(crate) fn named(&self) -> impl Iterator<Item = &Principals> {
+        self.literals.iter().chain([&self.principals])
+    }
+
     /// Whether its heads match some right that is asked of a resource of this kind.
     pub(crate) fn reaches(&self, level: Level) -> bool {
         self.resources.reach(level) && self.rights().any(|right| right.levels().contains(&level))
