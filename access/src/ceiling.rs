@@ -12,6 +12,9 @@ use domain::{Holder, Principal, view};
 use policy::{Effect, Kind, Policy, Principals, Statement};
 use terms::{MachineId, Minting, Right, Scope, TokenRole};
 
+/// Policies that are searched for a forbid of the caller. Where there are more, one is taken to be there.
+const SINGLING_MAX: usize = 1_000;
+
 pub(crate) struct Ceiling<'a> {
     sight: &'a Sight<'a>,
     is_open: bool,
@@ -118,22 +121,34 @@ impl<'a> Ceiling<'a> {
         }
     }
 
-    /// A forbid that singles the caller out would not hold for his new token.
+    /// A forbid that singles the caller out, there or in a narrower scope, would not hold for his new token.
     fn check_forbids(&self, site: &Site, is_given: &dyn Fn(Right) -> bool) -> Result<(), Error> {
-        let singles_out = |forbid: &Statement, caller: &Caller| {
-            forbid.is_about(&caller.subject)
-                && (*forbid.principals() != Principals::Any || forbid.names(&caller.subject))
-                && !caller.details().is_some_and(|it| it.is_recovery)
+        // Conditions are not evaluated, for they may ask for a key or a call.
+        let binds = |forbid: &Statement, Caller { subject, .. }: &Caller| {
+            let is_named = *forbid.principals() != Principals::Any || forbid.names(subject);
+            forbid.is_about(subject) && (is_named || !self.holds_all)
         };
-        let forbids = site.policies().flat_map(|policy| policy.statements());
-        let mut forbids =
-            forbids.filter(|it| it.effect() == Effect::Forbid && it.rights().any(is_given));
-        if forbids
-            .any(|forbid| self.sight.caller().line().any(|caller| singles_out(forbid, caller)))
-        {
-            return Err(above(format_args!("all of that in {}", site.scope)));
+        let check = |site: &Site| {
+            let all = site.policies().flat_map(|policy| policy.statements());
+            let mut forbids = all.filter(|it| it.singles_out() && it.rights().any(is_given));
+            if forbids.any(|forbid| self.sight.caller().line().any(|caller| binds(forbid, caller)))
+            {
+                return Err(singled_out(&site.scope));
+            }
+            Ok(())
+        };
+        if self.sight.caller().details().is_some_and(|it| it.is_recovery) {
+            return Ok(());
         }
-        Ok(())
+        check(site)?;
+        // A token that is decided beside a new forbid is as one that was made before it.
+        let mut scopes = view::singling_out(self.sight, site.scope.namespace(), SINGLING_MAX + 1)?;
+        if scopes.len() > SINGLING_MAX && !self.holds_all {
+            return Err(singled_out(&site.scope));
+        }
+        scopes.retain(|scope| site.scope.contains(scope));
+        scopes.dedup();
+        scopes.into_iter().try_for_each(|scope| check(&self.sight.glance_at(scope)?))
     }
 
     fn is_lifted(&self, site: &Site) -> bool {
@@ -180,7 +195,10 @@ fn origin(
 ) -> Result<(BTreeSet<Principal>, Option<Principal>), Error> {
     let found = match principal {
         Principal::Token(id) => view::token_details(sight, *id)?.map(|it| (it.persons, it.owner)),
-        Principal::Machine(id) => view::machine(sight, *id)?.map(|it| (it.persons, Some(it.owner))),
+        Principal::Machine(id) => view::machine(sight, *id)?.map(|mut it| {
+            it.persons.extend(it.keepers.into_keys());
+            (it.persons, Some(it.owner))
+        }),
         Principal::User(..)
         | Principal::Service(..)
         | Principal::Cluster
@@ -197,6 +215,13 @@ fn has_role(site: &Site, caller: &Caller, role: TokenRole) -> bool {
 
 fn permits(policy: &Policy) -> impl Iterator<Item = &Statement> {
     policy.statements().iter().filter(|statement| statement.effect() == Effect::Permit)
+}
+
+fn singled_out(scope: &Scope) -> Error {
+    Error::AboveCeiling(format!(
+        "a forbid in {scope} may hold for you and not for what you make: make a child, which it binds too, or \
+         ask another admin"
+    ))
 }
 
 fn above(what: std::fmt::Arguments<'_>) -> Error {

@@ -6,7 +6,7 @@
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use decision::{Credential, Error, digests};
+use decision::{Credential, Error, Invocation, digests};
 use domain::{Fetch, Issuer, IssuerBody, IssuerConfig, JwtIssuer, NoteKeys, view};
 use identity::Jwt;
 use outbound::{Hosts, Undelivered, Url};
@@ -174,7 +174,11 @@ impl Access {
     }
 
     /// What Kubernetes says of the token of a login, where its issuer wants that asked.
-    pub(crate) async fn review(&self, shown: &Shown) -> Result<Option<Credential>, Error> {
+    pub(crate) async fn review(
+        &self,
+        invocation: &Invocation,
+        shown: &Shown,
+    ) -> Result<Option<Credential>, Error> {
         let jwt = Jwt::parse(shown.text.as_bytes())
             .ok()
             .filter(|_| shown.method == LoginMethod::Kubernetes);
@@ -193,7 +197,7 @@ impl Access {
                 of.review && (of.rules.url == jwt.issuer() || (shown.of.is_some() && is_elsewhere))
             };
             let Some(of) = config.jwts().filter(is_its) else { continue };
-            let _place = self.reviews.acquire().await.map_err(|_| Error::ShuttingDown)?;
+            let _place = self.reviews.place(invocation).await?;
             let answer = self.ask_kubernetes(of, &shown.text).await.map_err(|error| {
                 tracing::debug!(issuer = %issuer.name, %error, "a token could not be reviewed");
                 Error::Unauthenticated

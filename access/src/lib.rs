@@ -19,6 +19,7 @@ mod namespaces;
 mod policies;
 mod recovery;
 mod replay;
+mod reviews;
 mod revocations;
 mod service;
 mod sessions;

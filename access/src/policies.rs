@@ -39,6 +39,7 @@ impl Access {
                 text: text.clone(),
                 description: description.clone(),
                 only_forbids: policy.statements().iter().all(|it| it.effect() == Effect::Forbid),
+                singles_out: policy.statements().iter().any(policy::Statement::singles_out),
                 expected: invocation.precondition.expected(revision),
             })
         };

@@ -1,12 +1,14 @@
 //! Tries a draft of policies on calls that the audit log has recorded: each is decided as today, and as it would be.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use decision::{Context, Error, Invocation, Permit, Place, ReadAccess, Seen, Sight};
 use domain::{Holder, Principal, view};
 use policy::{Mentions, Policy, Rules, Verdict};
 use terms::limits::{NAMESPACE_POLICIES_MAX, TESTED_CALLS_MAX};
 use terms::{Action, KeyName, Namespace, Revision, Right, Time};
+use tokio::time::Instant;
 use wire::{AuditEntry, ChangedCall, PolicyTest};
 
 use crate::explain::last_groups;
@@ -17,8 +19,8 @@ use crate::shown;
 
 const TESTED_USUALLY: u32 = 1_000;
 const EXAMPLES_MAX: usize = 100;
-/// Nothing is applied while so many are decided.
-const AT_ONCE: usize = 50;
+/// Nothing is applied while so many statements are evaluated. A call counts as 20 at least.
+const AT_ONCE: u32 = 1_000;
 
 impl Access {
     /// `recorded` finds the newest entries of the permit's scope since a time that [`Access::is_call`] takes.
@@ -51,10 +53,17 @@ impl Access {
         ));
         let calls =
             recorded(permit, (Time(asked.since.map_or(0, |it| it.0)), last as usize)).await?;
-        let mut test = PolicyTest::default();
-        for calls in calls.chunks(AT_ONCE) {
+        let (mut test, mut calls) = (PolicyTest::default(), calls.iter());
+        while calls.len() > 0 {
+            check_time(invocation)?;
             self.lane.look_again(invocation, |sight| {
-                calls.iter().try_for_each(|call| replay(sight, &draft, call, &mut test))
+                let mut evaluated = 0;
+                while evaluated < AT_ONCE
+                    && let Some(call) = calls.next()
+                {
+                    evaluated += replay(sight, &draft, call, &mut test)?.max(20);
+                }
+                Ok(())
             })?;
             tokio::task::yield_now().await;
         }
@@ -69,6 +78,14 @@ impl Access {
             && entry.edge != 0
             && !entry.details.contains_key("count")
     }
+}
+
+/// Early enough for the answer to arrive: a client would repeat what timed out.
+fn check_time(invocation: &Invocation) -> Result<(), Error> {
+    if Instant::now() + Duration::from_secs(2) >= invocation.deadline {
+        return Err(invalid("that takes too long: test fewer drafts, or lower `last`"));
+    }
+    Ok(())
 }
 
 async fn drafted(
@@ -87,6 +104,7 @@ async fn drafted(
         policies.remove(at.ok_or_else(|| Error::NotFound(format!("the policy {id}")))?);
     }
     for wire::DraftPolicy { id, text } in &asked.put {
+        check_time(invocation)?;
         let policy = validated(invocation.scope(), given::name("id", id)?, text.clone()).await?;
         policies.retain(|it| it.id() != policy.id());
         policies.push(Arc::new(policy));
@@ -98,15 +116,19 @@ fn right_of(entry: &AuditEntry) -> Option<Right> {
     entry.action.parse().ok().and_then(Action::right)
 }
 
+/// Returns how many statements it evaluated.
 fn replay(
     sight: &Sight<'_>,
     draft: &Arc<Rules>,
     call: &AuditEntry,
     test: &mut PolicyTest,
-) -> Result<(), Error> {
-    let Some((before, after)) = verdicts(sight, draft, call)? else {
+) -> Result<u32, Error> {
+    let found = verdicts(sight, draft, call)?;
+    let evaluated =
+        found.as_ref().map_or(0, |(before, after, _)| before.evaluated + after.evaluated);
+    let Some((before, after, true)) = found else {
         test.undecidable += 1;
-        return Ok(());
+        return Ok(evaluated);
     };
     test.decided += 1;
     test.changed += u32::from(before.is_allowed != after.is_allowed);
@@ -129,15 +151,16 @@ fn replay(
             by: by.collect(),
         });
     }
-    Ok(())
+    Ok(evaluated)
 }
 
-/// `None` where the record does not say enough, or its caller is gone: nothing is guessed.
+/// Today's, the draft's, and whether the record has all that they ask for: nothing is guessed. `None` where its
+/// caller or its key is gone.
 fn verdicts(
     sight: &Sight<'_>,
     draft: &Arc<Rules>,
     call: &AuditEntry,
-) -> Result<Option<(Verdict, Verdict)>, Error> {
+) -> Result<Option<(Verdict, Verdict, bool)>, Error> {
     let Some((right, principal)) = right_of(call).zip(Principal::parse(&call.principal)) else {
         return Ok(None);
     };
@@ -169,5 +192,6 @@ fn verdicts(
         site.rules[sight.site().scope.level() as usize] = Some(Arc::clone(draft));
     }
     let after = policy::decide(&site.question(&caller, right, context));
-    Ok(known.contains(before.mentions | after.mentions).then_some((before, after)))
+    let is_known = known.contains(before.mentions | after.mentions);
+    Ok(Some((before, after, is_known)))
 }

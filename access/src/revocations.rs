@@ -2,7 +2,7 @@
 
 use decision::{Changed, Error, Invocation, Sight};
 use domain::{Holder, RefuseCredential, RevokePrincipal};
-use terms::Time;
+use terms::{Right, Scope, Time};
 
 use crate::given::{self, invalid};
 use crate::service::Access;
@@ -16,7 +16,11 @@ impl Access {
         let decide = |sight: &Sight<'_>| {
             let principal = given::principal(sight, "principal", &asked.principal)?;
             given::check_exists(sight, "principal", &Holder::Principal(principal.clone()))?;
-            Ok(RevokePrincipal { principal, not_before: asked.not_before.map(|at| Time(at.0)) })
+            let not_before = asked.not_before.map(|at| Time(at.0));
+            // That gives access back, which the right to revoke does not allow.
+            let may_shorten =
+                not_before.is_some() && sight.may(Right::CreateBinding, &Scope::Cluster)?;
+            Ok(RevokePrincipal { principal, not_before, may_shorten })
         };
         self.change_rules(invocation, decide).await
     }

@@ -11,12 +11,11 @@ use decision::{
 use domain::{Asks, Change, ReceiptOf, Reject, view};
 use outbound::Hosts;
 use terms::Name;
-use tokio::sync::{Mutex, Semaphore};
+use tokio::sync::Mutex;
 use tokio::time::Instant;
 use trust::Pinned;
 
-/// Logins for which Kubernetes is asked at one time. Anybody can cause one.
-const REVIEWS_MAX: usize = 32;
+use crate::reviews::Reviews;
 
 /// A page of a list, and where the next one begins.
 pub type Listed<T> = Seen<(Vec<T>, Option<String>)>;
@@ -44,7 +43,7 @@ pub struct Access {
     pub(crate) operators: Arc<dyn Fn() -> Pinned + Send + Sync>,
     /// One for each issuer, held from a fetch to its commit: older keys must not land behind newer ones.
     pub(crate) fetches: Arc<std::sync::Mutex<BTreeMap<Name, Arc<Mutex<Fetches>>>>>,
-    pub(crate) reviews: Arc<Semaphore>,
+    pub(crate) reviews: Arc<Reviews>,
 }
 
 /// When this node last fetched the keys of an issuer.
@@ -66,7 +65,7 @@ impl Access {
         options: Options,
         operators: Arc<dyn Fn() -> Pinned + Send + Sync>,
     ) -> Self {
-        let reviews = Arc::new(Semaphore::new(REVIEWS_MAX));
+        let reviews = Arc::default();
         Self { lane, options: Arc::new(options), operators, fetches: Arc::default(), reviews }
     }
 

@@ -56,7 +56,7 @@ impl Access {
         invocation: &Invocation,
         shown: &Shown,
     ) -> Result<Changed<(wire::Session, Zeroizing<String>)>, Error> {
-        let credential = match self.review(shown).await? {
+        let credential = match self.review(invocation, shown).await? {
             Some(reviewed) => reviewed,
             None => shown.credential().unwrap_or_else(|| invocation.credential.clone()),
         };
@@ -135,6 +135,7 @@ fn session(
         {
             session.groups.clone_from(&verified.identity.groups);
             session.vouched = Some(verified.vouched.clone());
+            details.is_of_cluster = true;
             (SESSION_MAX, Some(verified.identity.session_until))
         }
         (_, Principal::Machine(machine), Credential::Secret { digest }) => {

@@ -70,7 +70,16 @@ impl Access {
                 tokens.sort_by_cached_key(Token::place);
             }
             let (tokens, next) = paged(tokens, page, Token::place);
-            Ok((tokens.iter().map(|it| show(sight, it)).collect::<Result<_, _>>()?, next))
+            let (sees_all, mut listed) =
+                (sight.may(Right::ListTokens, &Scope::Cluster)?, Vec::new());
+            for token in &tokens {
+                if sees_all
+                    || view::token_details(sight, token.id)?.is_none_or(|it| !it.is_of_cluster)
+                {
+                    listed.push(show(sight, token, sees_all)?);
+                }
+            }
+            Ok((listed, next))
         };
         self.lane.look::<ReadAccess, _>(invocation, look).await
     }
@@ -114,7 +123,13 @@ impl Access {
             Ok(RenewToken { id, ttl: ttl.map_or(whole, |it| Span(it.0)).min(whole) })
         };
         let done = if self.lane.look_again(invocation, |sight| is_ancestor(sight, id)) == Ok(true) {
-            self.lane.change_own(invocation, renewal).await?
+            let decide = |sight: &Sight<'_>| {
+                let details = view::token_details(sight, id)?;
+                let details = details.filter(|it| it.namespace == invocation.namespace);
+                check_home(sight, &details.ok_or_else(|| missing(id))?)?;
+                renewal(sight)
+            };
+            self.lane.change_own(invocation, decide).await?
         } else {
             let decide = |sight: &Sight<'_>| {
                 let ceiling = Ceiling::of(sight)?;
@@ -128,7 +143,7 @@ impl Access {
         done.try_map(|()| {
             self.lane
                 .replica()
-                .read(|view| show(view, &view::token(view, id)?.ok_or_else(|| missing(id))?))
+                .read(|view| show(view, &view::token(view, id)?.ok_or_else(|| missing(id))?, false))
         })
     }
 
@@ -147,7 +162,7 @@ impl Access {
                     // The time is kept to the second.
                     let used = view::token_use(view, token.id)?;
                     if used.is_some_and(|at| at.plus(Span(1_000)) >= member.joined_at) {
-                        seen.push(show(view, token)?);
+                        seen.push(show(view, token, true)?);
                     }
                 }
                 page = view::tokens_after(view, Some(last))?;
@@ -206,14 +221,9 @@ fn child(sight: &Sight<'_>, mut token: IssueToken) -> Result<IssueToken, Error> 
     // It needs no right, so it must not fill a namespace in which its parent has no business.
     if token.roles.is_empty() {
         token.details.namespace = of_parent.namespace.clone();
+        token.details.is_of_cluster = of_parent.is_of_cluster;
     }
-    let home = sight.site_of(&Scope::Namespace(token.details.namespace.clone()))?;
-    if !home.namespace_exists() {
-        return Err(Error::NotFound(format!("the namespace {}", token.details.namespace)));
-    }
-    if home.is_frozen() {
-        return Err(Error::Frozen);
-    }
+    check_home(sight, &token.details)?;
     if of_parent.parents.len() >= PARENTS_MAX {
         return Err(invalid(format!("a token has at most {PARENTS_MAX} ancestors")));
     }
@@ -221,6 +231,15 @@ fn child(sight: &Sight<'_>, mut token: IssueToken) -> Result<IssueToken, Error> 
     token.details.owner = Some(caller.principal.clone());
     token.details.persons = ceiling.heirs();
     Ok(IssueToken { until: caller.expires_at, ..token })
+}
+
+/// For what a parent does without a right.
+fn check_home(sight: &Sight<'_>, child: &TokenDetails) -> Result<(), Error> {
+    let home = sight.site_of(&Scope::Namespace(child.namespace.clone()))?;
+    if !home.namespace_exists() {
+        return Err(Error::NotFound(format!("the namespace {}", child.namespace)));
+    }
+    if home.is_frozen() && !child.is_of_cluster { Err(Error::Frozen) } else { Ok(()) }
 }
 
 fn of_older_format(token: IssueToken, is_confined: bool) -> Result<CreateToken, Error> {
@@ -244,19 +263,27 @@ fn reach(
     id: TokenId,
     right: Right,
 ) -> Result<Vec<Binding>, Error> {
-    if view::token_details(sight, id)?.is_some_and(|it| it.namespace != invocation.namespace) {
+    let details = view::token_details(sight, id)?;
+    if details.as_ref().is_some_and(|it| it.namespace != invocation.namespace) {
         return Err(missing(id));
     }
-    crate::bindings::in_reach(sight, Principal::Token(id), right)
+    let TokenDetails { is_of_cluster, session, .. } = details.unwrap_or_default();
+    if is_of_cluster {
+        sight.permit(right, &Scope::Cluster, sight.context())?;
+    }
+    crate::bindings::in_reach(sight, session.map_or(Principal::Token(id), |it| it.principal), right)
 }
 
 fn missing(id: TokenId) -> Error {
     Error::NotFound(format!("the token {id}"))
 }
 
-fn show(records: &impl Records, token: &Token) -> Result<wire::Token, Error> {
+/// Without `sees_all`, nothing of other namespaces than its own.
+fn show(records: &impl Records, token: &Token, sees_all: bool) -> Result<wire::Token, Error> {
     let (details, own) = (view::token_details(records, token.id)?, Principal::Token(token.id));
-    let bindings = view::bindings_of(records, &Holder::Principal(own.clone()))?;
+    let mut bindings = view::bindings_of(records, &Holder::Principal(own.clone()))?;
+    let home = details.as_ref().map(|it| &it.namespace);
+    bindings.retain(|it| sees_all || it.scope == Scope::Cluster || it.scope.namespace() == home);
     let roles: BTreeSet<_> = match details {
         Some(_) => bindings.iter().map(|it| it.role).filter(|it| *it != TokenRole::Admin).collect(),
         None => token.roles.clone(),

@@ -1,17 +1,25 @@
 //! Who may do something: read off the bindings and the heads of policies, since nobody knows all callers.
 
+use std::cell::Cell;
+use std::collections::HashMap;
+
 use decision::{Caller, Error, Invocation, Seen, Sight, principal_of};
-use domain::{Binding, Holder, Sighting, view};
+use domain::{Binding, Holder, Principal, Sighting, view};
 use policy::{Effect, Kind, Mentions, Policy, Principals, Statement};
 use terms::{AuthMethod, Scope, TokenRole};
 use wire::PermittedSubject;
 
 use crate::explain::{Supposed, last_groups};
 use crate::service::Access;
+use crate::shown;
 
 const LISTED_MAX: usize = 10_000;
 /// Bindings of one scope, and principals with groups, that are looked at.
 const LOOKED_AT: usize = 100_000;
+/// Nothing is applied meanwhile, so the work is bounded: in steps, of which comparing a head is one.
+const STEPS_MAX: usize = 1_000_000;
+/// To read a principal, or to evaluate a condition.
+const STEPS_OF_MORE: usize = 50;
 
 /// Those whom one binding or one permit is for.
 enum Whom {
@@ -24,8 +32,11 @@ struct Finding<'a> {
     call: &'a Supposed<'a>,
     /// How callers are supposed to have come in.
     came_by: (Option<AuthMethod>, bool),
-    /// Empty unless they were asked for.
-    seen: Vec<Sighting>,
+    /// Those that were last seen in each group. Empty unless they were asked for.
+    members: HashMap<String, Vec<&'a Principal>>,
+    /// Those that may hold, each with whether it does for everybody that it is about.
+    forbids: Vec<(&'a Policy, &'a Statement, Option<bool>)>,
+    steps: Cell<usize>,
     found: Vec<PermittedSubject>,
 }
 
@@ -49,9 +60,10 @@ impl Access {
             let seen =
                 if asked.seen { view::sightings(sight, None, LOOKED_AT)? } else { Vec::new() };
             let came_by = (context.method, context.mfa.unwrap_or(false));
-            let mut finding = Finding { sight, call, came_by, seen, found: Vec::new() };
-            let is_whole = call.is_frozen() || finding.run()?;
-            let is_cut = !is_whole || finding.found.len() > LISTED_MAX;
+            let (members, (forbids, steps, found)) = (members(&seen), Default::default());
+            let mut finding = Finding { sight, call, came_by, members, forbids, steps, found };
+            let is_whole = call.is_frozen() || (finding.run()? && seen.len() < LOOKED_AT);
+            let is_cut = !is_whole || finding.is_spent();
             finding.found.truncate(LISTED_MAX);
             finding.found.sort_by(|one, other| one.subject.cmp(&other.subject));
             Ok(wire::Permitted { subjects: finding.found, is_cut })
@@ -64,6 +76,13 @@ impl<'a> Finding<'a> {
     /// Returns whether everything was looked at.
     fn run(&mut self) -> Result<bool, Error> {
         let call = self.call;
+        let forbids = self.statements(Effect::Forbid);
+        // A token has one method, and no second factor, whatever is supposed.
+        let is_common =
+            |it: &Statement| !it.mentions().intersects(Mentions::METHOD | Mentions::MFA);
+        let for_all = |it| is_common(it).then(|| self.holds(it, None)).flatten();
+        let forbids = forbids.map(|(policy, forbid)| (policy, forbid, for_all(forbid)));
+        self.forbids = forbids.filter(|(.., holds)| *holds != Some(false)).collect();
         for (policy, permit) in
             self.statements(Effect::Permit).filter(|(it, _)| call.heeds(it.scope()))
         {
@@ -78,7 +97,7 @@ impl<'a> Finding<'a> {
             };
             whom.map_or(Ok(()), |whom| self.add(&whom, Way::Permit(policy, permit)))?;
         }
-        let mut is_whole = self.seen.len() < LOOKED_AT;
+        let mut is_whole = true;
         let scopes = call.site.scope.namespace().cloned().map(Scope::Namespace);
         for scope in [Scope::Cluster].into_iter().chain(scopes).filter(|scope| call.heeds(scope)) {
             let bindings = view::bindings(self.sight, &scope, None, LOOKED_AT)?;
@@ -96,23 +115,31 @@ impl<'a> Finding<'a> {
             Way::Permit(..) => "policy",
         };
         self.list(whom, way, own)?;
-        if let Whom::Holder(group @ Holder::Group(issuer, name)) = whom {
-            let is_in =
-                |it: &&Sighting| it.principal.issuer() == Some(issuer) && it.groups.contains(name);
-            let members: Vec<_> =
-                self.seen.iter().filter(is_in).map(|it| it.principal.clone()).collect();
-            for member in members {
-                self.list(&Whom::Holder(Holder::Principal(member)), way, &group.to_string())?;
+        if let Whom::Holder(group @ Holder::Group(..)) = whom
+            && !self.is_spent()
+        {
+            let group = group.to_string();
+            for member in self.members.get(&group).cloned().unwrap_or_default() {
+                self.list(&Whom::Holder(Holder::Principal(member.clone())), way, &group)?;
             }
         }
         Ok(())
     }
 
+    fn spend(&self, steps: usize) {
+        self.steps.set(self.steps.get() + steps);
+    }
+
+    fn is_spent(&self) -> bool {
+        self.found.len() > LISTED_MAX || self.steps.get() > STEPS_MAX
+    }
+
     /// Unless a condition is known to fail, or a forbid to match.
     fn list(&mut self, whom: &Whom, way: Way<'_>, via: &str) -> Result<(), Error> {
-        if self.found.len() > LISTED_MAX {
+        if self.is_spent() {
             return Ok(());
         }
+        self.spend(STEPS_OF_MORE + self.forbids.len());
         let caller = if let Whom::Holder(Holder::Principal(principal)) = whom {
             let groups = last_groups(self.sight, principal)?;
             let (method, mfa) = self.came_by;
@@ -139,15 +166,15 @@ impl<'a> Finding<'a> {
                 (policy.id().to_string(), policy.scope(), None, self.call.text(policy))
             }
         };
-        for (policy, forbid) in self.statements(Effect::Forbid) {
+        for (policy, forbid, for_all) in &self.forbids {
             let binds = admin_of.is_none_or(|level| level >= policy.scope().level());
-            match (
-                covers(forbid, whom, caller.as_ref()).filter(|_| binds),
-                self.holds(forbid, caller.as_ref()),
-            ) {
-                (None, _) | (_, Some(false)) => {}
-                (Some(true), Some(true)) => return Ok(()),
-                (Some(_), _) => is_certain = false,
+            let Some(is_whole) = covers(forbid, whom, caller.as_ref()).filter(|_| binds) else {
+                continue;
+            };
+            match for_all.or_else(|| self.holds(forbid, caller.as_ref())) {
+                Some(false) => {}
+                Some(true) if is_whole => return Ok(()),
+                Some(true) | None => is_certain = false,
             }
         }
         let subject = match whom {
@@ -184,9 +211,21 @@ impl<'a> Finding<'a> {
             policy::Caller::new(Kind::User, String::new(), String::new(), Vec::new(), method, mfa);
         let mut question = site.question(self.sight.caller(), *right, *context);
         question.caller = caller.map_or(&anybody, |caller| &caller.subject);
-        let holds = || statement.holds(&question).unwrap_or(statement.effect() == Effect::Forbid);
-        known.contains(statement.mentions()).then(holds)
+        (known.contains(statement.mentions()) && !self.is_spent()).then(|| {
+            self.spend(if statement.is_conditional() { STEPS_OF_MORE } else { 0 });
+            statement.holds(&question).unwrap_or(statement.effect() == Effect::Forbid)
+        })
     }
+}
+
+fn members(seen: &[Sighting]) -> HashMap<String, Vec<&Principal>> {
+    let mut members = HashMap::<_, Vec<_>>::new();
+    for Sighting { principal, groups, .. } in seen {
+        for group in shown::groups(principal, groups) {
+            members.entry(group).or_default().push(principal);
+        }
+    }
+    members
 }
 
 /// Whether a forbid is about all of them (`true`), about some (`false`), or about none.

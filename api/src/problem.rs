@@ -204,8 +204,10 @@ fn needed(action: Action) -> String {
         );
     }
     let there = if right.is_of_cluster() { " at the cluster" } else { "" };
+    let with =
+        if action == Action::RestoreKey { ", with `create_key` or `import_key`," } else { "" };
     format!(
-        "`{right}` needs the role {}{there} or a policy that permits it, and no policy that forbids it",
+        "`{right}`{with} needs the role {}{there} or a policy that permits it, and no policy that forbids it",
         roles.join(" or ")
     )
 }

@@ -8,6 +8,7 @@ use wire::TokenKind;
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::page;
+use crate::problem::Refusal;
 use crate::reply::Reply;
 use crate::route::Parameter;
 
@@ -18,9 +19,23 @@ pub(crate) const LIST: &[Parameter] = &[
 ];
 
 pub(crate) async fn create(edge: Edge<Services>, call: Call) -> Answer {
-    let ask = CreateToken { new: call.json()?, is_confined: call.names_namespace() };
+    let ask = CreateToken { new: new_token(&call)?, is_confined: call.names_namespace() };
     Reply::changed(edge.ask(&call.request, &ask).await?, |(id, secret)| {
         created_reply(&id.to_string(), &secret)
+    })
+}
+
+/// A child needs no name.
+fn new_token(call: &Call) -> Result<wire::CreateToken, Refusal> {
+    call.json().or_else(|refusal| {
+        let fields = call.json::<serde_json::Map<String, serde_json::Value>>().ok();
+        let named = fields
+            .filter(|it| it.contains_key("parent") && !it.contains_key("name"))
+            .and_then(|mut it| {
+                it.insert("name".into(), "child".into());
+                serde_json::from_value(it.into()).ok()
+            });
+        named.ok_or(refusal)
     })
 }
 

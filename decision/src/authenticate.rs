@@ -212,13 +212,15 @@ impl Authenticating<'_> {
     }
 
     fn certificate(&self, chain: &[Vec<u8>]) -> Result<Verified, Stranger> {
-        let leaf = known(chain.first())?;
+        known(chain.first())?;
         let check = |IssuerBody { config, .. }: &IssuerBody| {
             let Vouches::Certificates(rules) = &config.vouches else { return None };
             let checked = identity::verify_chain(chain, rules, &config.patterns, self.view.now);
             Some(checked.map(|identity| (identity, None)))
         };
-        self.vouched(&check, &|| digests(leaf, identity::certificate_twin(leaf).as_deref()))
+        // Of all, so that a refused intermediate takes with it what it issued.
+        let of_one = |der: &Vec<u8>| digests(der, identity::certificate_twin(der).as_deref());
+        self.vouched(&check, &|| chain.iter().flat_map(of_one).collect())
     }
 
     /// By the first issuer that does, in the order of their names. `check` passes over those of another kind.

@@ -141,7 +141,8 @@ impl Event {
             Self::Disable(key) => DisableKey { target: target(key) }.into(),
             Self::RevokeToken(who) => RevokeToken { id: who.token() }.into(),
             Self::RevokePrincipal(who) => {
-                RevokePrincipal { principal: who.principal(), not_before: None }.into()
+                RevokePrincipal { principal: who.principal(), not_before: None, may_shorten: false }
+                    .into()
             }
             Self::RefuseCredential(who) => {
                 RefuseCredential { digest: who.digest(), until: world.now.plus(LIFE) }.into()
@@ -172,7 +173,16 @@ fn policy(scope: usize) -> Change {
     let scope = [Scope::Cluster, team, of_key("k"), other, of_key("second")][scope].clone();
     let text = r#"forbid (principal, action == Action::"sign", resource);"#.into();
     let (id, description) = (name("p"), String::new());
-    PutPolicy { scope, id, text, description, only_forbids: true, expected: None }.into()
+    PutPolicy {
+        scope,
+        id,
+        text,
+        description,
+        only_forbids: true,
+        singles_out: false,
+        expected: None,
+    }
+    .into()
 }
 
 fn invocation(world: &World, asked: Asked) -> Invocation {

@@ -91,6 +91,11 @@ impl<'a> Sight<'a> {
         Ok(Site::of(self.derived, self.view, scope.clone())?)
     }
 
+    /// The same, without that the decision rests on it.
+    pub fn glance_at(&self, scope: Scope) -> Result<Site, Error> {
+        Ok(Site::of(self.derived, &self.view.covered(), scope)?)
+    }
+
     /// A key of the request's namespace.
     pub fn key(&self, name: &KeyName) -> Result<Option<Key>, Error> {
         match &self.site.scope {

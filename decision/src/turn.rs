@@ -2,12 +2,13 @@
 //!
 //! A change of rules supersedes all that was decided in its scope. Such changes are made one at a time, and
 //! whoever was superseded once holds them up while he is decided again. So no stream of them can keep a
-//! revocation or a use from its commit.
+//! revocation or a use from its commit. Nothing is unsafe without a turn, so a slow request loses its own.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard};
-use tokio::time::timeout_at;
+use tokio::sync::oneshot;
+use tokio::time::{timeout, timeout_at};
 
 use crate::metrics::SUPERSEDED;
 use crate::release::NOT_LEADER;
@@ -16,10 +17,28 @@ use crate::{ChangeAccess, Error, Invocation, Lane};
 /// A change is rarely superseded twice.
 const TRIES: usize = 8;
 
+/// Enough to decide and to propose. Who makes a key pair meanwhile holds up no revocation for longer.
+const LASTS: Duration = Duration::from_millis(250);
+
+/// A lock that is given up when this is dropped, or when its time is over.
+#[derive(Debug)]
+pub(crate) struct Lease(oneshot::Sender<()>);
+
+impl Lease {
+    fn of(guard: impl Send + 'static) -> Self {
+        let (held, dropped) = oneshot::channel();
+        tokio::spawn(async move {
+            drop(timeout(LASTS, dropped).await);
+            drop(guard);
+        });
+        Self(held)
+    }
+}
+
 /// Nobody else has a turn while this is held.
 #[derive(Debug, Default)]
 pub struct Turn {
-    alone: Option<OwnedRwLockWriteGuard<()>>,
+    alone: Option<Lease>,
     tries: usize,
 }
 
@@ -34,12 +53,9 @@ impl Lane {
     }
 
     /// For a use, beside all other uses.
-    pub(crate) async fn shared_turn(
-        &self,
-        invocation: &Invocation,
-    ) -> Result<OwnedRwLockReadGuard<()>, Error> {
+    pub(crate) async fn shared_turn(&self, invocation: &Invocation) -> Result<Lease, Error> {
         let turn = Arc::clone(self.turns()).read_owned();
-        timeout_at(invocation.deadline, turn).await.map_err(|_| NOT_LEADER)
+        timeout_at(invocation.deadline, turn).await.map(Lease::of).map_err(|_| NOT_LEADER)
     }
 }
 
@@ -57,10 +73,29 @@ impl Turn {
     }
 
     async fn take(&mut self, lane: &Lane, invocation: &Invocation) -> Result<(), Error> {
-        if self.alone.is_none() {
+        if self.alone.as_ref().is_none_or(|Lease(held)| held.is_closed()) {
             let turn = timeout_at(invocation.deadline, Arc::clone(lane.turns()).write_owned());
-            self.alone = Some(turn.await.map_err(|_| NOT_LEADER)?);
+            self.alone = Some(Lease::of(turn.await.map_err(|_| NOT_LEADER)?));
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::sync::RwLock;
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_turn_ends_when_it_is_given_up_or_its_time_is_over() {
+        let (turns, began) = (Arc::new(RwLock::new(())), Instant::now());
+        drop(Lease::of(Arc::clone(&turns).write_owned().await));
+        let slow = Lease::of(Arc::clone(&turns).write_owned().await);
+        assert_eq!(began.elapsed(), Duration::ZERO);
+        drop(turns.write().await);
+        assert_eq!(began.elapsed(), LASTS);
+        assert!(slow.0.is_closed());
     }
 }

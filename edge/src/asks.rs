@@ -47,6 +47,13 @@ fn giving(place: Place, roles: &[TokenRole]) -> About {
     About { giving: roles.iter().copied().collect(), ..place.into() }
 }
 
+/// A token with roles of the cluster alone is no business of `default`, which may be frozen.
+fn place_of_token(new: &wire::CreateToken, is_confined: bool) -> Place {
+    let is_wide = |role: &TokenRole| domain::usual_scope(*role) == terms::Scope::Cluster;
+    let is_of_cluster = !is_confined && !new.roles.is_empty() && new.roles.iter().all(is_wide);
+    if is_of_cluster { Place::Cluster } else { Place::Namespace }
+}
+
 table::asks! {
     not_forwarded {
         ListLoginIssuers: Node,
@@ -240,7 +247,7 @@ table::asks! {
     // Tokens and sessions
     /// `is_confined`: all its roles are bound to the namespace of the request.
     CreateToken { new: wire::CreateToken, is_confined: bool }
-        Change(giving(Place::Namespace, &new.roles)) -> Changed<(TokenId, Zeroizing<String>)> =
+        Change(giving(place_of_token(new, *is_confined), &new.roles)) -> Changed<(TokenId, Zeroizing<String>)> =
         |services, invocation| services.access.create_token(invocation, new, *is_confined);
     ListTokens { kind: wire::TokenKind, page: Page } Read(Place::Namespace) -> Listed<wire::Token> =
         |services, invocation| services.access.tokens(invocation, *kind, page);

@@ -73,10 +73,9 @@ impl Ledger {
             search.leaves.start.max(log.minimum)..search.leaves.end.min(head.tree.size());
         search.namespace = scope.namespace().cloned();
         // A leaf of many keys has no names.
-        let namespace = search.namespace.clone().unwrap_or_default();
         for name in search.keys.clone() {
-            let key = self.read(|view| view::key(view, &namespace, &name))?;
-            search.keys.extend(key.map(|key| key.id.to_string()));
+            let ids = self.read(|view| ids_of(view, scope, &name))?;
+            search.keys.extend(ids);
         }
         self.with_files(move |files| search.run(files, &shared.newest)).await
     }
@@ -261,4 +260,20 @@ impl Reader {
             Err(Error::NotFound(format!("leaf {leaf}")))
         }
     }
+}
+
+/// Of the keys with this name in a namespace, or in all of them.
+fn ids_of(
+    records: &impl domain::Records,
+    scope: &Scope,
+    name: &str,
+) -> Result<Vec<String>, domain::Broken> {
+    let mut namespaces = vec![scope.namespace().cloned().unwrap_or_default()];
+    if *scope == Scope::Cluster {
+        let others = view::namespaces(records, None, usize::MAX)?.into_iter().map(|it| it.name);
+        namespaces.extend(others.filter(|it| *it != terms::Namespace::DEFAULT));
+    }
+    let keys =
+        namespaces.iter().filter_map(|namespace| view::key(records, namespace, name).transpose());
+    keys.map(|key| Ok(key?.id.to_string())).collect()
 }

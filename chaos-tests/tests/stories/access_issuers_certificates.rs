@@ -1,7 +1,9 @@
 //! Client certificates as credentials, at the leader and at the followers that pass them on.
 
 use chaos_tests::issuer::Name::{Common, Dns, Email, Uri};
-use chaos_tests::issuer::{Authority, now};
+use chaos_tests::issuer::{Authority, now, sha256};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
 use serde_json::json;
 use wire::{AuthMethod, PutIssuer, SubjectSource};
 
@@ -95,6 +97,14 @@ async fn spiffe(realm: &Realm) -> usize {
         let login = json!({"method": "certificate"});
         realm.login_refused(what, certificate.into(), &login).await;
     }
+
+    let stolen = root.intermediate("Stolen").certificate(&name);
+    realm.known(&stolen).await;
+    let intermediate =
+        CertificateDer::pem_slice_iter(stolen.chain_pem.as_bytes()).nth(1).unwrap().unwrap();
+    let refusal = typed(json!({"sha256": sha256(intermediate), "until": "2099-01-01T00:00:00Z"}));
+    realm.admin.refuse_credential(&refusal).await.unwrap();
+    realm.refused("below a refused intermediate", &stolen).await;
 
     // A connection that is open does not keep what its handshake showed.
     let open = realm.client(realm.follower().await, Shown::Certificate(&own)).await;

@@ -178,6 +178,8 @@ pub struct RevokePrincipal {
     pub principal: Principal,
     /// `None`: all that was issued up to this entry.
     pub not_before: Option<Time>,
+    /// It may take the place of a later time that has not come yet.
+    pub may_shorten: bool,
 }
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -216,7 +218,7 @@ pub struct CreateSecret {
     pub ttl: Span,
     pub uses: Option<u32>,
     pub source: Vec<Network>,
-    /// They become those of the machine too.
+    /// They are those of the machine too, while it lasts.
     pub persons: BTreeSet<Principal>,
     pub expected: Option<Revision>,
 }

@@ -1,12 +1,15 @@
 //! New tokens, children and sessions.
 
 use terms::limits::PRINCIPAL_SESSIONS_MAX;
-use terms::{Scope, TokenRole};
+use terms::{Namespace, Scope, TokenRole};
 
 use super::change::{IssueToken, RecoverAccess, RenewToken};
 use super::state::{Access, BindingOrigin, Session, Token, TokenDetails};
 use super::{place as at, view};
 use crate::machine::{Applying, Principal, Receipt, Records, Reject, Stop};
+
+/// Children without roles of one session. Whoever an issuer knows can have them.
+const GUESTS_MAX: u32 = 16;
 
 impl<R: Records> Applying<'_, R> {
     pub(super) fn issue_token(&mut self, new: &IssueToken) -> Result<Receipt, Stop> {
@@ -17,11 +20,15 @@ impl<R: Records> Applying<'_, R> {
         let token =
             Token { id, name, digest, roles: older.collect(), created_at: self.now, expires_at };
         if let Some(of) = details.progenitor() {
-            if self.offspring_ids(&of)?.len() >= PRINCIPAL_SESSIONS_MAX as usize {
-                let why = format!("{of} has {PRINCIPAL_SESSIONS_MAX} sessions or children");
+            let is_guest = details.is_of_cluster && details.session.is_none();
+            let most = if is_guest { GUESTS_MAX } else { PRINCIPAL_SESSIONS_MAX };
+            if self.offspring_ids(&of)?.len() >= most as usize {
+                let why = format!("{of} has {most} sessions or children");
                 return Err(Reject::QuotaExceeded(why).into());
             }
-            // They come in numbers, so they go as soon as they end.
+        }
+        // These come in numbers, or count for a tenant's quota, so they go as soon as they end.
+        if details.progenitor().is_some() || details.namespace != Namespace::DEFAULT {
             self.lapse_at(expires_at, at::token(id));
         }
         if let Some(Session {

@@ -1,5 +1,7 @@
 //! Machines and their secrets.
 
+use std::collections::BTreeMap;
+
 use terms::limits::MACHINE_SECRETS_MAX;
 use terms::{MachineId, Scope, TokenId};
 
@@ -29,6 +31,7 @@ impl<R: Records> Applying<'_, R> {
             source,
             owner,
             persons,
+            keepers: BTreeMap::new(),
             created_at,
         };
         self.draft.put(named, &id);
@@ -63,11 +66,13 @@ impl<R: Records> Applying<'_, R> {
             let why = format!("the machine has {MACHINE_SECRETS_MAX} secrets");
             return Err(Reject::QuotaExceeded(why).into());
         }
-        if !persons.is_subset(&held.persons) {
-            held.persons.extend(persons);
-            self.draft.put(at::machine(machine), &Machine { revision: self.revision, ..held });
-        }
         let (created_at, expires_at) = (self.now, self.now.plus(ttl));
+        held.keepers.retain(|_, until| *until > created_at);
+        for person in persons {
+            let until = held.keepers.entry(person).or_default();
+            *until = expires_at.plus(held.session_ttl).max(*until);
+        }
+        self.draft.put(at::machine(machine), &Machine { revision: self.revision, ..held });
         let secret =
             MachineSecret { id, machine, digest, uses_left: uses, source, created_at, expires_at };
         self.draft.put(at::secret(machine, id), &secret);

@@ -21,7 +21,9 @@ impl<R: Records> Applying<'_, R> {
     pub(super) fn revoke_principal(&mut self, it: &RevokePrincipal) -> Result<Receipt, Stop> {
         self.access()?;
         let before = view::account(&self.draft, &it.principal)?.not_before;
-        let not_before = before.max(it.not_before.unwrap_or(self.now.plus(Span(1))));
+        let next = self.now.plus(Span(1));
+        let before = if it.may_shorten { before.min(next) } else { before };
+        let not_before = before.max(it.not_before.unwrap_or(next));
         self.draft
             .put(at::account(&it.principal), &Account { revision: self.revision, not_before });
         Ok(Receipt::Done)

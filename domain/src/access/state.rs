@@ -2,7 +2,7 @@
 //!
 //! A record that a decision rests on begins with its revision: see [`crate::Anchor::Revised`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 use terms::{
@@ -70,6 +70,9 @@ pub struct TokenDetails {
     /// The operators made it to get back in.
     pub is_recovery: bool,
     pub session: Option<Session>,
+    /// The session of an issuer's principal, or a child of it without roles. It is listed with `default`, and no
+    /// business of those who run that.
+    pub is_of_cluster: bool,
 }
 
 /// As whom the holder of a token from a login acts.
@@ -127,8 +130,10 @@ pub struct Machine {
     pub session_ttl: Span,
     pub source: Vec<Network>,
     pub owner: Principal,
-    /// Those who made it, or a secret of it.
+    /// Those who made it.
     pub persons: BTreeSet<Principal>,
+    /// Those who made a secret of it, and until when that or a session of it can last.
+    pub keepers: BTreeMap<Principal, Time>,
     pub created_at: Time,
 }
 

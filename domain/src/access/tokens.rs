@@ -160,16 +160,19 @@ impl<R: Records> Applying<'_, R> {
 
 impl TokenDetails {
     /// Among whose offspring it is kept.
-    pub(super) fn progenitor(&self) -> Option<Principal> {
+    pub(crate) fn progenitor(&self) -> Option<Principal> {
         let of_session = self.session.as_ref().map(|session| session.principal.clone());
         of_session.or(self.parents.first().copied().map(Principal::Token))
     }
 }
 
+/// No tenant uses up what another one needs.
 fn counted(details: &TokenDetails) -> (Scope, Countable) {
+    let home = Scope::Namespace(details.namespace.clone());
     match details.session {
-        Some(_) => (Scope::Cluster, Countable::Sessions),
-        None => (Scope::Namespace(details.namespace.clone()), Countable::Tokens),
+        _ if details.is_of_cluster => (Scope::Cluster, Countable::Sessions),
+        Some(_) => (home, Countable::Sessions),
+        None => (home, Countable::Tokens),
     }
 }
 

@@ -78,6 +78,9 @@ impl<R: Records> Applying<'_, R> {
                 self.touch_account(&Principal::Machine(machine))?;
             }
         }
+        if put.singles_out {
+            self.draft.put(at::singling(&record), &scope);
+        }
         self.draft.put(record, &policy);
         Ok(())
     }
@@ -89,6 +92,7 @@ impl<R: Records> Applying<'_, R> {
                 self.touch_account(&Principal::Machine(machine))?;
             }
         }
+        self.draft.remove(at::singling(&record));
         self.draft.remove(record);
         Ok(())
     }

@@ -58,6 +58,8 @@ pub struct PutPolicy {
     pub description: String,
     /// Then it is a revocation.
     pub only_forbids: bool,
+    /// It has a forbid that may hold for one caller and not for another.
+    pub singles_out: bool,
     pub expected: Option<Revision>,
 }
 

@@ -26,3 +26,8 @@ pub(super) fn namings(machine: MachineId) -> Vec<u8> {
 pub(super) fn naming(machine: MachineId, policy: &[u8]) -> Vec<u8> {
     [&namings(machine), policy].concat()
 }
+
+/// That the policies with this record, or this beginning of it, single somebody out.
+pub(super) fn singling(policy: &[u8]) -> Vec<u8> {
+    key_of(tables::SINGLING, &[&policy[1..]])
+}

@@ -39,3 +39,13 @@ pub fn policies_naming(
 ) -> Result<Vec<(Scope, Name)>, Broken> {
     range(records, &at::namings(machine), None, WHOLE)
 }
+
+/// The scope of each policy that singles somebody out: in a namespace and at its keys, or anywhere.
+pub fn singling_out(
+    records: &impl Records,
+    namespace: Option<&Namespace>,
+    limit: usize,
+) -> Result<Vec<Scope>, Broken> {
+    let policies = namespace.map_or(vec![tables::POLICY], at::all_in);
+    range(records, &at::singling(&policies), None, limit)
+}

@@ -45,16 +45,19 @@ pub(super) fn check(records: &Map) {
         let counts = view::counts(records, &scope).unwrap();
         let lives = |key: &&Key| key.namespace == name && key.state.destroyed_at().is_none();
         let is_made = |it: &&Binding| it.scope == scope && it.origin == BindingOrigin::Made;
+        let at_home = || tokens.iter().filter(|it| it.namespace == name && !it.is_of_cluster);
         let found = [
             keys.iter().filter(lives).count(),
-            tokens.iter().filter(|it| it.namespace == name && it.session.is_none()).count(),
+            at_home().filter(|it| it.session.is_none()).count(),
+            at_home().filter(|it| it.session.is_some()).count(),
             machines.iter().filter(|it| it.namespace == name).count(),
             bindings.iter().filter(is_made).count(),
         ];
-        let counted = [counts.keys, counts.tokens, counts.machines, counts.bindings];
+        let counted =
+            [counts.keys, counts.tokens, counts.sessions, counts.machines, counts.bindings];
         assert_eq!(counted.map(|count| count as usize), found, "{name}");
     }
-    let sessions = tokens.iter().filter(|it| it.session.is_some()).count();
+    let sessions = tokens.iter().filter(|it| it.is_of_cluster).count();
     assert_eq!(view::counts(records, &Scope::Cluster).unwrap().sessions as usize, sessions);
 }
 
@@ -130,6 +133,39 @@ fn a_secret_logs_in_as_often_as_it_may_and_its_sessions_end_with_it() {
 }
 
 #[test]
+fn a_machine_forgets_who_made_a_secret_when_nothing_of_it_is_left() {
+    let mut replica = with_access();
+    replica.ok(machine(JOB, "job"));
+    for number in 20..150 {
+        replica.ok(secret(number, None));
+        replica.pass(DAY);
+    }
+    let keepers = view::machine(&replica.records, JOB).unwrap().unwrap().keepers.into_keys();
+    assert!(keepers.eq([148, 149].map(|it| Principal::Token(token_id(it)))), "a session may last");
+}
+
+#[test]
+fn a_tenants_token_that_has_ended_takes_no_room() {
+    let mut replica = with_access();
+    replica.ok(issue(10, |_| {}));
+    replica.pass(DAY);
+    replica.ok(delete_team());
+}
+
+#[test]
+fn a_ban_is_shortened_to_the_present_at_most() {
+    let mut replica = with_access();
+    let principal = Principal::User(name("idp"), "u1".into());
+    let mut revoke = |not_before, may_shorten| {
+        replica.ok(RevokePrincipal { principal: principal.clone(), not_before, may_shorten });
+        view::account(&replica.records, &principal).unwrap().not_before
+    };
+    assert_eq!(revoke(Some(BEGIN.plus(DAY)), true), BEGIN.plus(DAY));
+    assert_eq!(revoke(None, false), BEGIN.plus(DAY));
+    assert_eq!(revoke(Some(terms::Time(0)), true), BEGIN.plus(Span(1)));
+}
+
+#[test]
 fn quotas_refuse_one_more_and_never_a_removal() {
     let mut replica = with_access();
     let one = Some(1);
@@ -171,7 +207,7 @@ fn a_namespace_goes_when_it_is_empty_and_its_name_stays_taken() {
     }
     assert!(replica.no(delete_team()).to_string().contains("machines: 1"));
     replica.story([(revoke_machine("job"), "done"), (delete_team(), "done")]);
-    let left = [tables::POLICY, tables::NAMING, tables::GROUP_BINDING];
+    let left = [tables::POLICY, tables::NAMING, tables::SINGLING, tables::GROUP_BINDING];
     assert!(!replica.records.keys().any(|record| left.contains(&record[0])));
     assert!(matches!(
         replica.no(create_namespace("team", Quotas::default())),

@@ -102,15 +102,24 @@ pub(super) fn revoke_machine(named: &str) -> Change {
 }
 
 pub(super) fn secret(number: u8, uses: Option<u32>) -> Change {
-    let (id, digest, (source, persons, expected)) =
-        (token_id(number), [number; 32], Default::default());
+    let (id, digest, (source, expected)) = (token_id(number), [number; 32], Default::default());
+    let persons = [Principal::Token(id)].into();
     CreateSecret { id, machine: JOB, digest, ttl: DAY, uses, source, persons, expected }.into()
 }
 
 pub(super) fn put_policy(scope: Scope, id: &str) -> Change {
     let text = format!(r#"permit (principal == Service::"machine/{JOB}", action, resource);"#);
     let (id, description) = (name(id), "for the job".into());
-    PutPolicy { scope, id, text, description, only_forbids: false, expected: None }.into()
+    PutPolicy {
+        scope,
+        id,
+        text,
+        description,
+        only_forbids: false,
+        singles_out: true,
+        expected: None,
+    }
+    .into()
 }
 
 pub(super) fn issuer_keys(number: u8) -> Vec<JwtKey> {
@@ -198,13 +207,18 @@ pub(super) fn life() -> (Replica, Vec<Command>) {
             (new.details.owner, new.details.persons) = (Some(caller()), [caller()].into());
         }),
         child(11, &[10]),
-        issue(12, |new| (new.details.session, new.roles) = (Some(session), [].into())),
+        issue(12, |new| {
+            let (session, ttl) = (Some(session), Some(HOUR));
+            new.details = TokenDetails { session, ttl, is_of_cluster: true, ..Default::default() };
+            new.roles.clear();
+        }),
         RenewToken { id: token_id(11), ttl: DAY }.into(),
         RecoverAccess { number: 1, id: token_id(13), digest: [13; 32], ttl: HOUR }.into(),
         bind(1, "group:idp/ops"),
         bind(2, "user:idp/u1"),
         DeleteBinding { scope: in_team(), id: BindingId(id(2)), expected }.into(),
-        RevokePrincipal { principal: somebody.clone(), not_before: Some(BEGIN) }.into(),
+        RevokePrincipal { principal: somebody.clone(), not_before: Some(BEGIN), may_shorten: true }
+            .into(),
         RefuseCredential { digest: [3; 32], until: BEGIN.plus(HOUR) }.into(),
         NoteGroups(vec![(somebody, vec!["ops".into()])]).into(),
         machine(JOB, "job"),

@@ -109,6 +109,7 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 75 => again::<(terms::MachineId, TokenId)>,
                 76 => again::<crate::RefusedCredential>,
                 77 => again::<crate::Sighting>,
+                79 => again::<terms::Scope>,
                 other => panic!("table {other} is not known here"),
             },
             name: hex::encode(record),

@@ -53,6 +53,9 @@ impl<R: Records> Applying<'_, R> {
             let token = access::view::token(&self.draft, id)?;
             leaf.roles = token.into_iter().flat_map(|it| it.roles).collect::<Roles>().bits();
         }
+        if let Some(namespace) = concerned(&command.change) {
+            leaf.namespace = namespace.to_string();
+        }
         if let Change::Key(change) = &command.change {
             let (namespace, name, version) = change.about();
             leaf.namespace = namespace.to_string();
@@ -313,4 +316,14 @@ fn snake_case(name: &str) -> String {
         snake.push(letter.to_ascii_lowercase());
     }
     snake
+}
+
+/// The namespace whose auditors must see a change that is not asked of it.
+fn concerned(change: &Change) -> Option<&Namespace> {
+    if let Change::Access(AccessChange::IssueToken(token)) = change {
+        let details = &token.details;
+        return (details.progenitor().is_some() && !details.is_of_cluster)
+            .then_some(&details.namespace);
+    }
+    if let Change::Namespace(change) = change { change.name() } else { None }
 }

@@ -1,0 +1,71 @@
+//! How many reviews of tokens are under way. Anybody can cause one, so no address gets all places.
+
+use std::hash::{BuildHasher, RandomState};
+use std::net::IpAddr;
+
+use decision::{Error, Invocation};
+use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::time::{Instant, timeout_at};
+
+const AT_ONCE: usize = 32;
+const AT_ONCE_OF_ONE: usize = 4;
+
+#[derive(Debug)]
+pub(crate) struct Reviews {
+    all: Semaphore,
+    /// By a byte of the hash of an address.
+    queues: Vec<Semaphore>,
+    hash: RandomState,
+}
+
+impl Default for Reviews {
+    fn default() -> Self {
+        let queues = (0..=u8::MAX).map(|_| Semaphore::new(AT_ONCE_OF_ONE)).collect();
+        Self { all: Semaphore::new(AT_ONCE), queues, hash: RandomState::new() }
+    }
+}
+
+impl Reviews {
+    pub(crate) async fn place(
+        &self,
+        invocation: &Invocation,
+    ) -> Result<[SemaphorePermit<'_>; 2], Error> {
+        self.place_for(invocation.origin.source, invocation.deadline).await.ok_or_else(|| {
+            Error::RateLimited("too many tokens wait for a review by Kubernetes".into())
+        })
+    }
+
+    async fn place_for(
+        &self,
+        source: Option<IpAddr>,
+        deadline: Instant,
+    ) -> Option<[SemaphorePermit<'_>; 2]> {
+        let both = async {
+            Some([self.queue(source).acquire().await.ok()?, self.all.acquire().await.ok()?])
+        };
+        timeout_at(deadline, both).await.ok()?
+    }
+
+    fn queue(&self, source: Option<IpAddr>) -> &Semaphore {
+        &self.queues[usize::from(self.hash.hash_one(source).to_le_bytes()[0])]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn one_address_leaves_places_to_others() {
+        let (reviews, now) = (Reviews::default(), Instant::now());
+        let address = |number: u8| Some(IpAddr::from([10, 0, 0, number]));
+        let mut held = Vec::new();
+        while let Some(place) = reviews.place_for(address(0), now).await {
+            held.push(place);
+        }
+        assert_eq!(held.len(), AT_ONCE_OF_ONE);
+        let mut others = (1..=u8::MAX).map(address);
+        let other = others.find(|it| reviews.queue(*it).available_permits() > 0).unwrap();
+        assert!(reviews.place_for(other, now).await.is_some());
+    }
+}
