@@ -14,13 +14,13 @@ use std::io::Write;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use client::{Client, Request};
+use client::{Client, Place, Request};
 use wire::{AuditEntries, AuditEntry, AuditStatus, Time};
 
 use self::copies::from_any;
 use crate::output::{facts, notice, or_dash, rows, write};
 use crate::page::Page;
-use crate::{Failure, Global, printable};
+use crate::{Failure, Global, printable, tip, values};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -66,7 +66,7 @@ pub struct Search {
     /// The name or the id of a key
     #[arg(long)]
     key: Option<String>,
-    /// Such as `token:<id>`, `user:<issuer>/<subject>` or `cluster`
+    /// Such as `token:<id>`, `user:<issuer>/<subject>`, `machine:<name>` or `cluster`
     #[arg(long)]
     principal: Option<String>,
     /// Such as `decrypt` or `disable_key`
@@ -81,11 +81,11 @@ pub struct Search {
     /// The `X-Request-Id` of a request
     #[arg(long)]
     request_id: Option<String>,
-    /// Not before this time (RFC 3339)
-    #[arg(long, value_name = "TIME")]
+    /// Not before this time (RFC 3339), or a duration before now
+    #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = values::ago)]
     from: Option<Time>,
-    /// Not after this time
-    #[arg(long, value_name = "TIME")]
+    /// Not after this time, or a duration before now
+    #[arg(long, value_name = "TIME", value_parser = values::ago)]
     to: Option<Time>,
     /// At most so many records
     #[arg(long, value_name = "NUMBER", default_value = "100")]
@@ -97,7 +97,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
     match command {
         Command::Status => global.show(&client()?.audit().await?, status),
         Command::Tail { after_leaf } => tail(&client()?, after_leaf).await,
-        Command::Search(search) => global.show(&search.run(&client()?).await?, |found| {
+        Command::Search(search) => global.show(&search.run(&client()?, global).await?, |found| {
             let row = |it: &AuditEntry| {
                 [
                     it.leaf.to_string(),
@@ -142,12 +142,24 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
 }
 
 impl Search {
-    async fn run(&self, client: &Client) -> Result<AuditEntries, Failure> {
+    /// Records have the id of a machine.
+    async fn principal(&self, client: &Client) -> Result<Option<String>, Failure> {
+        let machine = self.principal.as_deref().and_then(|it| it.strip_prefix("machine:"));
+        Ok(match machine.filter(|name| terms::MachineId::parse(name).is_none()) {
+            Some(name) => Some(client.machine(name).await?.principal),
+            None => self.principal.clone(),
+        })
+    }
+
+    async fn run(&self, client: &Client, global: &Global) -> Result<AuditEntries, Failure> {
+        let principal = self.principal(client).await.map_err(|failure| {
+            tip::at(failure, &Place::Namespace, "--namespace, or give its id", global)
+        })?;
         let mut all = AuditEntries { entries: Vec::new(), next_page_token: None };
         while let left @ 1.. = self.limit.get().saturating_sub(all.entries.len()) {
             let query = [
                 ("key", self.key.clone()),
-                ("principal", self.principal.clone()),
+                ("principal", principal.clone()),
                 ("action", self.action.clone()),
                 ("outcome", self.outcome.clone()),
                 ("operation", self.operation.clone()),
@@ -161,6 +173,14 @@ impl Search {
             all.entries.extend(page.entries);
             all.next_page_token = page.next_page_token;
             if all.next_page_token.is_none() {
+                // No error: what the cluster does by itself has actions too, and a newer one has more.
+                if let Some(action) = self.action.as_ref().filter(|_| all.entries.is_empty())
+                    && action.parse::<terms::Action>().is_err()
+                {
+                    notice(format!(
+                        "warning: there is no action {action:?} among the calls of the API"
+                    ));
+                }
                 return Ok(all);
             }
         }

@@ -7,7 +7,7 @@ use wire::{Binding, Bindings, CreateBinding, TokenRole};
 use crate::choice::one_of;
 use crate::output::{notice, rows};
 use crate::page::Table;
-use crate::{Failure, Global};
+use crate::{Failure, Global, tip};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -55,6 +55,15 @@ impl Scope {
 }
 
 pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+    let (Command::Create { scope, .. }
+    | Command::List { scope, .. }
+    | Command::Delete { scope, .. }) = &command;
+    let place = scope.place();
+    let done = call(command, global).await;
+    done.map_err(|failure| tip::at(failure, &place, "--namespace and --cluster", global))
+}
+
+async fn call(command: Command, global: &Global) -> Result<(), Failure> {
     let client = global.client()?;
     match command {
         Command::Create { subject, role, scope } => {

@@ -116,6 +116,7 @@ impl Explain {
         let body = wire::Explain { principal, groups, action, key, context: context.given() };
         let explained = global.client()?.explain(&body).await?;
         global.show(&explained, explanation)?;
+        remark_on(&body.action);
         if check && explained.decision != "allow" {
             return Err(Failure::Unfit("the call is denied".to_owned()));
         }
@@ -129,10 +130,24 @@ impl WhoCan {
         let body = wire::WhoCan { action, key, context: context.given(), seen };
         let permitted = global.client()?.who_can(&body).await?;
         global.show(&permitted, subjects)?;
+        remark_on(&body.action);
         if permitted.is_cut {
             notice(format!("warning: there are more than these {}", permitted.subjects.len()));
         }
         Ok(())
+    }
+}
+
+/// Where the command of the same name needs another action.
+fn remark_on(action: &str) {
+    match action {
+        "encrypt" => notice(
+            "`encrypt` is the call of the API. The command `strongroom encrypt` needs `make_data_key`: ask about that too",
+        ),
+        "reencrypt" => notice(
+            "this is about `reencrypt_from`. A call also needs `reencrypt_to` on the new key: ask about that too",
+        ),
+        _ => {}
     }
 }
 

@@ -13,6 +13,9 @@ pub enum Failure {
     Local(String),
     #[error(transparent)]
     Client(#[from] client::Error),
+    /// The same, with what to try.
+    #[error("{error}")]
+    Advised { error: client::Error, tip: String },
     /// The cluster answered, and the answer is no: to `status --check` or to `verify`, for example.
     #[error("{0}")]
     Unfit(String),
@@ -34,27 +37,41 @@ impl Failure {
         Self::local(format_args!("cannot read {unread}"))
     }
 
+    /// Adds a tip to a failed call that has none yet.
+    pub(crate) fn advised(self, tip: impl FnOnce(&client::Error) -> Option<String>) -> Self {
+        let Self::Client(error) = self else { return self };
+        match tip(&error) {
+            Some(tip) => Self::Advised { error, tip },
+            None => Self::Client(error),
+        }
+    }
+
     /// Whether it is certain that nothing changed in the cluster.
     pub(crate) fn is_definite(&self) -> bool {
         match self {
             Self::Local(_) | Self::Unfit(_) => true,
-            Self::Client(error) => error.is_definite(),
+            Self::Client(error) | Self::Advised { error, .. } => error.is_definite(),
         }
     }
 
     /// The exit code: 1 local error, 2 the cluster said no, 3 no node was reached.
     pub fn code(&self) -> u8 {
         match self {
-            Self::Local(_) | Self::Client(client::Error::Local(_)) => 1,
-            Self::Client(client::Error::Problem(_)) | Self::Unfit(_) => 2,
-            Self::Client(client::Error::Unreachable { .. } | client::Error::Protocol { .. }) => 3,
+            Self::Local(_) => 1,
+            Self::Unfit(_) => 2,
+            Self::Client(error) | Self::Advised { error, .. } => match error {
+                client::Error::Local(_) => 1,
+                client::Error::Problem(_) => 2,
+                client::Error::Unreachable { .. } | client::Error::Protocol { .. } => 3,
+            },
         }
     }
 
     /// Prints the failure to stderr.
     pub fn report(&self) -> ExitCode {
         notice(format!("error: {self}"));
-        if let Self::Client(client::Error::Problem(problem)) = self
+        if let Self::Client(error) | Self::Advised { error, .. } = self
+            && let client::Error::Problem(problem) = error
             && let Some(request_id) = &problem.request_id
         {
             notice(format!("request id: {request_id}"));
@@ -65,6 +82,9 @@ impl Failure {
             notice(
                 "tip: set STRONGROOM_TOKEN or --token-file to a token that is neither expired nor revoked, or run `strongroom login`",
             );
+        }
+        if let Self::Advised { tip, .. } = self {
+            notice(format!("tip: {tip}"));
         }
         ExitCode::from(self.code())
     }

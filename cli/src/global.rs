@@ -96,6 +96,12 @@ impl Global {
         }
     }
 
+    /// The namespace in which commands work.
+    pub(crate) fn namespace_name(&self) -> &str {
+        let given = self.namespace.as_deref().filter(|name| !name.is_empty());
+        given.unwrap_or(terms::Namespace::DEFAULT)
+    }
+
     /// The session that this client is to use.
     pub(crate) fn session(&self, client: &Client) -> Option<Kept> {
         self.given_credential().is_none().then(Sessions::of_the_user)??.find(client.addresses())

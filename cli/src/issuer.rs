@@ -1,5 +1,6 @@
 //! `issuer`: identity providers and certificate authorities that vouch for callers.
 
+mod changes;
 mod put;
 
 use clap::Subcommand;
@@ -25,7 +26,7 @@ pub enum Command {
         /// The name of the issuer
         name: String,
     },
-    /// Delete an issuer, and so end all its credentials and sessions
+    /// Delete an issuer, and so end all its credentials and sessions; bindings and policies stay
     Delete {
         /// The name of the issuer
         name: String,
@@ -40,8 +41,15 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
     match command {
         Command::Put(put) => {
             let (name, body) = put.request()?;
+            let old = match client.issuer(&name).await {
+                Err(error) if error.code().is_none() => return Err(error.into()),
+                old => old.ok(),
+            };
             let issuer = client.put_issuer(&name, &body).await?;
             global.show(&issuer, page)?;
+            if let Some(changes) = old.and_then(|old| changes::between(&old, &issuer)) {
+                notice(changes);
+            }
             if let Some(trouble) = trouble(&issuer) {
                 notice(format!("warning: {trouble}"));
             }
@@ -61,7 +69,10 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
             let question = format!("Everybody whom {name} vouches for loses access. Delete it?");
             confirm_on_a_terminal(&question, yes)?;
             client.delete_issuer(&name).await?;
-            notice(format!("deleted {name}"));
+            notice(format!(
+                "deleted {name}; the bindings and policies of its principals and groups stay, and count for the \
+                 next issuer of this name"
+            ));
             Ok(())
         }
     }

@@ -58,9 +58,11 @@ mod settings;
 mod signing;
 mod source;
 mod status;
+mod survey;
 mod target;
 #[cfg(test)]
 mod testing;
+mod tip;
 mod token;
 mod values;
 mod wrapping;
@@ -89,10 +91,17 @@ pub enum Command {
     #[command(subcommand)]
     Key(Box<key::Command>),
     /// Encrypt a file or a pipe of any size
+    ///
+    /// In policies this is the action `make_data_key`, not `encrypt`.
     Encrypt(file::Encrypt),
     /// Decrypt what `encrypt` wrote
+    ///
+    /// In policies this is the action `decrypt`.
     Decrypt(file::Decrypt),
     /// Bring ciphertexts, encrypted files or JSON lines under the primary version of a key, or under another key
+    ///
+    /// In policies this is `reencrypt_from` on the old key and `reencrypt_to` on the new one; where files get a new
+    /// data key, `decrypt` and `encrypt`. To rewrite files also takes `show_key`, or `list_keys` without `--key`.
     Reencrypt(campaign::Reencrypt),
     /// Make a data key, and encrypt it under a key
     DataKey(ciphertext::DataKey),
@@ -249,7 +258,10 @@ pub fn status(status: Status, local_node: LocalNode, global: Global) -> Running 
 async fn end(outcome: Result<(), Failure>, global: &Global) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => global.blame_session(quorum::explain(failure, global).await).report(),
+        Err(failure) => {
+            let failure = global.blame_session(quorum::explain(failure, global).await);
+            tip::general(failure, global).report()
+        }
     }
 }
 

@@ -19,7 +19,7 @@ use crate::output::{facts, list, notice, or_dash};
 use crate::page::Page;
 use crate::session::{Kept, Sessions};
 use crate::target::STANDARD;
-use crate::{Failure, Format, Global, binding, brought, jwt};
+use crate::{Failure, Format, Global, binding, brought, jwt, tip};
 
 /// Where Kubernetes mounts the token of a pod's service account.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
@@ -122,25 +122,27 @@ impl Login {
             });
         }
         match client.login(&login).await {
-            Err(error) if error.code() == Some(Code::Unauthenticated) => Err(refused(&error)),
+            Err(error) if error.code() == Some(Code::Unauthenticated) => {
+                Err(refused(error, login.method))
+            }
             answer => Ok(answer?.value),
         }
     }
 }
 
 /// The usual advice, to set a token, would not help.
-fn refused(error: &client::Error) -> Failure {
-    let request = match error {
-        client::Error::Problem(problem) => problem.request_id.as_ref(),
-        client::Error::Unreachable { .. }
-        | client::Error::Protocol { .. }
-        | client::Error::Local(_) => None,
+fn refused(mut error: client::Error, method: LoginMethod) -> Failure {
+    if let client::Error::Problem(problem) = &mut error {
+        problem.detail = Some("the cluster refused the login, and tells no caller why".to_owned());
+    }
+    let tip = match method {
+        LoginMethod::Jwt | LoginMethod::Kubernetes => format!("{}; {}", tip::JWT, tip::LOG),
+        LoginMethod::Certificate => format!("{}; {}", tip::CERTIFICATE, tip::LOG),
+        LoginMethod::Machine => {
+            "the secret may be expired, used up, revoked or bound to other networks: see `machine show`".to_owned()
+        }
     };
-    let request = request.map(|id| format!("\nrequest id: {id}")).unwrap_or_default();
-    Failure::Unfit(format!(
-        "unauthenticated: the cluster refused the login, and tells no caller why: the credential may be \
-         expired, used up or revoked, or have an issuer or audience that the cluster does not know{request}"
-    ))
+    Failure::Advised { error, tip }
 }
 
 fn secret(file: &Path) -> Result<String, Failure> {
@@ -221,6 +223,13 @@ pub(crate) async fn logout(global: &Global) -> Result<(), Failure> {
 
 pub(crate) async fn whoami(global: &Global) -> Result<(), Failure> {
     let caller = global.client()?.whoami().await?;
+    if global.client_cert.is_some()
+        && let (Some(_), Some(given)) = (global.token()?, global.given_credential())
+    {
+        notice(format!(
+            "warning: commands use {given}, and not the client certificate, while it is set"
+        ));
+    }
     if global.format == Format::Name {
         return global.show(&caller, |caller| caller.principal.clone());
     }

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use clap::{Subcommand, ValueHint};
-use client::Client;
+use client::{Client, Place};
 use terms::Network;
 use wire::{CreateMachine, CreateMachineSecret, Machine, MachineSecret, Machines, Span};
 
 use crate::output::{facts, list, notice, or_dash, rows};
 use crate::page::Page;
-use crate::{Failure, Format, Global, brought};
+use crate::{Failure, Format, Global, brought, tip};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -44,6 +44,8 @@ pub enum Command {
 #[derive(Debug, Subcommand)]
 pub enum Secret {
     /// Create a secret and print it; it cannot be printed again
+    ///
+    /// Under minting `within` you must hold all that the machine holds, since you see its secret.
     Create {
         /// The name of the machine, or its id
         machine: String,
@@ -70,6 +72,11 @@ pub enum Secret {
 }
 
 pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+    let done = call(command, global).await;
+    done.map_err(|failure| tip::at(failure, &Place::Namespace, "--namespace", global))
+}
+
+async fn call(command: Command, global: &Global) -> Result<(), Failure> {
     let client = global.client()?;
     match command {
         Command::Create { name, session_ttl, source } => {

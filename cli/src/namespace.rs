@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 
 use clap::{Args, Subcommand};
+use client::Error;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use wire::{CreateNamespace, Namespace, Namespaces, Patch, UpdateNamespace};
+use wire::{Code, CreateNamespace, Namespace, Namespaces, Patch, UpdateNamespace};
 
 use crate::output::{confirm_on_a_terminal, facts, notice, or_dash, rows};
 use crate::page::Page;
-use crate::{Failure, Global, values};
+use crate::{Failure, Global, tip, values};
 
 const QUOTAS: [&str; 8] = [
     "keys",
@@ -82,25 +83,46 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
     let namespace = match command {
         Command::Create(Settings { name, labels, quotas }) => {
             let (labels, quotas) = (labels.into_iter().collect(), typed(quotas)?);
-            client.create_namespace(&CreateNamespace { name, labels, quotas }).await?
+            let body = CreateNamespace { name, labels, quotas };
+            match client.create_namespace(&body).await {
+                Err(error) if error.code() == Some(Code::AlreadyExists) => {
+                    let shown = client.namespace(&body.name).await;
+                    let is_deleted = shown.is_err_and(|it| it.code() == Some(Code::NotFound));
+                    let tip = "it was deleted, and the names of deleted namespaces stay taken";
+                    return Err(
+                        Failure::from(error).advised(|_| is_deleted.then(|| tip.to_owned()))
+                    );
+                }
+                made => made?,
+            }
         }
         Command::List => {
-            let all = Namespaces { namespaces: client.namespaces().await?, next_page_token: None };
+            let all = Namespaces {
+                namespaces: client.namespaces().await.map_err(refused)?,
+                next_page_token: None,
+            };
             return global.show(&all, |all| table(&all.namespaces));
         }
-        Command::Show { name } => client.namespace(&name).await?,
+        Command::Show { name } => client.namespace(&name).await.map_err(refused)?,
         Command::Update { settings: Settings { name, labels, quotas }, removed } => {
             let set = labels.into_iter().map(|(name, value)| (name, Some(value)));
             let labels: BTreeMap<_, _> =
                 set.chain(removed.into_iter().map(|it| (it, None))).collect();
             let labels = if labels.is_empty() { Patch::Keep } else { Patch::Set(labels) };
+            let has_quotas = !quotas.is_empty();
             let patch = UpdateNamespace { labels, quotas: typed(quotas)?.into() };
-            client.update_namespace(&name, &patch).await?
+            match client.update_namespace(&name, &patch).await {
+                Err(error) if has_quotas && error.code() == Some(Code::Forbidden) => {
+                    let tip = "--quota takes the role `admin` at the cluster, not in the namespace";
+                    return Err(Failure::Advised { error, tip: tip.to_owned() });
+                }
+                updated => updated.map_err(refused)?,
+            }
         }
         Command::Freeze(Confirmed { name, yes }) => {
             let question = format!("No key of {name} can be used until it is thawed. Freeze it?");
             confirm_on_a_terminal(&question, yes)?;
-            client.freeze_namespace(&name).await?
+            client.freeze_namespace(&name).await.map_err(refused)?
         }
         Command::Thaw { name } => client.thaw_namespace(&name).await?,
         Command::Delete(Confirmed { name, yes }) => {
@@ -114,6 +136,11 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         }
     };
     global.show(&namespace, page)
+}
+
+/// The usual tip would name `--namespace`, which these commands do not heed.
+fn refused(error: Error) -> Failure {
+    Failure::from(error).advised(|error| tip::forbidden(error, None))
 }
 
 fn quota(text: &str) -> Result<(String, Option<u32>), String> {

@@ -7,13 +7,13 @@ use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand, ValueHint};
-use client::Place;
+use client::{Client, Place};
 use wire::{Policies, Policy, PutPolicy};
 
 use self::draft::Draft;
 use crate::output::{facts, notice, rows, write};
 use crate::page::Page;
-use crate::{Failure, Global, binding, printable};
+use crate::{Failure, Global, binding, printable, tip};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
@@ -43,7 +43,7 @@ pub enum Command {
         #[command(flatten)]
         owner: Owner,
     },
-    /// List policies
+    /// List the policies of one place: a namespace, the cluster or a key
     List {
         #[command(flatten)]
         owner: Owner,
@@ -75,22 +75,37 @@ pub struct Owner {
 }
 
 impl Owner {
-    fn place(self) -> Place {
-        self.key.map_or_else(|| self.scope.place(), Place::Key)
+    fn place(&self) -> Place {
+        self.key.clone().map_or_else(|| self.scope.place(), Place::Key)
     }
 }
 
 pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
-    let mut client = global.client()?;
+    let (place, flags) = match &command {
+        Command::Put { owner, .. }
+        | Command::Show { owner, .. }
+        | Command::List { owner }
+        | Command::Delete { owner, .. } => (owner.place(), "--namespace, --cluster and --key"),
+        Command::Test(trial) => (trial.scope.place(), "--namespace and --cluster"),
+        Command::Schema { .. } => return call(command, global).await,
+    };
+    call(command, global).await.map_err(|failure| tip::at(failure, &place, flags, global))
+}
+
+async fn call(command: Command, global: &Global) -> Result<(), Failure> {
+    let client = global.client()?;
     match command {
         Command::Put { id, file, description, if_match, owner } => {
             let draft = Draft::read(&file)?;
-            if let Some(revision) = if_match {
-                client = client.with_header("If-Match", &format!("\"{revision}\""))?;
-            }
+            let careful = match if_match {
+                Some(revision) => client.with_header("If-Match", &format!("\"{revision}\""))?,
+                None => client.clone(),
+            };
             let body = PutPolicy { text: draft.text.clone(), description };
-            let put = client.put_policy(&owner.place(), &id, &body).await;
-            global.show(&put.map_err(|error| draft.locate(error))?, about)
+            let put = careful.put_policy(&owner.place(), &id, &body).await;
+            global.show(&put.map_err(|error| draft.locate(error))?, about)?;
+            warn_if_locked_out(&client, &owner.place(), &id, &body).await;
+            Ok(())
         }
         Command::Show { id, text, owner } => {
             let policy = client.policy(&owner.place(), &id).await?;
@@ -119,7 +134,13 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
                     ["ID", "SCOPE", "STATE", "REVISION", "DESCRIPTION"],
                     all.policies.iter().map(row),
                 )
-            })
+            })?;
+            if owner.place() == Place::Namespace {
+                notice(
+                    "policies at a key are listed with --key NAME, those of the cluster with --cluster",
+                );
+            }
+            Ok(())
         }
         Command::Delete { id, owner } => {
             client.delete_policy(&owner.place(), &id).await?;
@@ -131,6 +152,23 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         }),
         Command::Test(trial) => trial.run(&client, global).await,
     }
+}
+
+async fn warn_if_locked_out(client: &Client, place: &Place, id: &str, body: &PutPolicy) {
+    if !body.text.contains("forbid")
+        || client.may_change_policy(place, id, body).await.unwrap_or(true)
+    {
+        return;
+    }
+    let wider = match place {
+        Place::Cluster => "an admin of the cluster whom it does not forbid",
+        Place::Namespace => "an admin of the cluster",
+        Place::Key(_) => "an admin of the namespace or of the cluster",
+    };
+    notice(format!(
+        "warning: you have locked yourself out: you can neither replace nor delete {id}. That takes {wider}, \
+         else `strongroom recover-access`"
+    ));
 }
 
 fn about(policy: &Policy) -> Page {

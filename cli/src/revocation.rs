@@ -1,10 +1,13 @@
 //! `principal revoke` and `credential refuse`: ending what an issuer has issued.
 
+mod traces;
+
 use std::path::{Path, PathBuf};
 
 use clap::{Subcommand, ValueHint};
 use crypto::x509::Chain;
 use wire::{RefuseCredential, RevokePrincipal, Span, Time};
+use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate, X509Version};
 
 use crate::output::notice;
 use crate::{Failure, Global, brought, jwt, source, values};
@@ -14,7 +17,8 @@ const MARGIN: Span = Span::from_days(1);
 
 #[derive(Debug, Subcommand)]
 pub enum Principal {
-    /// End all credentials and sessions that a principal has got so far; its roles stay
+    /// End all credentials and sessions that a principal has got so far; its roles stay, and so do the
+    /// tokens and machines that it made
     Revoke {
         /// `user:ISSUER/SUBJECT`, `service:ISSUER/SUBJECT` or `machine:ID`
         principal: String,
@@ -27,6 +31,9 @@ pub enum Principal {
 #[derive(Debug, Subcommand)]
 pub enum Credential {
     /// End one JWT or client certificate, and the sessions that were made from it
+    ///
+    /// The certificate of an intermediate CA ends every chain that is shown with it. A root is not shown: take it
+    /// out of its issuer.
     Refuse {
         /// A file with the JWT, or with the certificate in PEM; `-` for stdin
         #[arg(value_hint = ValueHint::FilePath, required_unless_present = "sha256")]
@@ -44,11 +51,18 @@ impl Principal {
     pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
         let Self::Revoke { principal, not_before } = self;
         let body = RevokePrincipal { principal, not_before };
-        global.client()?.revoke_principal(&body).await?;
+        let client = global.client()?;
+        client.revoke_principal(&body).await?;
         notice(format!(
             "revoked {}; a credential that is issued later is valid, unless its bindings and policies go too",
             body.principal
         ));
+        if let Some(id) = body.principal.strip_prefix("token:") {
+            notice(format!(
+                "tip: `token list` still shows it; `strongroom token revoke {id}` removes it"
+            ));
+        }
+        traces::tell(&client, &body.principal).await;
         Ok(())
     }
 }
@@ -56,9 +70,9 @@ impl Principal {
 impl Credential {
     pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
         let Self::Refuse { file, sha256, until } = self;
-        let (sha256, end) = match (file, sha256) {
+        let (sha256, end, is_authority) = match (file, sha256) {
             (Some(file), _) => read(&file)?,
-            (None, sha256) => (sha256.unwrap_or_default(), None),
+            (None, sha256) => (sha256.unwrap_or_default(), None, false),
         };
         let later =
             |end: Time| Time(end.max(Time::now()).0.saturating_add(MARGIN.0)).min(Time::MAX);
@@ -68,28 +82,58 @@ impl Credential {
         let body = RefuseCredential { sha256, until };
         global.client()?.refuse_credential(&body).await?;
         notice(format!("refused {} until {until}", body.sha256));
+        if is_authority {
+            notice(
+                "warning: this is a CA. The refusal holds for chains that contain it, and not where it is itself \
+                 a root of an issuer: put such an issuer again without it",
+            );
+        }
         Ok(())
     }
 }
 
-/// The digest of the credential in a file, and its end.
-fn read(file: &Path) -> Result<(String, Option<Time>), Failure> {
+/// The digest of the credential in a file, its end, and whether it is the certificate of a CA.
+fn read(file: &Path) -> Result<(String, Option<Time>, bool), Failure> {
     let bytes = brought::read(file)?;
     let text = files::text(bytes.clone()).unwrap_or_default();
-    let (digest, end_s) = match jwt::claims(text.trim()) {
+    let (digest, end_s, is_authority) = match jwt::claims(text.trim()) {
         Some(claims) => {
             let end_s = claims.get("exp").and_then(serde_json::Value::as_u64);
-            (crypto::sha256(text.trim().as_bytes()), end_s)
+            (crypto::sha256(text.trim().as_bytes()), end_s, false)
         }
         None => {
             let unfit = |why| source::unread(file, format_args!("it has no JWT, and {why}"));
             let all = files::pem::certificates(&bytes).map_err(unfit)?;
             let first = all.split_inclusive("-----END CERTIFICATE-----").next().unwrap_or_default();
             let leaf = Chain::parse_pem(first).map_err(|why| source::unread(file, why))?;
-            (crypto::sha256(&leaf.der), Some(leaf.not_after))
+            let (_, parsed) =
+                X509Certificate::from_der(&leaf.der).map_err(|why| source::unread(file, why))?;
+            if is_root(&parsed) {
+                return Err(Failure::local(
+                    "this is a root CA, which no caller shows, so nothing is refused: put its issuer again \
+                     without it (`issuer put --roots-file`), or delete the issuer",
+                ));
+            }
+            (crypto::sha256(&leaf.der), Some(leaf.not_after), parsed.is_ca())
         }
     };
-    Ok((hex::encode(digest), end_s.map(|seconds| Time(seconds.saturating_mul(1000)))))
+    Ok((hex::encode(digest), end_s.map(|seconds| Time(seconds.saturating_mul(1000))), is_authority))
+}
+
+/// A CA that signed itself. One that its former key signed has the same names, and is an intermediate.
+fn is_root(certificate: &X509Certificate<'_>) -> bool {
+    let (mut own, mut signer) = (None, None);
+    for extension in certificate.extensions() {
+        if let ParsedExtension::SubjectKeyIdentifier(id) = extension.parsed_extension() {
+            own = Some(id);
+        } else if let ParsedExtension::AuthorityKeyIdentifier(of) = extension.parsed_extension() {
+            signer = of.key_identifier.as_ref();
+        }
+    }
+    // Version 1 has no extension to say that it is a CA.
+    (certificate.is_ca() || certificate.version() == X509Version::V1)
+        && certificate.subject().as_raw() == certificate.issuer().as_raw()
+        && own.zip(signer).is_none_or(|(own, signer)| own == signer)
 }
 
 /// Also as OpenSSL prints a fingerprint.
@@ -102,7 +146,7 @@ fn digest(text: &str) -> Result<String, &'static str> {
 mod tests {
     use super::*;
 
-    fn of(text: &str) -> Result<(String, Option<Time>), Failure> {
+    fn of(text: &str) -> Result<(String, Option<Time>, bool), Failure> {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, text).unwrap();
         read(file.path())
@@ -113,7 +157,7 @@ mod tests {
         let sha256 = |bytes: &[u8]| hex::encode(crypto::sha256(bytes));
         let token = jwt::unsigned(&serde_json::json!({"exp": 7}));
         let found = of(&format!("\u{feff}{token}\r\n")).unwrap();
-        assert_eq!(found, (sha256(token.as_bytes()), Some(Time(7000))));
+        assert_eq!(found, (sha256(token.as_bytes()), Some(Time(7000)), false));
 
         let made = |name: &str| rcgen::generate_simple_self_signed([name.to_owned()]).unwrap();
         let (leaf, ca) = (made("leaf"), made("ca"));

@@ -6,7 +6,7 @@ use wire::{Minting, Patch, Settings, SettingsPatch, Span};
 
 use crate::choice::one_of;
 use crate::kit::operator_keys;
-use crate::output::{facts, or_dash};
+use crate::output::{facts, notice, or_dash};
 use crate::page::Page;
 use crate::{Failure, Global, consent, values};
 
@@ -89,7 +89,14 @@ impl SetSettings {
         } else {
             self.update(client, patch).await?
         };
-        global.show(&settings, table)
+        global.show(&settings, table)?;
+        if self.minting == Some(Minting::Within) {
+            notice(
+                "tokens, machines, bindings and policies that were made under `open` stay: review them with \
+                 `token list -o wide` and `who-can`",
+            );
+        }
+        Ok(())
     }
 
     async fn update(&self, client: &Client, patch: SettingsPatch) -> Result<Settings, Failure> {

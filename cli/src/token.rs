@@ -5,7 +5,7 @@ mod revoke;
 mod which;
 
 use clap::{Args, Subcommand};
-use client::Client;
+use client::{Client, Place};
 use terms::Network;
 use wire::{CreateToken, Patch, RenewToken, Span, Time, Token, TokenParent, TokenRole, Tokens};
 
@@ -14,19 +14,21 @@ use self::revoke::Revoke;
 use self::which::Which;
 use crate::output::{facts, list, notice, or_dash, rows};
 use crate::page::Table;
-use crate::{Failure, Global, values};
+use crate::{Failure, Global, tip, values};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Create a token and print it; it cannot be printed again
     Create(Create),
-    /// List all tokens
+    /// List the tokens of one namespace
     List {
         /// List the sessions of logins instead
         #[arg(long)]
         sessions: bool,
     },
     /// Put off the end of a token
+    ///
+    /// Its parent may, and whoever could create it. That also holds for `--self`: else a stolen token would never end.
     Renew {
         #[command(flatten)]
         which: Which,
@@ -58,12 +60,18 @@ pub struct Create {
     /// The networks from which it may be used, comma-separated; default: any
     #[arg(long, value_name = "NETWORK", value_delimiter = ',')]
     source: Vec<Network>,
-    /// Make a child of your own token: it may nothing that yours may not, and ends with it
+    /// Make a child of your own token, for which you need no right. It has only the roles of `--role`, may
+    /// nothing that yours may not, and ends with it
     #[arg(long)]
     child: bool,
 }
 
 pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
+    let done = call(command, global).await;
+    done.map_err(|failure| tip::at(failure, &Place::Namespace, "--namespace", global))
+}
+
+async fn call(command: Command, global: &Global) -> Result<(), Failure> {
     let client = global.client()?;
     match command {
         Command::Create(create) => create.run(&client, global).await,
@@ -80,7 +88,10 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         Command::Renew { which, ttl } => {
             let tokens = if which.is_by_name() { client.all_tokens().await? } else { Vec::new() };
             let id = which.id(&tokens, &client, global)?;
-            let renewed = client.renew_token(&id, &RenewToken { ttl }).await?;
+            let renewed = match client.renew_token(&id, &RenewToken { ttl }).await {
+                Ok(renewed) => renewed,
+                Err(error) => return Err(which::locate(error, &id, &client).await),
+            };
             global.show(&renewed, |token| table(std::slice::from_ref(token), false))
         }
         Command::Revoke(revoke) => revoke.run(&client, global).await,
@@ -131,6 +142,9 @@ impl Create {
                 "this token may do nothing until a policy permits it: use --role, or say --no-role",
             );
         }
+        let is_of_cluster =
+            |role: &TokenRole| !matches!(role, TokenRole::Officer | TokenRole::User);
+        let reaches_cluster = client.namespace_name().is_none() && roles.iter().any(is_of_cluster);
         let body = CreateToken {
             name,
             ttl: ttl.and_then(|ttl| ttl.over(None)),
@@ -138,7 +152,10 @@ impl Create {
             source: source.iter().map(ToString::to_string).collect(),
             parent: child.then_some(TokenParent::Caller),
         };
-        let made = client.create_token(&body).await?;
+        let made = client.create_token(&body).await.map_err(|error| {
+            let place = "at the cluster, where `auditor`, `operator` and `admin` are bound without --namespace";
+            Failure::from(error).advised(|error| tip::forbidden(error, Some(place)).filter(|_| reaches_cluster))
+        })?;
         global
             .show(&made, |made| facts([("id", made.id.clone()), ("token", made.token.clone())]))?;
         warn(remarks);

@@ -253,9 +253,7 @@ impl Builder {
         };
         let chain = trust::certificates(chain, "the client certificate")?;
         let key = trust::private_key(key)?;
-        config
-            .with_client_auth_cert(chain, key)
-            .map_err(|error| Error::Local(format!("the client certificate: {error}")))
+        config.with_client_auth_cert(chain, key).map_err(|error| trust::unfit(&error))
     }
 }
 

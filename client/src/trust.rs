@@ -66,6 +66,18 @@ pub(crate) fn private_key(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, Error>
     PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|error| wrong(error.to_string()))
 }
 
+/// Why TLS does not take a client certificate.
+pub(crate) fn unfit(error: &rustls::Error) -> Error {
+    let why = error.to_string();
+    // rustls has no variant for it, and prints the name of that of its parser.
+    let why = if why.contains("UnsupportedCertVersion") {
+        "it is not of X.509 version 3: issue it again with extensions, such as `extendedKeyUsage = clientAuth`"
+    } else {
+        &why
+    };
+    Error::Local(format!("the client certificate: {why}"))
+}
+
 /// A file that holds what `check` finds in it, so that what is wrong is told with its name.
 pub(crate) fn read_checked<T>(
     path: &Path,
@@ -83,6 +95,19 @@ fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_certificate_of_version_1_is_refused_in_words() {
+        let made = rcgen::generate_simple_self_signed(["old".to_owned()]).unwrap();
+        let mut der = made.cert.der().to_vec();
+        let version = der.windows(5).position(|it| it == [0xa0, 3, 2, 1, 2]).unwrap();
+        der[version + 4] = 0;
+        let key = private_key(made.signing_key.serialize_pem().as_bytes()).unwrap();
+        let provider = rustls::crypto::aws_lc_rs::default_provider();
+        let error = rustls::sign::CertifiedKey::from_der(vec![der.into()], key, &provider);
+        let told = unfit(&error.unwrap_err()).to_string();
+        assert!(told.contains("not of X.509 version 3"), "{told}");
+    }
 
     #[test]
     fn the_variable_of_the_system_names_the_authorities() {

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
 
 use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
-use chaos_tests::issuer::{Provider, Signer};
+use chaos_tests::issuer::{Authority, Name, Provider, Signer};
 use chaos_tests::newcomer::{run, said};
 use serde_json::json;
 use tokio::process::Command;
@@ -13,6 +13,7 @@ use tokio::process::Command;
 use super::support::turn;
 
 const PAGE: &str = include_str!("../../../docs/access.md");
+const DEVELOPERS: &str = include_str!("../../../docs/developers.md");
 const KUBERNETES: &str = "https://kubernetes.default.svc";
 
 /// A folder with a shell, and with the place of a session.
@@ -96,16 +97,25 @@ async fn each_recipe_permits_its_purpose_and_no_more() {
             "create_key",
         ),
         (None, &["service:k8s/system:serviceaccount:shop:checkout"], "rotate_key"),
-        (Some(("bob", "on-call")), &["state frozen", "state disabled"], "enable_key"),
+        (
+            Some(("bob", "on-call")),
+            &["group:corp/shop-leads officer", "state frozen", "state disabled"],
+            "enable_key",
+        ),
         (None, &["group:corp/on-call policy on-call", "user:corp/bob"], "rotate_key"),
     ];
     assert_eq!(recipes[1..].len(), expected.len());
-    for (recipe, (person, shown, denied)) in recipes[1..].iter().zip(expected) {
+    // The least that the page asks of those who type them.
+    let typists = ["admin,officer,user", "admin", "admin", "admin", "admin,auditor"];
+    desk.admin("strongroom cluster settings --minting within --operator-key $OPERATOR", 0).await;
+    for ((recipe, (person, shown, denied)), roles) in recipes[1..].iter().zip(expected).zip(typists)
+    {
         if let Some((name, group)) = person {
             desk.write("person.jwt", corp.jwt_with(name, &json!({"groups": [group]})));
         }
         let [setup, usage] = blocks(recipe, "sh")[..] else { panic!("it has two parts: {recipe}") };
-        desk.admin(setup, 0).await;
+        let typist = format!("strongroom token create typist --role {roles} --ttl 60d -o name");
+        desk.admin(&format!("STRONGROOM_TOKEN=$({typist})\n{setup}"), 0).await;
         let (permitted, refused) = usage.trim_end().rsplit_once('\n').unwrap();
         let said = desk.caller(&format!("{permitted}\necho; echo THEN >&2\n{refused}"), 2).await;
         shows(&said, shown);
@@ -148,7 +158,10 @@ async fn the_commands_about_access_say_what_they_did() {
     shows(&desk.admin("strongroom status", 0).await, &[open, "the bootstrap token", frozen]);
     let within = "strongroom cluster settings --minting within";
     desk.admin(within, 2).await;
-    shows(&desk.admin(&format!("{within} --operator-key $OPERATOR"), 0).await, &["minting within"]);
+    shows(
+        &desk.admin(&format!("{within} --operator-key $OPERATOR"), 0).await,
+        &["minting within", "made under `open` stay"],
+    );
     assert!(!desk.admin("strongroom status", 0).await.contains(open));
     desk.admin("strongroom token create ada --role admin --ttl never -o name > ada", 0).await;
     shows(&desk.admin("strongroom token list", 0).await, &[" ada admin "]);
@@ -226,4 +239,152 @@ async fn a_tenant_works_in_its_namespace(desk: &Desk) {
         strongroom token revoke --self";
     tenant(tokens, 0).await;
     tenant("strongroom random 1 --token-file c", 2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_newcomer_is_told_what_to_try() {
+    let _turn = turn().await;
+    let desk = Desk::new().await;
+    let setup = "strongroom namespace create shop; strongroom key create k --namespace shop
+        strongroom token create t --namespace shop --role officer,user,admin --ttl 1h -o name > t";
+    desk.admin(setup, 0).await;
+    refusals_name_the_place(&desk).await;
+    a_revocation_says_what_stays(&desk).await;
+    a_ca_is_refused_where_it_is_shown(&desk).await;
+    a_lockout_is_told(&desk).await;
+
+    let in_http = |heading| blocks(DEVELOPERS.split_once(heading).unwrap().1, "sh")[0];
+    let http = [in_http("## The first request"), in_http("## Access over HTTP")].concat();
+    if Command::new("curl").arg("--version").output().await.is_ok() {
+        let answers = [r#""role":"user""#, r#""id":"no-signing""#, r#""token":"sr."#];
+        let typed = format!("STRONGROOM_ADDR=https://$STRONGROOM_ADDR\n{http}");
+        shows(&desk.admin(&typed, 0).await, &answers);
+    }
+
+    let config = desk.cluster.nodes[0].config.display();
+    let recover = format!(
+        "strongroom recover-access --config {config} --operator-key $OPERATOR --change r.json"
+    );
+    desk.admin(&format!("{recover} > /dev/null"), 0).await;
+    shows(&desk.admin(&recover, 1).await, &["may have been used already"]);
+}
+
+async fn refusals_name_the_place(desk: &Desk) {
+    let id = "0".repeat(32);
+    let in_default = "looked for in the namespace default only: see --namespace";
+    for (command, code, told) in [
+        ("key rotate k --token-file t", 2, "asked in the namespace default (see --namespace)"),
+        ("key rotate k --token-file t", 2, "`strongroom explain rotate_key --key KEY"),
+        ("policy list --cluster --token-file t", 2, "asked at the cluster"),
+        ("token create a --role auditor --token-file t", 2, "asked at the cluster"),
+        ("namespace update shop --quota keys=9 --token-file t", 2, "`admin` at the cluster"),
+        ("token revoke $(cut -d. -f2 t)", 2, "not in the namespace default: use --namespace shop"),
+        ("token revoke t", 2, "use --namespace shop"),
+        ("token renew $(cut -d. -f2 t)", 2, "use --namespace shop"),
+        (&format!("token revoke {id}"), 2, in_default),
+        (&format!("binding delete {id} --cluster"), 2, "looked for at the cluster only"),
+        ("policy show p --key k --namespace shop", 2, "at the key k of the namespace shop only"),
+        ("policy delete p", 2, "--namespace, --cluster and --key"),
+        ("machine show m", 2, in_default),
+        ("audit search --principal machine:m", 2, in_default),
+        ("binding create token:$(cut -d. -f2 t) --role operator", 2, "tip: add --cluster"),
+        ("token create o --role operator --namespace shop", 2, "tip: leave out --namespace"),
+        ("explain decrpyt", 2, "tip: `strongroom policy schema`"),
+        ("explain encrypt 2>&1 > /dev/null", 0, "needs `make_data_key`"),
+        ("who-can encrypt 2>&1 > /dev/null", 0, "needs `make_data_key`"),
+        ("policy list 2>&1 > /dev/null", 0, "--key NAME"),
+        ("audit search --action decrpyt", 0, "no action \"decrpyt\""),
+        ("audit search --action create_key --since 7d", 0, "create_key k"),
+    ] {
+        shows(&desk.admin(&format!("strongroom {command}"), code).await, &[told]);
+    }
+    assert!(!desk.admin("strongroom audit search --action sign", 0).await.contains("warning"));
+    let again = "strongroom namespace create x; strongroom namespace delete x; strongroom namespace create x";
+    shows(&desk.admin(again, 2).await, &["stay taken"]);
+    assert!(!desk.admin("strongroom namespace create shop", 2).await.contains("tip"));
+}
+
+async fn a_revocation_says_what_stays(desk: &Desk) {
+    let signer = Signer::es256("https://id.example");
+    desk.write("keys.json", json!({"keys": [signer.jwk()]}).to_string());
+    desk.write("ann.jwt", signer.jwt("ann"));
+    let put = "strongroom issuer put corp --url https://id.example --audience strongroom --keys-file keys.json";
+    let first = format!("{put} --groups-claim groups; {put} --groups-claim groups");
+    assert!(!desk.admin(&first, 0).await.contains("replaced"));
+    let changes = ["its sessions have ended", "groups.claim: gone", "max_age: now \"1m\", was"];
+    shows(&desk.admin(&format!("{put} --max-age 1m"), 0).await, &changes);
+    for shown in ["login --jwt-file", "whoami --token-file"] {
+        let refused = desk.caller(&format!("strongroom {shown} ann.jwt"), 2).await;
+        shows(&refused, &["--max-age", "64 groups", "log-level"]);
+    }
+
+    let bind = "strongroom binding create user:corp/ann --role admin --namespace shop";
+    desk.admin(&format!("{put}; {bind}"), 0).await;
+    let made = "export STRONGROOM_TOKEN=$(cat ann.jwt) STRONGROOM_NAMESPACE=shop
+        strongroom token create hers --role user --ttl 1h -o name > hers
+        strongroom machine create robot
+        strongroom machine secret create robot | strongroom login --machine --print-token -o name > robot
+        strongroom machine list --token-file robot || true";
+    desk.caller(made, 0).await;
+    let search = "strongroom audit search --namespace shop --principal machine:robot";
+    shows(&desk.admin(search, 0).await, &["list_machines"]);
+    let typo = "check the name";
+    shows(&desk.admin("strongroom principal revoke user:corp/Ann", 0).await, &[typo]);
+    let told = desk.admin("strongroom principal revoke user:corp/ann", 0).await;
+    let commands: Vec<_> = told.lines().filter(|line| line.starts_with("  strongroom ")).collect();
+    assert!(commands.len() == 2 && !told.contains(typo), "{told}");
+    desk.caller("strongroom whoami --token-file hers", 0).await;
+    let token = desk.admin("strongroom principal revoke token:$(cut -d. -f2 hers)", 0).await;
+    shows(&token, &["`strongroom token revoke "]);
+    shows(&desk.admin(&commands.join("\n"), 0).await, &["revoked robot"]);
+    shows(&desk.admin("strongroom principal revoke user:corp/ann", 0).await, &["none was found"]);
+    shows(&desk.admin("strongroom issuer delete corp", 0).await, &["next issuer of this name"]);
+}
+
+async fn a_ca_is_refused_where_it_is_shown(desk: &Desk) {
+    let root = Authority::new("root");
+    let client = root.intermediate("team").certificate(&[Name::Uri("spiffe://corp/app")]);
+    desk.write("root.pem", &root.root_pem);
+    desk.write("chain.pem", &client.chain_pem);
+    desk.write("key.pem", &client.key_pem);
+    desk.write("team.pem", &client.chain_pem[client.chain_pem.rfind("-----BEGIN").unwrap()..]);
+    desk.admin("strongroom issuer put pki --roots-file root.pem", 0).await;
+    let whoami = "strongroom whoami --client-cert chain.pem --client-key key.pem";
+    shows(&desk.admin(whoami, 0).await, &["use STRONGROOM_TOKEN, and not the client certificate"]);
+    shows(&desk.admin("strongroom credential refuse root.pem", 1).await, &["root CA"]);
+    assert!(!desk.caller(whoami, 0).await.contains("warning"));
+    shows(
+        &desk.admin("strongroom credential refuse team.pem", 0).await,
+        &["chains that contain it"],
+    );
+    for command in [whoami, &whoami.replace("whoami", "login --certificate")] {
+        let refused = desk.caller(command, 2).await;
+        shows(&refused, &["--subject-from", "key usage", "log-level"]);
+        assert!(!refused.contains("STRONGROOM_TOKEN"), "{refused}");
+    }
+}
+
+async fn a_lockout_is_told(desk: &Desk) {
+    let tenant = async |script: &str| {
+        let before = "export STRONGROOM_NAMESPACE=shop STRONGROOM_TOKEN=$(cat t)";
+        desk.caller(&format!("{before}\n{script}"), 0).await
+    };
+    shows(&tenant("strongroom key update k --policy-only").await, &["nobody can use or change it"]);
+    let usable = "echo 'permit(principal, action, resource);' | strongroom policy put all - --key k
+        strongroom key update k --policy-only";
+    assert!(!tenant(usable).await.contains("warning"));
+    let put =
+        |forbid: &str| format!("echo 'forbid(principal, {forbid};' | strongroom policy put p -; ");
+    // He calls from there, and can still delete what he can not replace.
+    for harmless in [
+        "action, resource) unless { context.source.isLoopback() }",
+        r#"action == Action::"put_policy", resource)"#,
+    ] {
+        assert!(!tenant(&(put(harmless) + "strongroom policy delete p")).await.contains("warning"));
+    }
+    shows(
+        &tenant(&put("action, resource)")).await,
+        &["locked yourself out", "an admin of the cluster"],
+    );
+    desk.admin("strongroom policy delete p --namespace shop", 0).await;
 }

@@ -248,7 +248,13 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
             "strongroom backup verify strongroom.backup --identity backup.key",
         ],
     ),
-    ("audit search", &["strongroom audit search --key orders --outcome released --limit 1"]),
+    (
+        "audit search",
+        &[
+            "strongroom audit search --key orders --outcome released --limit 1",
+            "strongroom audit search --principal machine:billing --since 7d",
+        ],
+    ),
     (
         "audit export",
         &["strongroom audit export --jsonl audit.jsonl", "strongroom audit export --tiles audit"],

@@ -107,11 +107,7 @@ impl Put {
 
 impl Options {
     fn issuer(mut self) -> Result<PutIssuer, Failure> {
-        #[derive(Deserialize)]
-        struct KeySet {
-            keys: Vec<serde_json::Value>,
-        }
-        let keys = self.keys_file.as_deref().map(json::<KeySet>).transpose()?.map(|set| set.keys);
+        let keys = self.keys_file.as_deref().map(key_set).transpose()?;
         if keys.iter().flatten().any(|key| key.get("d").or(key.get("k")).is_some()) {
             return Err(Failure::local("--keys-file has a private or secret key: nothing is sent"));
         }
@@ -159,6 +155,23 @@ fn json<T: DeserializeOwned>(file: &Path) -> Result<T, Failure> {
     serde_json::from_str(&text).map_err(|error| source::unread(file, error))
 }
 
+fn key_set(file: &Path) -> Result<Vec<serde_json::Value>, Failure> {
+    #[derive(Deserialize)]
+    struct KeySet {
+        keys: Vec<serde_json::Value>,
+    }
+    let text = files::read_text(source::named(file)).map_err(Failure::unread)?;
+    let set = serde_json::from_str::<KeySet>(&text).map_err(|error| {
+        let why =
+            if text.contains("-----BEGIN ") { "it is PEM".to_owned() } else { error.to_string() };
+        source::unread(
+            file,
+            format_args!(r#"{why}; --keys-file takes a JWK set: {{"keys": [...]}}"#),
+        )
+    });
+    Ok(set?.keys)
+}
+
 /// The certificates alone: a private key in the same file stays here.
 fn certificates(file: &Path) -> Result<String, Failure> {
     let bytes = files::read(source::named(file)).map_err(Failure::unread)?;
@@ -202,6 +215,8 @@ mod tests {
         let body = sent(&format!("a --roots-file {}", file.display())).unwrap();
         assert_eq!(body["kind"], "certificate");
         assert_eq!(body["roots_pem"].as_str().unwrap().matches("BEGIN").count(), 1);
+        let pem = sent(&format!("a --url u --keys-file {}", file.display())).unwrap_err();
+        assert!(pem.to_string().contains("it is PEM; --keys-file takes a JWK set"), "{pem}");
 
         std::fs::write(&file, r#"{"keys": [{"kty": "OKP", "d": "AA"}]}"#).unwrap();
         let refused = sent(&format!("a --url u --keys-file {}", file.display())).unwrap_err();

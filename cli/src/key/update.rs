@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use clap::{ArgAction, Args};
-use client::Client;
+use client::{Client, Place};
 use wire::{LimitsPatch, Patch, RotationPatch, Span, Time, UpdateKey};
 
 use super::show;
+use crate::output::notice;
 use crate::{Failure, Global, values};
 
 #[derive(Args, Debug)]
@@ -74,12 +75,16 @@ pub struct Update {
 
 impl Update {
     pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
-        let client = match &self.if_match {
+        let careful = match &self.if_match {
             Some(etag) => client.with_header("If-Match", etag)?,
             None => client.clone(),
         };
-        let name = self.name.clone();
-        show::key(global, &client.update_key(&name, &self.patch()).await?)
+        let (name, is_policy_only) = (self.name.clone(), self.policy_only == Some(true));
+        show::key(global, &careful.update_key(&name, &self.patch()).await?)?;
+        if is_policy_only {
+            warn_if_unusable(client, &name).await;
+        }
+        Ok(())
     }
 
     /// The merge patch: options that were not given leave their field unchanged.
@@ -113,6 +118,19 @@ impl Update {
             policy_only: self.policy_only.into(),
         }
     }
+}
+
+async fn warn_if_unusable(client: &Client, name: &str) {
+    let cause = match client.policies(&Place::Key(name.to_owned())).await {
+        Ok(all) if all.iter().any(|policy| policy.text.contains("permit")) => return,
+        Ok(_) => format!("no policy at {name} permits anything:"),
+        // An officer may not list them.
+        Err(_) => format!("unless a policy at {name} permits it,"),
+    };
+    notice(format!(
+        "warning: {cause} nobody can use or change it, or undo this, until an admin puts one with \
+         `strongroom policy put ID FILE --key {name}`"
+    ));
 }
 
 fn unless_empty<T: Default + PartialEq>(patch: T) -> Patch<T> {

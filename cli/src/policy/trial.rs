@@ -26,7 +26,7 @@ pub struct Trial {
     #[arg(long, value_name = "TIME", value_parser = values::ago)]
     since: Option<Time>,
     #[command(flatten)]
-    scope: binding::Scope,
+    pub(super) scope: binding::Scope,
 }
 
 impl Trial {

@@ -7,7 +7,7 @@ use client::{Client, Place};
 use wire::{Time, Token, TokenRole};
 
 use super::remarks::{PATIENCE, is_last_maker, roles};
-use super::which::Which;
+use super::which::{Which, locate};
 use crate::output::{confirm, notice};
 use crate::{Failure, Global};
 
@@ -37,7 +37,9 @@ impl Revoke {
                 notice(format!("warning: {last}"));
             }
         }
-        client.revoke_token(&id).await?;
+        if let Err(error) = client.revoke_token(&id).await {
+            return Err(locate(error, &id, client).await);
+        }
         notice(format!("revoked {id}"));
         Ok(())
     }

@@ -1,19 +1,20 @@
 //! Which token a command is about: by id, by name, or the one that the command itself uses.
 
 use clap::Args;
-use client::Client;
+use client::{Client, Error};
 use wire::{Time, Token};
 use zeroize::Zeroizing;
 
 use super::remarks::is_alive;
-use crate::{Failure, Global};
+use crate::output::some_of;
+use crate::{Failure, Global, survey, tip};
 
 #[derive(Args, Debug)]
 pub struct Which {
     /// The id of the token, or its name
     #[arg(value_name = "ID", required_unless_present = "own")]
     id: Option<String>,
-    /// The token that this command uses; that takes no role
+    /// The token that this command uses; to revoke it takes no role
     #[arg(long = "self", conflicts_with = "id")]
     own: bool,
 }
@@ -35,6 +36,28 @@ impl Which {
             None => own_id(client, global),
         }
     }
+}
+
+/// Says where a token or a session is that the client's namespace does not have.
+pub(super) async fn locate(error: Error, asked: &str, client: &Client) -> Failure {
+    let mut places = Vec::new();
+    if tip::is_absent(&error) {
+        survey::each(client, async |client, namespace| {
+            let has = |all: Vec<Token>| all.iter().any(|it| it.id == asked || it.name == asked);
+            if client.all_tokens().await.is_ok_and(has)
+                || is_id(asked) && client.sessions().await.is_ok_and(has)
+            {
+                places.push(format!("--namespace {namespace}"));
+            }
+        })
+        .await;
+    }
+    // One that has expired here is listed, and not found by its name.
+    let own = client.namespace_name().unwrap_or(terms::Namespace::DEFAULT);
+    places.retain(|place| *place != format!("--namespace {own}"));
+    Failure::from(error).advised(|_| {
+        some_of(&places).map(|places| format!("it is not in the namespace {own}: use {places}"))
+    })
 }
 
 fn is_id(text: &str) -> bool {

@@ -1,13 +1,15 @@
 //! Policies, and questions about what they decide.
 
+use http::Method;
+use serde::de::IgnoredAny;
 use wire::{
-    Explain, Explanation, Permitted, Policies, Policy, PolicySchema, PolicyTest, PutPolicy,
+    Code, Explain, Explanation, Permitted, Policies, Policy, PolicySchema, PolicyTest, PutPolicy,
     TestPolicy, WhoCan,
 };
 
 use super::{Call, Place};
 use crate::request::encode;
-use crate::{Client, Error, Request};
+use crate::{Client, Error, Repeat, Request};
 
 impl Client {
     /// Creates or replaces a policy. The problem `invalid_policy` has `errors` that say where.
@@ -27,6 +29,26 @@ impl Client {
 
     pub async fn delete_policy(&self, place: &Place, id: &str) -> Result<(), Error> {
         self.delete(&self.policy_path(place, id)).await
+    }
+
+    /// Whether the caller may put a policy as it is, or else delete it. These are dry runs, which unlike
+    /// [`Client::explain`] take no right of their own and have the context of a real call.
+    pub async fn may_change_policy(
+        &self,
+        place: &Place,
+        id: &str,
+        body: &PutPolicy,
+    ) -> Result<bool, Error> {
+        let dry = |method| {
+            Request::new(method, self.policy_path(place, id), Repeat::Freely).query("dry_run", true)
+        };
+        for request in [dry(Method::PUT).json(body)?, dry(Method::DELETE)] {
+            match self.value::<IgnoredAny>(Ok(request)).await {
+                Err(error) if error.code() == Some(Code::Forbidden) => {}
+                answer => return answer.map(|_| true),
+            }
+        }
+        Ok(false)
     }
 
     pub fn policy_schema(&self) -> Call<'_, PolicySchema> {

@@ -77,6 +77,17 @@ async fn recover(
         let key = hex::encode(key.public().0);
         return Err(format!("{key} is not an operator of this cluster: nothing is signed"));
     }
+    if let Some(file) = file
+        && let Ok(found) = collected(file)
+        && found.cluster == cluster
+        && matches!(found.allows[..], [Loosening::RecoverAccess { number: signed }] if signed < number)
+    {
+        return Err(format!(
+            "{}: it may have been used already: access was recovered since it was begun, and a file is good \
+             for one token: begin with a new file",
+            file.display()
+        ));
+    }
     let wanted = SettingsStatement {
         lineage,
         cluster,

@@ -1,0 +1,57 @@
+//! What `issuer put` did to an issuer that was there: it replaces all, so what is left out goes.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde_json::{Value, json};
+use wire::Issuer;
+
+/// A longer value, such as a certificate, is not shown.
+const SHOWN_MAX: usize = 80;
+
+/// `None` where nothing changed.
+pub(super) fn between(old: &Issuer, new: &Issuer) -> Option<String> {
+    let lines = lines(&settings(old), &settings(new));
+    let sessions = match &lines[..] {
+        [] => return None,
+        [only] if only.starts_with("keys: ") => "the sessions of keys that are gone",
+        [..] => "its sessions",
+    };
+    let (name, lines) = (&new.name, lines.join("\n  "));
+    Some(format!("warning: {name} was replaced whole, and {sessions} have ended:\n  {lines}"))
+}
+
+type Settings = BTreeMap<String, String>;
+
+fn lines(old: &Settings, new: &Settings) -> Vec<String> {
+    let line = |name: &String| {
+        let (before, after) = (old.get(name), new.get(name));
+        let is_long = before.iter().chain(&after).any(|value| value.len() > SHOWN_MAX);
+        Some(match (before, after) {
+            _ if before == after => return None,
+            (Some(before), None) if !is_long => format!("{name}: gone, was {before}"),
+            (_, None) => format!("{name}: gone"),
+            (_, Some(_)) if is_long => format!("{name}: changed"),
+            (None, Some(after)) => format!("{name}: now {after}"),
+            (Some(before), Some(after)) => format!("{name}: now {after}, was {before}"),
+        })
+    };
+    old.keys().chain(new.keys()).collect::<BTreeSet<_>>().into_iter().filter_map(line).collect()
+}
+
+/// By their names in the API. Keys that are fetched are no setting.
+fn settings(issuer: &Issuer) -> Settings {
+    let keys = if issuer.keys_state.is_some() { Vec::new() } else { issuer.keys.clone() };
+    let mut all = Settings::new();
+    flatten("", &json!(Issuer { keys, keys_state: None, revision: 0, ..issuer.clone() }), &mut all);
+    all
+}
+
+fn flatten(name: &str, value: &Value, all: &mut Settings) {
+    if let Value::Object(members) = value {
+        for (member, value) in members {
+            flatten(format!("{name}.{member}").trim_start_matches('.'), value, all);
+        }
+    } else if !value.is_null() && *value != json!([]) {
+        all.insert(name.to_owned(), value.to_string());
+    }
+}
