@@ -99,17 +99,20 @@ impl<W> Queue<W> {
             && bytes < BYTES_MAX
             && let Some((Record { basis, one }, waiter)) = self.pending.pop_front()
         {
+            let next = places.len();
             let basis = *places.entry(basis).or_insert_with_key(|basis| {
                 bytes += 192 + basis.policies.iter().map(String::len).sum::<usize>();
                 bytes += basis.anchors.iter().map(bytes_of).sum::<usize>();
-                batch.bases.push(basis.clone());
-                batch.bases.len() - 1
+                next
             });
             let details: usize = one.attribution.details.iter().map(|(_, value)| value.len()).sum();
             bytes += 80 + one.attribution.request_id.len() + details + 32 * one.versions.len();
             batch.uses.push(Use { basis, ..one });
             waiting.push(waiter);
         }
+        let mut bases = Vec::from_iter(places);
+        bases.sort_unstable_by_key(|(_, place)| *place);
+        batch.bases = bases.into_iter().map(|(basis, _)| basis).collect();
         Some((batch, waiting))
     }
 

@@ -6,7 +6,6 @@
 mod admit;
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use domain::{Anchor, Basis, Broken, Issuer, IssuerBody, Key, Principal, Record, Records, view};
@@ -39,7 +38,8 @@ pub struct Sight<'a> {
 #[derive(Debug, Default)]
 struct Ruling {
     roles: Roles,
-    policies: BTreeSet<String>,
+    /// Sorted.
+    policies: Vec<String>,
     evaluated: u32,
     /// The items of a batch mostly ask for the same.
     last_permitted: Option<Permitted>,
@@ -242,7 +242,7 @@ impl<'a> Sight<'a> {
             by: self.caller.principal.clone(),
             roles,
             namespace: self.site.scope.namespace().cloned(),
-            policies: policies.into_iter().collect(),
+            policies,
             anchors,
             valid_until: self.view.valid_until(),
         })
@@ -254,8 +254,10 @@ impl Ruling {
         let permits = verdict.permits().filter(|_| verdict.is_allowed);
         for decided in verdict.forbids().chain(permits) {
             let id = decided.policy.recorded();
-            if self.policies.len() < NAMED_MAX && !self.policies.contains(id) {
-                self.policies.insert(id.to_owned());
+            if self.policies.len() < NAMED_MAX
+                && let Err(at) = self.policies.binary_search_by(|it| it.as_str().cmp(id))
+            {
+                self.policies.insert(at, id.to_owned());
             }
         }
         self.evaluated += verdict.evaluated;

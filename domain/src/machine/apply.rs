@@ -3,6 +3,8 @@
 //! Every replica applies the same commands in the same order and must end with the same bytes, so
 //! this reads nothing but the command, its index and the records.
 
+use std::collections::BTreeSet;
+
 use terms::{Revision, Time};
 
 use super::applying::{Applying, Stop};
@@ -85,7 +87,7 @@ impl<R: Records> Applying<'_, R> {
         self.append_owed();
         self.vouch(&command.by)?;
         if let Some(basis) = command.basis()
-            && let Some(what) = basis.moved(&self.draft, self.now)?
+            && let Some(what) = basis.moved(&self.draft, self.now, &mut BTreeSet::new())?
         {
             return Err(Reject::Superseded(what.into()).into());
         }

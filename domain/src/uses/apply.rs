@@ -29,8 +29,12 @@ impl<R: Records> Applying<'_, R> {
         UseChange::Uses(batch): &UseChange,
     ) -> Result<Receipt, Stop> {
         self.account_for_answers(batch)?;
-        let judged: Vec<_> =
-            batch.bases.iter().map(|basis| self.judge(basis)).collect::<Result<_, _>>()?;
+        let mut held = BTreeSet::new();
+        let judged: Vec<_> = batch
+            .bases
+            .iter()
+            .map(|basis| self.judge(basis, &mut held))
+            .collect::<Result<_, _>>()?;
         let first = self.audit_head()?.tree.size();
         let (mut counts, mut each) = (Counts::default(), Vec::with_capacity(batch.uses.len()));
         for one in &batch.uses {
@@ -82,8 +86,12 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn judge<'b>(&self, basis: &'b Basis) -> Result<Judged<'b>, Broken> {
-        let moved = basis.moved(&self.draft, self.now)?;
+    fn judge<'b>(
+        &self,
+        basis: &'b Basis,
+        held: &mut BTreeSet<&'b Anchor>,
+    ) -> Result<Judged<'b>, Broken> {
+        let moved = basis.moved(&self.draft, self.now, held)?;
         let mut judged = Judged { basis, moved, keys: BTreeMap::new(), versions: BTreeMap::new() };
         for anchor in &basis.anchors {
             match anchor {

@@ -1,5 +1,7 @@
 //! What a decision was made of.
 
+use std::collections::BTreeSet;
+
 use serde::{Deserialize, Serialize};
 use terms::{KeyName, Namespace, Roles, Time};
 
@@ -24,12 +26,20 @@ pub struct Basis {
 
 impl Basis {
     /// The kind of the first thing that is not as the decision saw it.
-    pub fn moved(&self, records: &impl Records, now: Time) -> Result<Option<&'static str>, Broken> {
+    ///
+    /// `held` has the anchors that were found to hold on these records. The callers of a batch share most.
+    pub(crate) fn moved<'a>(
+        &'a self,
+        records: &impl Records,
+        now: Time,
+        held: &mut BTreeSet<&'a Anchor>,
+    ) -> Result<Option<&'static str>, Broken> {
         if self.valid_until.is_some_and(|end| end <= now) {
             return Ok(Some("expired"));
         }
         for anchor in &self.anchors {
-            if !anchor.holds(records)? {
+            if held.insert(anchor) && !anchor.holds(records)? {
+                held.remove(anchor);
                 return Ok(Some(anchor.what()));
             }
         }
