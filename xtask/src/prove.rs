@@ -250,7 +250,9 @@ mod tests {
     #[test]
     fn every_story_that_is_to_prove_something_exists() {
         for (name, proof) in proofs().expect("xtask/proofs.toml is part of the checkout") {
-            let has_command = proof.cargo.iter().any(|word| word == "--release" || word == "xtask");
+            // The server is a release in any case. What only asks it, and times nothing, need not be one.
+            let has_command =
+                proof.cargo.iter().any(|word| ["--release", "test", "xtask"].contains(&&**word));
             assert_eq!(has_command, proof.parts.is_empty(), "{name}");
             for story in proof.cargo.iter().filter_map(|word| word.strip_prefix("stories::")) {
                 let (module, test) = story.split_once("::").expect("stories::module::test");
