@@ -17,9 +17,9 @@ use tokio::time::Instant;
 use wire::LoginMethod;
 use zeroize::Zeroizing;
 
+use crate::login::Shown;
 use crate::metrics::{FETCH_FAILURES, FETCHES};
 use crate::service::{Access, Fetches, Kubernetes};
-use crate::sessions::Shown;
 
 const UNKNOWN_KEY_EVERY: Duration = Duration::from_mins(1);
 /// After a failure, unless `refresh` is shorter.

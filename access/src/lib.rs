@@ -13,6 +13,7 @@ mod explain;
 mod fetch;
 mod given;
 mod issuers;
+mod login;
 mod machines;
 mod metrics;
 mod namespaces;
@@ -28,7 +29,7 @@ mod tokens;
 mod upkeep;
 mod who_can;
 
+pub use login::Shown;
 pub use metrics::METRICS;
 pub use recovery::Recovery;
 pub use service::{Access, Kubernetes, Listed, Options};
-pub use sessions::Shown;

@@ -9,6 +9,7 @@ use terms::{Namespace, OperationId, Span, Time, TokenId};
 use super::applying::{Applying, Stop};
 use super::change::Change;
 use super::command::{Answer, Command, Idempotency, Outcome};
+use super::expiring::Expiring;
 use super::principal::Principal;
 use super::receipt::Receipt;
 use super::records::{Broken, Records, parse, read};
@@ -39,17 +40,6 @@ pub(crate) enum Memory {
     Secret(TokenId),
     /// With the index of its leaf in the audit log.
     Recorded(Box<Memory>, u64),
-}
-
-#[derive(Deserialize, Serialize)]
-pub(crate) enum Expiring {
-    Operation(OperationId),
-    Answered {
-        by: Principal,
-        idempotency: Idempotency,
-    },
-    /// The key of a record that has a time of its own.
-    Record(Vec<u8>),
 }
 
 impl Memory {
@@ -158,14 +148,6 @@ impl<R: Records> Applying<'_, R> {
             );
         }
         Ok(())
-    }
-
-    /// Has a record looked at again when its time is over.
-    pub(crate) fn lapse_at(&mut self, end: Option<Time>, record: Vec<u8>) {
-        if let Some(end) = end {
-            let place = key_of(tables::EXPIRY, &[&end.0.to_be_bytes(), &record]);
-            self.draft.put(place, &Expiring::Record(record));
-        }
     }
 
     /// Forgets a few of the memories whose time is over.

@@ -11,6 +11,7 @@ mod clock;
 mod command;
 pub(crate) mod details;
 mod draft;
+pub(crate) mod expiring;
 pub(crate) mod memory;
 mod principal;
 mod receipt;

@@ -1,6 +1,6 @@
 //! The life of a namespace.
 
-use terms::{Namespace, Revision, Scope};
+use terms::{Namespace, Scope};
 
 use super::change::{CreateNamespace, DeleteNamespace, NamespaceChange};
 use super::state::{Countable, Counts, KeyCount, NamespaceRecord, NamespaceState};
@@ -36,22 +36,6 @@ impl<R: Records> Applying<'_, R> {
         self.count_keys()
     }
 
-    /// Supersedes all that was decided in a scope.
-    pub(crate) fn touch_scope(&mut self, scope: &Scope) -> Result<(), Stop> {
-        match scope {
-            Scope::Cluster => {
-                let access = access::Access { revision: self.revision, ..self.access()? };
-                self.draft.put(crate::at::access(), &access);
-            }
-            Scope::Namespace(name) | Scope::Key(name, _) => {
-                let record =
-                    NamespaceRecord { rules: self.revision, ..self.namespace(name, None)? };
-                self.draft.put(at::namespace(name), &record);
-            }
-        }
-        Ok(())
-    }
-
     fn new_namespace(&mut self, new: &CreateNamespace) -> Result<NamespaceRecord, Stop> {
         let CreateNamespace { name, labels, quotas } = new.clone();
         if self.draft.get(&at::namespace(&name))?.is_some() {
@@ -84,17 +68,6 @@ impl<R: Records> Applying<'_, R> {
         self.count(&Scope::Cluster, Countable::Namespaces, -1)?;
         self.put_namespace(NamespaceRecord { state: NamespaceState::Deleted, ..record });
         Ok(Receipt::Done)
-    }
-
-    fn namespace(
-        &self,
-        name: &Namespace,
-        expected: Option<Revision>,
-    ) -> Result<NamespaceRecord, Stop> {
-        let record = view::namespace(&self.draft, name)?
-            .ok_or_else(|| Reject::NotFound(format!("the namespace {name}")))?;
-        Reject::unless_expected(expected, Some(record.revision))?;
-        Ok(record)
     }
 
     fn put_namespace(&mut self, record: NamespaceRecord) -> NamespaceRecord {

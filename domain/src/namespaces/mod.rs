@@ -4,6 +4,7 @@ mod apply;
 mod change;
 mod count;
 mod place;
+mod rules;
 mod state;
 pub(crate) mod view;
 

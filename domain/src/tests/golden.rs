@@ -17,7 +17,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::samples;
-use crate::machine::memory::{Answered, Expiring, Memory};
+use crate::machine::expiring::Expiring;
+use crate::machine::memory::{Answered, Memory};
 use crate::{
     Authority, CertificateNames, Change, Cluster, Command, Enrolment, Exposure, FormerAuthority,
     Founding, Join, JoinChange, JoinToken, KekEpoch, KekPolicy, Key, KeyVersion, Kit, KitChange,

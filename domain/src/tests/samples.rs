@@ -384,10 +384,9 @@ pub(super) fn outcomes() -> Vec<(&'static str, Outcome)> {
 
 #[test]
 fn the_life_has_one_of_every_change_and_all_are_accepted() {
-    let (_, of_an_heir) = life_of_an_heir();
     let (_, mut outcomes) = life_of_3();
     let before = commands().len() + commands_of_2().len();
-    outcomes.extend(of_an_heir.into_iter().skip(before));
+    outcomes.extend(life_of_an_heir().1.into_iter().skip(before));
     outcomes.extend(life_of_founding().1.into_iter().skip(before));
     let commands = [
         commands(),

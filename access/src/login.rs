@@ -1,0 +1,38 @@
+//! What a login brings.
+
+use decision::Credential;
+use serde::{Deserialize, Serialize};
+use terms::Span;
+use wire::LoginMethod;
+use zeroize::Zeroizing;
+
+/// What a login shows, and what it asks for.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Shown {
+    pub method: LoginMethod,
+    /// A JWT or a secret. A certificate comes with the request.
+    pub text: Zeroizing<String>,
+    /// The issuer or the machine that it must be of.
+    pub of: Option<String>,
+    pub ttl: Option<Span>,
+}
+
+impl Shown {
+    /// `None` for a certificate.
+    pub fn credential(&self) -> Option<Credential> {
+        match self.method {
+            LoginMethod::Jwt | LoginMethod::Kubernetes => {
+                Some(Credential::bearer(self.text.as_bytes()))
+            }
+            LoginMethod::Machine => Some(Credential::secret(self.text.as_bytes())),
+            LoginMethod::Certificate => None,
+        }
+    }
+}
+
+impl std::fmt::Debug for Shown {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Shown").field("method", &self.method).finish_non_exhaustive()
+    }
+}

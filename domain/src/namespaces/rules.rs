@@ -1,0 +1,37 @@
+//! The revision of the rules of a scope.
+
+use terms::{Namespace, Revision, Scope};
+
+use super::state::NamespaceRecord;
+use super::{place as at, view};
+use crate::access;
+use crate::machine::{Applying, Records, Reject, Stop};
+
+impl<R: Records> Applying<'_, R> {
+    /// Supersedes all that was decided in a scope.
+    pub(crate) fn touch_scope(&mut self, scope: &Scope) -> Result<(), Stop> {
+        match scope {
+            Scope::Cluster => {
+                let access = access::Access { revision: self.revision, ..self.access()? };
+                self.draft.put(crate::at::access(), &access);
+            }
+            Scope::Namespace(name) | Scope::Key(name, _) => {
+                let record =
+                    NamespaceRecord { rules: self.revision, ..self.namespace(name, None)? };
+                self.draft.put(at::namespace(name), &record);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn namespace(
+        &self,
+        name: &Namespace,
+        expected: Option<Revision>,
+    ) -> Result<NamespaceRecord, Stop> {
+        let record = view::namespace(&self.draft, name)?
+            .ok_or_else(|| Reject::NotFound(format!("the namespace {name}")))?;
+        Reject::unless_expected(expected, Some(record.revision))?;
+        Ok(record)
+    }
+}
