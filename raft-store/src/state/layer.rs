@@ -11,7 +11,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use domain::{Broken, Record};
 use wal::{DataFile, Files};
 
-use crate::snapshots::{CHUNK_RECORDS, Place, SnapshotFile, read_chunk, records};
+use crate::snapshots::{CHUNK_RECORDS, Place, SnapshotFile, read_chunk};
+use crate::state::chunk::Chunk;
 use crate::state::run::{self, Contents};
 
 /// Chunks of a snapshot and of a run that are cached in memory, each in the slot of its number.
@@ -41,8 +42,8 @@ enum Source {
     Run { tree: sled::Db, number: u32, contents: Arc<Contents> },
 }
 
-/// The number and the body of a cached chunk.
-type Recent = (usize, Arc<Vec<u8>>);
+/// A cached chunk, with its number.
+type Recent = (usize, Arc<Chunk>);
 
 /// A record found in a layer.
 pub(super) struct Found {
@@ -135,16 +136,9 @@ impl Layer {
         }
         let Some(chunk) = self.chunk_of(key) else { return Ok(None) };
         let body = self.body.chunk(chunk)?;
-        for (ordinal, record) in (self.places()[chunk].ordinal..).zip(records(&body)) {
-            let (name, value) = record.map_err(|error| self.body.broken(&error))?;
-            if name == key && !self.is_hidden(ordinal) {
-                return Ok(Some(Found { ordinal, value: value.to_vec() }));
-            }
-            if name >= key {
-                break;
-            }
-        }
-        Ok(None)
+        let Some((number, value)) = body.find(key) else { return Ok(None) };
+        let ordinal = self.places()[chunk].ordinal + number;
+        Ok((!self.is_hidden(ordinal)).then(|| Found { ordinal, value: value.to_vec() }))
     }
 
     /// The visible records whose key begins with `prefix` and is not before `start`, in order. The
@@ -186,8 +180,7 @@ impl Layer {
             let Some(next) = self.chunk_shown(chunk) else { break };
             chunk = next;
             let body = self.body.chunk(chunk)?;
-            for (ordinal, record) in (places[chunk].ordinal..).zip(records(&body)) {
-                let (name, value) = record.map_err(|error| self.body.broken(&error))?;
+            for (ordinal, (name, value)) in (places[chunk].ordinal..).zip(body.records()) {
                 if name < start || self.is_hidden(ordinal) {
                     continue;
                 }
@@ -218,8 +211,7 @@ impl Layer {
     fn shown_of(&self, chunk: usize) -> Result<Vec<Record>, Broken> {
         let body = self.body.read(chunk)?;
         let mut shown = Vec::new();
-        for (ordinal, record) in (self.places()[chunk].ordinal..).zip(records(&body)) {
-            let (name, value) = record.map_err(|error| self.body.broken(&error))?;
+        for (ordinal, (name, value)) in (self.places()[chunk].ordinal..).zip(body.records()) {
             if !self.is_hidden(ordinal) {
                 shown.push((name.to_vec(), value.to_vec()));
             }
@@ -261,7 +253,7 @@ impl Body {
         }
     }
 
-    fn chunk(&self, number: usize) -> Result<Arc<Vec<u8>>, Broken> {
+    fn chunk(&self, number: usize) -> Result<Arc<Chunk>, Broken> {
         let slot;
         {
             let recent = self.recent.lock().unwrap_or_else(PoisonError::into_inner);
@@ -276,14 +268,14 @@ impl Body {
         Ok(body)
     }
 
-    fn read(&self, number: usize) -> Result<Vec<u8>, Broken> {
+    fn read(&self, number: usize) -> Result<Chunk, Broken> {
         let body = match &self.source {
             Source::Snapshot { snapshot, file } => {
                 read_chunk(&**file, &snapshot.contents.places[number])
             }
             Source::Run { tree, number: run, .. } => run::read_chunk(tree, *run, number),
         };
-        body.map_err(|error| self.broken(&error))
+        body.and_then(Chunk::parse).map_err(|error| self.broken(&error))
     }
 
     fn broken(&self, error: &io::Error) -> Broken {

@@ -4,6 +4,7 @@
 //! since the snapshot; and memory, with what changed since the last run. Each new snapshot replaces
 //! the one below, and sled starts again empty.
 
+mod chunk;
 mod current;
 mod filter;
 mod flusher;

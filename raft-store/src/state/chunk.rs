@@ -1,0 +1,64 @@
+//! A chunk of a layer in memory. It is parsed once, so that a lookup is a binary search.
+
+use std::io;
+use std::ops::Range;
+
+use crate::snapshots::{CHUNK_RECORDS, records};
+
+#[derive(Debug)]
+pub(super) struct Chunk {
+    body: Vec<u8>,
+    /// Where the name and the value of each record are in the body.
+    spans: Vec<[Range<usize>; 2]>,
+}
+
+impl Chunk {
+    pub(super) fn parse(body: Vec<u8>) -> io::Result<Self> {
+        let span = |part: &[u8]| {
+            let start = part.as_ptr().addr() - body.as_ptr().addr();
+            start..start + part.len()
+        };
+        let mut spans = Vec::with_capacity(CHUNK_RECORDS);
+        for record in records(&body) {
+            let (name, value) = record?;
+            spans.push([span(name), span(value)]);
+        }
+        Ok(Self { body, spans })
+    }
+
+    /// Names and values, in order.
+    pub(super) fn records(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
+        self.spans.iter().map(|[name, value]| (self.at(name), self.at(value)))
+    }
+
+    /// The number of the record in this chunk, and its value.
+    pub(super) fn find(&self, key: &[u8]) -> Option<(u64, &[u8])> {
+        let number = self.spans.binary_search_by(|[name, _]| self.at(name).cmp(key)).ok()?;
+        Some((number as u64, self.at(&self.spans[number][1])))
+    }
+
+    fn at(&self, span: &Range<usize>) -> &[u8] {
+        &self.body[span.clone()]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Chunk;
+    use crate::codec::encode;
+
+    #[test]
+    fn every_record_is_found_and_nothing_between_them() {
+        let stored: Vec<_> =
+            (0..64_u8).map(|n| (vec![1, 2 * n], vec![n; 3 * usize::from(n)])).collect();
+        let body = encode(&stored);
+        let chunk = Chunk::parse(body.clone()).unwrap();
+        for (number, (name, value)) in (0..).zip(&stored) {
+            assert_eq!(chunk.find(name), Some((number, &value[..])));
+            assert_eq!(chunk.find(&[1, name[1] + 1]), None);
+        }
+        assert_eq!(chunk.find(&[1]), None);
+        assert!(chunk.records().eq(stored.iter().map(|(name, value)| (&name[..], &value[..]))));
+        assert!(Chunk::parse(body[..body.len() - 1].to_vec()).is_err());
+    }
+}
