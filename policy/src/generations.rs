@@ -7,6 +7,8 @@ use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::{fmt, mem};
 
+use foldhash::fast::RandomState;
+
 /// The slot in a table that may be half empty, the counts of the `Arc`, and the allocator's rounding.
 const ENTRY_BYTES: usize = 128;
 
@@ -14,8 +16,8 @@ const ENTRY_BYTES: usize = 128;
 pub(crate) struct Generations<V, const BYTES: usize>(RwLock<[Generation<V>; 2]>);
 
 struct Generation<V> {
-    /// With the bytes that each takes.
-    entries: HashMap<Box<[u8]>, (Arc<V>, usize)>,
+    /// With the bytes that each takes. Keys are long, and every request under a policy hashes two.
+    entries: HashMap<Box<[u8]>, (Arc<V>, usize), RandomState>,
     bytes: usize,
 }
 
@@ -61,7 +63,7 @@ impl<V, const BYTES: usize> Default for Generations<V, BYTES> {
 
 impl<V> Default for Generation<V> {
     fn default() -> Self {
-        Self { entries: HashMap::new(), bytes: 0 }
+        Self { entries: HashMap::default(), bytes: 0 }
     }
 }
 

@@ -2,7 +2,9 @@
 //!
 //! It is never stored, so its hash function may change with the program.
 
-use std::hash::{DefaultHasher, Hash, Hasher};
+use std::hash::BuildHasher;
+
+use foldhash::quality::FixedState;
 
 /// With five bits set per key, about 1 % of the keys that are absent pass the filter.
 const BITS_A_KEY: usize = 10;
@@ -29,9 +31,7 @@ impl Filter {
 
     fn bits(&self, key: &[u8]) -> impl Iterator<Item = usize> + use<> {
         let bits = self.0.len() as u64 * 64;
-        let mut hasher = DefaultHasher::new();
-        key.hash(&mut hasher);
-        let hash = hasher.finish();
+        let hash = FixedState::default().hash_one(key);
         // Any number of hashes from two halves of one (Kirsch and Mitzenmacher, 2006).
         let (start, step) = (hash & u64::from(u32::MAX), hash >> 32 | 1);
         (0..SET_A_KEY).map(move |turn| {
