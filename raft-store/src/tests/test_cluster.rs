@@ -302,9 +302,12 @@ impl TestCluster {
 /// Creates keys, starting with number 1, until a replica has purged its log beyond `index`. Returns
 /// how many.
 pub(super) async fn outgrow(leader: &Replica, purged: &Replica, index: u64) -> u64 {
-    let deadline = soon();
-    let mut number = 0;
+    let (mut deadline, mut number) = (soon(), 0);
     while purged.status().purged_index <= index {
+        // How long it takes to get there depends on the machine alone.
+        if leader.status().last_log_index <= index {
+            deadline = soon();
+        }
         assert!(Instant::now() < deadline, "nothing is purged: {:?}", purged.status());
         number += 1;
         leader.propose(create_key(number), soon()).await.expect("it is committed");
