@@ -18,10 +18,10 @@ const IN_FLIGHT_MAX: usize = 4;
 /// Between two batches that are in flight together.
 const SPACING: Duration = Duration::from_micros(500);
 const BUSY_SPACING: Duration = Duration::from_millis(10);
-const BUSY_CALLERS: usize = 32;
+const BUSY_CALLERS: usize = 16;
 const GATHERED_MAX: usize = 256;
 /// For each record that is missing. Those that come more slowly leave the processors time for small batches.
-const GATHERING_EACH: Duration = Duration::from_micros(100);
+const GATHERING_EACH: Duration = Duration::from_micros(200);
 const GATHERING_MAX: Duration = Duration::from_millis(20);
 
 #[derive(Clone, Debug)]
@@ -233,12 +233,12 @@ mod tests {
         let (mut queue, mut now) = (Queue::new(1, Instant::now()), Instant::now());
         for (callers, come, waits) in [
             (1, 1, false),
-            (31, 1, false),
+            (15, 1, false),
             (64, 60, false),
             (500, GATHERED_MAX, false),
             (64, 59, true),
             (64, 1, false),
-            (32, 1, true),
+            (16, 1, true),
         ] {
             queue.complete(Some(1), BUSY_SPACING);
             let until = queue.gather(callers, now);
