@@ -39,7 +39,7 @@ REASONS = [
     # Names that mean something else, or nothing, in this cluster.
     ("invalid_argument", "that does not exist|no machine|can not call|`operator` is a role of the cluster"),
     ("invalid_argument", "`schema` is the path|`machine` names machines"),
-    ("invalid_argument", "this credential is no session|`recipient` is no valid public key"),
+    ("invalid_argument", "this credential is no session|`(recipient|public_key)` is no valid public key"),
     ("invalid_argument", "takes too long with these policies"),
     ("quota_exceeded", ""),
     ("cryptographic_failure", ""),
@@ -109,6 +109,10 @@ def what_the_schema_forbids_is_refused(context: Any, response: Any, case: Any) -
     """Without requests that are only called wrong."""
     description = str(case.meta and case.meta.phase.data.description)
     if description.lower().endswith("positive test case"):
+        return None
+    # A batch is answered with 200, and refuses its items one by one.
+    is_batch = isinstance(case.body, dict) and "batch" in case.body and response.status_code == 200
+    if is_batch and any("`batch[" in it.get("problem", {}).get("detail", "") for it in response.json()["results"]):
         return None
     refused: bool | None = negative_data_rejection(context, response, case)
     return refused
