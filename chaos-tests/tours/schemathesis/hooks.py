@@ -31,6 +31,7 @@ REASONS = [
     # Texts with a grammar of their own.
     ("malformed", "`public_key`"),
     ("invalid_argument", "PEM|the subject|alternative name"),
+    ("invalid_argument", "`subject` is token:"),
     ("invalid_policy", ""),
     ("invalid_argument", r"`(source\[|context\.source`|keys\[|roots_pem`|ca_pem`|url` takes|groups` are)"),
     # Which fields go with which method of a login, or with which kind of issuer.
@@ -41,6 +42,8 @@ REASONS = [
     ("invalid_argument", "`schema` is the path|`machine` names machines"),
     ("invalid_argument", "this credential is no session|`(recipient|public_key)` is no valid public key"),
     ("invalid_argument", "takes too long with these policies"),
+    # A JWK may have members of any kind, but no number is larger than a double.
+    ("malformed", r"`keys\[.*number out of range"),
     ("quota_exceeded", ""),
     ("cryptographic_failure", ""),
     ("idempotency_key_reused", ""),
