@@ -27,6 +27,7 @@ REASONS = [
     ("invalid_argument", r"the primary version|`digest` has \d+ bytes"),
     # What one field allows of another is said in words: generators of clients do not read such conditions.
     ("invalid_argument", r"`purpose`: a key of|after `activate_at`|less than `period`|needs a `period`"),
+    ("invalid_argument", "`exportable` contradicts `export`"),
     ("malformed", "signature` is standard base64; for `jws`"),
     # Texts with a grammar of their own.
     ("malformed", "`public_key`"),
