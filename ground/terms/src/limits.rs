@@ -93,7 +93,7 @@ pub const GROUPS_BYTES_MAX: usize = 2_560;
 pub const SOURCES_MAX: usize = 16;
 /// Secrets of one machine.
 pub const MACHINE_SECRETS_MAX: usize = 1_000;
-/// Sessions of one principal, and of all.
+/// Sessions of one principal. Then those of all issuers together, and those of the machines of one namespace.
 pub const PRINCIPAL_SESSIONS_MAX: u32 = 1_000;
 pub const SESSIONS_MAX: u32 = 100_000;
 /// Recorded calls that one test of policies decides again.
