@@ -17,7 +17,7 @@ pub struct Options {
     pub identity: Identity,
     /// Size of a segment. An entry larger than that gets a segment of its own size.
     pub segment_bytes: u64,
-    /// How long the log is idle before the tail marker is moved to its end.
+    /// How long the log is idle before the tail marker is moved to its end. Five times as long after a batch of 4 KiB.
     pub idle_mark: Duration,
     /// Payload bytes of recent entries cached in memory. Entries not yet written do not count.
     pub cache_bytes: usize,

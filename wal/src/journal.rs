@@ -15,6 +15,11 @@ use crate::metadata::Metadata;
 use crate::segment::{Segment, SegmentPool};
 use crate::tail::{Mark, Tail};
 
+/// So many bytes in one sync come from many writers, whose next batch may take a while to gather.
+const BUSY_BYTES: usize = 4 << 10;
+/// After such a sync the log counts as idle so many times later, or each batch would cost two syncs.
+const BUSY_PATIENCE: u32 = 5;
+
 /// A segment in use, and the highest index ever written to it. If that is above the purge, the
 /// segment is kept, even if the entry was truncated since.
 #[derive(Debug)]
@@ -48,6 +53,7 @@ pub(crate) struct Journal {
     /// Sequence and offset in the newest tail marker.
     marked: (u64, u64),
     synced_at: Instant,
+    was_busy: bool,
     must_mark: bool,
     must_recycle: bool,
     placed: Vec<Placed>,
@@ -78,6 +84,7 @@ impl Journal {
             synced: end,
             marked: (sequence, end),
             synced_at: Instant::now(),
+            was_busy: false,
             must_mark: false,
             must_recycle: false,
             placed: Vec::new(),
@@ -158,6 +165,7 @@ impl Journal {
 
     /// When the tail marker should be updated if nothing else happens; `None` if it is up to date.
     pub(crate) fn mark_due(&self, idle: Duration) -> Option<Instant> {
+        let idle = if self.was_busy { idle.saturating_mul(BUSY_PATIENCE) } else { idle };
         (self.marked != self.position()).then(|| self.synced_at + idle)
     }
 
@@ -239,6 +247,7 @@ impl Journal {
         (self.on_sync)(self.synced_at - began);
         self.end = self.next_offset();
         self.synced = self.end;
+        self.was_busy = self.buffer.len() >= BUSY_BYTES;
         self.stats.bytes += self.buffer.len() as u64;
         self.stats.syncs += 1;
         self.buffer.clear();

@@ -1,7 +1,7 @@
 //! A disk that works: the log does what the model does.
 
 use std::sync::mpsc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use proptest::prelude::*;
 use wal::fault::{FaultFiles, Operation, Unsynced};
@@ -92,6 +92,18 @@ fn the_marker_follows_when_the_log_falls_idle() {
     while !marked(&disk, 1) {
         std::thread::yield_now();
     }
+}
+
+#[test]
+fn after_a_large_batch_the_marker_waits_longer_for_the_next() {
+    let (disk, idle) = (FaultFiles::new(), Duration::from_millis(20));
+    let options = Options { segment_bytes: 64 << 10, ..options(&disk, idle) };
+    let (log, began) = (Log::create(&dir(), options).unwrap(), Instant::now());
+    must(&log, Change::Append(vec![entry(1, 1, 4096)]));
+    while !marked(&disk, 1) {
+        std::thread::yield_now();
+    }
+    assert!(began.elapsed() >= 5 * idle);
 }
 
 /// Whether the tail marker covers this entry: then the log refuses to open without it.
