@@ -121,7 +121,8 @@ where
         let (mut parts, body) = request.into_parts();
         if let Some(head) = parts.extensions.remove::<Head>() {
             let request_id = head.request_id().to_owned();
-            let answer = contained(self.forwarded(line, handler, parts, body, head, began)).await;
+            let mut answer = Box::pin(self.forwarded(line, handler, parts, body, head, began));
+            let answer = contained(answer.as_mut()).await;
             let mut response = Response::new(Body::empty());
             response.extensions_mut().insert(older::settle(answer, &request_id));
             return response;
@@ -129,7 +130,8 @@ where
         let identity = Identity::of(&parts.headers, self.edge.node().seams());
         let source = source(&parts);
         let conditions = Conditions::of(&parts.method, &parts.headers);
-        let answer = contained(self.answer(line, parts, body, &identity, began, handler)).await;
+        let answer =
+            contained(pin!(self.answer(line, parts, body, &identity, began, handler))).await;
         let answer = answer.and_then(|reply| conditions?.settle(reply));
         let reply = answer.unwrap_or_else(|refusal| refusal.reply(identity.text()));
         line.note(&identity, reply.status, began);
@@ -148,7 +150,8 @@ where
         let (parts, body) = request.into_parts();
         let source = source(&parts);
         let identity = Identity::of(&parts.headers, self.edge.node().seams());
-        let answer = contained(self.answer(line, parts, body, &identity, began, handler)).await;
+        let answer =
+            contained(pin!(self.answer(line, parts, body, &identity, began, handler))).await;
         let answer = answer.map_err(|refusal| refusal.reply(identity.text()));
         let status = answer.as_ref().map_or_else(|reply| reply.status, |_| StatusCode::OK);
         line.note(&identity, status, began);
@@ -274,7 +277,7 @@ where
         }
         if !is_public && parts.extensions.get::<Hurried>().is_some() {
             // The leader knows a fresh token. For the body of anybody else nobody waits.
-            self.edge.authenticate(&headers.request()).await?;
+            Box::pin(self.edge.authenticate(&headers.request())).await?;
         }
         let uri = parts.uri.clone();
         let answer = async {
@@ -372,8 +375,12 @@ impl Identity {
 }
 
 /// A panic is one request's failure, and no reason to end the node.
-async fn contained<T>(answer: impl Future<Output = Result<T, Refusal>>) -> Result<T, Refusal> {
-    let answer = panics::contain_future(pin!(answer)).await;
+///
+/// An `async fn` that pins its argument holds it twice, and every waiting request would.
+async fn contained<T>(
+    answer: Pin<&mut impl Future<Output = Result<T, Refusal>>>,
+) -> Result<T, Refusal> {
+    let answer = panics::contain_future(answer).await;
     answer.unwrap_or_else(|panicked| Err(Refusal::internal(panicked.to_string())))
 }
 

@@ -45,6 +45,17 @@ impl Lane {
         {
             return Ok(());
         }
+        // Boxed, because uses and changes never come here.
+        Box::pin(self.account_for(invocation, nature, refusal, reason)).await
+    }
+
+    async fn account_for(
+        &self,
+        invocation: &Invocation,
+        nature: Nature,
+        refusal: Option<&Error>,
+        reason: &'static str,
+    ) -> Result<(), Error> {
         let (caller, basis) = match traced(invocation) {
             Some(known) => known,
             None => self.identify_now(invocation).await?,

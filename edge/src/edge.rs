@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -238,7 +239,7 @@ impl<N: Node> Edge<N> {
         watch: &watch::Receiver<Option<(u64, NodeId)>>,
     ) -> Outcome {
         let kind = ask.kind();
-        let attempt = timeout_at(request.deadline, self.attempt(to, request, number, ask));
+        let attempt = pin!(timeout_at(request.deadline, self.attempt(to, request, number, ask)));
         let outcome = match unless_moved(attempt, watch, to, kind).await {
             Some(Ok(outcome)) => outcome,
             Some(Err(_)) | None => Outcome::Failed(Failed::Unknown),
@@ -337,7 +338,7 @@ fn leader(watch: &mut watch::Receiver<Option<(u64, NodeId)>>) -> Option<NodeId> 
 /// The answer of `at`, unless another node leads before it comes: a paused or cut-off leader would
 /// keep the caller waiting for nothing. Requests that would happen twice wait it out.
 async fn unless_moved<T>(
-    attempt: impl Future<Output = T>,
+    attempt: impl Future<Output = T> + Unpin,
     watch: &watch::Receiver<Option<(u64, NodeId)>>,
     at: NodeId,
     kind: Kind,

@@ -20,13 +20,14 @@ impl Serves {
         (kind, invocation): (Kind, &'a Invocation),
         refusal: Option<&'a Error>,
     ) -> Serving<'a, bool> {
+        // Every request passes here, so what is rare does not make this future large.
         Box::pin(async move {
             if refusal == Some(&Error::Superseded) {
-                return self.turn.again(&services.lane, invocation).await.map(|()| true);
+                return Box::pin(self.turn.again(&services.lane, invocation)).await.map(|()| true);
             }
             if refusal == Some(&Error::Unauthenticated)
                 && !std::mem::replace(&mut self.has_looked_for_key, true)
-                && services.look_for_key(invocation).await
+                && Box::pin(services.look_for_key(invocation)).await
             {
                 return Ok(true);
             }
