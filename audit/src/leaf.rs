@@ -6,6 +6,7 @@
 use std::fmt;
 use std::net::IpAddr;
 
+use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
 const FORMAT: u8 = 1;
@@ -129,21 +130,36 @@ impl<'a, T: Text<'a>> LeafOf<T> {
 
     /// At most [`Leaf::BYTES_MAX`] bytes. The largest request of the API fits; of anything larger the
     /// stamp is kept.
-    pub fn into_bytes(mut self) -> Vec<u8> {
+    pub fn into_bytes(self) -> Vec<u8> {
+        self.push_to(&mut Vec::new()).to_vec()
+    }
+
+    /// Adds those bytes to a [bundle](crate::bundle), and returns them.
+    pub fn push_to(mut self, bundle: &mut Vec<u8>) -> &[u8] {
         if self.keys.len() > NAMED_MAX {
             for key in &mut self.keys {
                 (key.name, key.revision, key.version_revision) = (T::default(), 0, 0);
             }
         }
         self.rests_on.truncate(NAMED_MAX / 2);
-        let mut bytes = Vec::with_capacity(256);
-        bytes.push(FORMAT);
-        let bytes = postcard::to_extend(&self, bytes).expect("writing to memory does not fail");
-        if bytes.len() <= Self::BYTES_MAX {
-            return bytes;
-        }
-        Self { stamp: self.stamp, again: self.again, action: "oversized".into(), ..Self::default() }
-            .into_bytes()
+        let start = bundle.len();
+        bundle.extend([0, 0, FORMAT]);
+        *bundle = postcard::to_extend(&self, std::mem::take(bundle))
+            .expect("writing to memory does not fail");
+        let Ok(length) = u16::try_from(bundle.len() - start - 2) else {
+            bundle.truncate(start);
+            let (stamp, again, action) = (self.stamp, self.again, "oversized".into());
+            return Self { stamp, again, action, ..Self::default() }.push_to(bundle);
+        };
+        bundle[start..start + 2].copy_from_slice(&length.to_be_bytes());
+        &bundle[start + 2..]
+    }
+
+    /// So many of the bytes behind the stamp say who did what with which keys.
+    pub fn topic_length(&self) -> usize {
+        let Self { reason, action, who, roles, namespace, keys, .. } = self;
+        let topic = (reason, action, who, roles, namespace, keys);
+        postcard::serialize_with_flavor(&topic, Size::default()).expect("counting does not fail")
     }
 
     pub fn parse(bytes: &'a [u8]) -> Result<Self, NoLeaf> {
@@ -171,7 +187,12 @@ impl Stamp {
     pub const WINDOW: u64 = 20_000;
 
     pub fn of(leaf: &[u8]) -> Result<Self, NoLeaf> {
-        postcard::from_bytes(body(leaf)?).map_err(|_| NoLeaf::Malformed)
+        Self::split(leaf).map(|(stamp, _)| stamp)
+    }
+
+    /// With the bytes that follow it.
+    pub fn split(leaf: &[u8]) -> Result<(Self, &[u8]), NoLeaf> {
+        postcard::take_from_bytes(body(leaf)?).map_err(|_| NoLeaf::Malformed)
     }
 
     /// What the time between two leaves counts for: a clock that jumps must not close the window.

@@ -89,6 +89,14 @@ impl Frontier {
         Self { size: self.size % (1 << level), hashes: self.hashes[above..].to_vec() }
     }
 
+    /// The tree as it was when its last subtree of this level was complete.
+    #[must_use]
+    pub fn down_to(mut self, level: u32) -> Self {
+        self.size = self.size >> level << level;
+        self.hashes.truncate(self.size.count_ones() as usize);
+        self
+    }
+
     /// The hash of a subtree, if it is one of those at the edge.
     pub fn hash_of(&self, subtree: Subtree) -> Option<Hash> {
         Subtree::covering(0..self.size).position(|it| it == subtree).map(|at| self.hashes[at])

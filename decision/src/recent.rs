@@ -8,7 +8,8 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use audit::{Outcome, Stamp};
+use audit::{Outcome, Stamp, bundle};
+use foldhash::fast::RandomState;
 use raft_store::{AuditFiles, Subscriber};
 use terms::OperationId;
 use tokio::time::Instant;
@@ -32,7 +33,7 @@ struct Window {
     order: VecDeque<(u64, Fate, u64)>,
     /// Of so many of those. Only a leader asks, so followers build none.
     indexed: usize,
-    fates: HashMap<u64, Fate>,
+    fates: HashMap<u64, Fate, RandomState>,
     /// Milliseconds as [`Stamp::step`] counts them, and the time of the last leaf.
     clock: (u64, u64),
     /// Since when leaves of the window may be missing: after a start, and after a snapshot.
@@ -93,9 +94,9 @@ impl Recent {
 }
 
 impl Subscriber for Recent {
-    fn appended(&self, first: u64, leaves: &[Vec<u8>]) {
+    fn appended(&self, first: u64, leaves: &[u8]) {
         let mut window = self.window();
-        for (index, leaf) in (first..).zip(leaves) {
+        for (index, leaf) in (first..).zip(bundle::leaves(leaves)) {
             if let Ok(stamp) = Stamp::of(leaf) {
                 window.clock = (window.clock.0 + Stamp::step(window.clock.1, stamp.at), stamp.at);
                 window.note(index, &stamp);
@@ -148,17 +149,20 @@ mod tests {
 
     fn leaf(operation: u8, attempt: u16, at: u64, outcome: Outcome) -> Vec<u8> {
         let stamp = Stamp { operation: [operation; 16], attempt, at, outcome, ..Stamp::default() };
-        Leaf { stamp, ..Leaf::default() }.into_bytes()
+        let mut bundle = Vec::new();
+        Leaf { stamp, ..Leaf::default() }.push_to(&mut bundle);
+        bundle
     }
 
     #[test]
     fn an_operation_is_known_for_the_window_however_the_clock_jumps() {
         let recent = Recent::default();
         let attempts = [(1, Outcome::Released), (2, Outcome::Failed), (3, Outcome::Superseded)];
-        recent.appended(5, &attempts.map(|(attempt, outcome)| leaf(1, attempt, 0, outcome)));
+        recent
+            .appended(5, &attempts.map(|(attempt, outcome)| leaf(1, attempt, 0, outcome)).concat());
         for hour in 1..=21 {
             assert_eq!(recent.fate(OperationId([1; 16])), Fate { attempt: 2, released: 5 });
-            recent.appended(7 + hour, &[leaf(2, 1, hour * 3_600_000, Outcome::Noted)]);
+            recent.appended(7 + hour, &leaf(2, 1, hour * 3_600_000, Outcome::Noted));
         }
         assert_eq!(recent.fate(OperationId([1; 16])), Fate::default());
     }

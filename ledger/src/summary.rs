@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
-use audit::{LeafOf, Stamp, Who};
-use raft_store::{AuditFiles, Unheld};
+use audit::{LeafOf, Outcome, Stamp, Who};
+use raft_store::{AuditFiles, Stretch, Unheld};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
@@ -52,27 +52,46 @@ impl Summary {
 
     fn read(&mut self, files: &AuditFiles, end: u64) -> Result<(), Unheld> {
         for stretch in files.stretches(self.leaves.end..end) {
-            for (index, bytes) in stretch?.leaves() {
-                let leaf = LeafOf::<&str>::parse(bytes).map_err(|_| Unheld::Foreign(index))?;
-                let at = leaf.stamp.at;
-                let (first, last) = if self.leaves.is_empty() { (at, at) } else { self.times };
-                self.length += Stamp::step(last, at);
-                (self.times, self.leaves.end) = ((first, at), index + 1);
-                self.renounced.extend(leaf.renounces());
-                let who = if let Who::Token(id) = leaf.who {
-                    hash_of_id("token:", id)
-                } else {
-                    hash(&leaf.who.to_string())
-                };
-                self.words.extend([who, hash(leaf.action), hash(leaf.stamp.outcome.as_str())]);
-                for key in &leaf.keys {
-                    self.words.extend(
-                        key.id.map(|id| hash_of_id("", id)).into_iter().chain([hash(key.name)]),
-                    );
-                }
-            }
+            self.add(&stretch?)?;
         }
         Ok(())
+    }
+
+    fn add(&mut self, stretch: &Stretch) -> Result<(), Unheld> {
+        // Of the last `released` leaf that was parsed.
+        let mut topic = None;
+        for (index, bytes) in stretch.leaves() {
+            let (stamp, rest) = Stamp::split(bytes).map_err(|_| Unheld::Foreign(index))?;
+            let is_released = stamp.outcome == Outcome::Released;
+            // Every node reads every leaf, and a busy caller repeats itself. A first attempt renounces nothing.
+            if !(is_released && stamp.attempt == 1 && topic.is_some_and(|it| rest.starts_with(it)))
+            {
+                let leaf = LeafOf::parse(bytes).map_err(|_| Unheld::Foreign(index))?;
+                self.note(&leaf);
+                if is_released {
+                    topic = rest.get(..leaf.topic_length());
+                }
+            }
+            let at = stamp.at;
+            let (first, last) = if self.leaves.is_empty() { (at, at) } else { self.times };
+            self.length += Stamp::step(last, at);
+            (self.times, self.leaves.end) = ((first, at), index + 1);
+        }
+        Ok(())
+    }
+
+    fn note(&mut self, leaf: &LeafOf<&str>) {
+        self.renounced.extend(leaf.renounces());
+        let who = if let Who::Token(id) = leaf.who {
+            hash_of_id("token:", id)
+        } else {
+            hash(&leaf.who.to_string())
+        };
+        self.words.extend([who, hash(leaf.action), hash(leaf.stamp.outcome.as_str())]);
+        for key in &leaf.keys {
+            self.words
+                .extend(key.id.map(|id| hash_of_id("", id)).into_iter().chain([hash(key.name)]));
+        }
     }
 
     pub(crate) fn may_have(&self, word: &str) -> bool {
@@ -94,4 +113,49 @@ fn hash_of_id(prefix: &str, id: [u8; 16]) -> u32 {
 
 fn mix(hash: u32, byte: u8) -> u32 {
     (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193)
+}
+
+#[cfg(test)]
+mod tests {
+    use audit::{Frontier, KeyUse, Leaf};
+
+    use super::*;
+
+    #[test]
+    fn a_leaf_that_differs_from_the_one_before_in_anything_is_noted() {
+        let key = |name: &str| KeyUse { name: name.into(), ..KeyUse::default() };
+        let usual = Leaf {
+            stamp: Stamp { attempt: 1, outcome: Outcome::Released, ..Stamp::default() },
+            action: "encrypt".into(),
+            keys: vec![key("a")],
+            ..Leaf::default()
+        };
+        let stamped = |attempt, outcome| Leaf {
+            stamp: Stamp { attempt, outcome, ..usual.stamp },
+            ..usual.clone()
+        };
+        let summary = |other: &Leaf| {
+            let mut stretch = Stretch { first: 0, before: Frontier::default(), bundle: Vec::new() };
+            for leaf in [&usual, &usual, other] {
+                leaf.clone().push_to(&mut stretch.bundle);
+            }
+            let mut summary = Summary::default();
+            summary.add(&stretch).unwrap();
+            assert_eq!(summary.leaves, 0..3);
+            summary
+        };
+        for (other, word) in [
+            (Leaf { action: "decrypt".into(), ..usual.clone() }, "decrypt"),
+            (Leaf { who: Who::Named("machine:m".into()), ..usual.clone() }, "machine:m"),
+            (Leaf { keys: vec![key("b")], ..usual.clone() }, "b"),
+            (Leaf { keys: vec![key("a"), key("c")], ..usual.clone() }, "c"),
+            (stamped(1, Outcome::Superseded), "superseded"),
+        ] {
+            assert!(summary(&other).may_have(word) && !summary(&usual).may_have(word), "{word}");
+        }
+        assert_eq!(
+            summary(&Leaf { again: Some(1), ..stamped(2, Outcome::Released) }).renounced,
+            [1]
+        );
+    }
 }

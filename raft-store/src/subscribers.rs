@@ -13,8 +13,8 @@ pub trait Subscriber: Send + Sync {
     /// What became of keys, whichever change did it.
     fn touched(&self, _keys: &[Touched]) {}
 
-    /// Leaves of the audit log, from this index on. Told before the records change.
-    fn appended(&self, _first: u64, _leaves: &[Vec<u8>]) {}
+    /// A bundle of leaves of the audit log, from this index on. Told before the records change.
+    fn appended(&self, _first: u64, _leaves: &[u8]) {}
 
     /// The state is that of a snapshot now: anything may have changed.
     fn replaced(&self);
@@ -38,7 +38,7 @@ impl Subscribers {
         }
     }
 
-    pub(crate) fn appended(&self, first: u64, leaves: &[Vec<u8>]) {
+    pub(crate) fn appended(&self, first: u64, leaves: &[u8]) {
         self.each(|subscriber| subscriber.appended(first, leaves));
     }
 

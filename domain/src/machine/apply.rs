@@ -27,8 +27,8 @@ const MAX_BROUGHT: usize = 3_900;
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Effects {
     pub changes: Changes,
-    /// Entries of the audit log, which stores them as they are.
-    pub leaves: Vec<Vec<u8>>,
+    /// A [bundle](audit::bundle) of entries of the audit log, which stores them as they are.
+    pub leaves: Vec<u8>,
     /// The index of the leaf that records the command. That of a repeated operation is an older one.
     pub recorded: Option<u64>,
     /// The change was made now: it was neither rejected nor remembered.

@@ -40,7 +40,7 @@ pub(crate) struct Applying<'a, R> {
     pub(crate) by: Principal,
     /// Without it no leaf is written.
     pub(crate) head: Option<AuditHead>,
-    pub(crate) leaves: Vec<Vec<u8>>,
+    pub(crate) leaves: Vec<u8>,
 }
 
 impl<'a, R: Records> Applying<'a, R> {

@@ -97,7 +97,7 @@ impl Replica {
             );
             assert_eq!(effects.changes.is_empty(), effects.leaves.is_empty());
         }
-        self.leaves.extend(effects.leaves);
+        self.leaves.extend(audit::bundle::leaves(&effects.leaves).map(<[u8]>::to_vec));
         let before = view::now(&self.records).unwrap();
         for (key, change) in effects.changes {
             match change {

@@ -16,11 +16,11 @@ impl<R: Records> Applying<'_, R> {
         head.end.at = head.end.at.max(self.now);
         leaf.stamp =
             Stamp { at: head.end.at.0, index: self.revision.0, term: self.term, ..leaf.stamp };
-        let bytes = leaf.into_bytes();
+        let bytes = leaf.push_to(&mut self.leaves);
         head.end.bytes += bytes.len() as u64;
         // A tile that spans several segments is served whole when the first of them is pruned.
         let spans_segments = head.segment_level < 2 * Tile::HEIGHT;
-        head.tree.push_telling(&bytes, |subtree, hash| {
+        head.tree.push_telling(bytes, |subtree, hash| {
             if subtree.level >= head.segment_level
                 || (spans_segments && subtree.level == Tile::HEIGHT)
             {
@@ -30,7 +30,6 @@ impl<R: Records> Applying<'_, R> {
                 self.draft.put(at::audit_mark(subtree.index), &head.end);
             }
         });
-        self.leaves.push(bytes);
         Some(head.tree.size() - 1)
     }
 

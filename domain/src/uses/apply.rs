@@ -14,6 +14,9 @@ use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop};
 /// What depends on the time of a decision is off by this much at most.
 const AGE_MAX: Span = Span(5_000);
 
+/// A little more than the leaf of a usual use has.
+const LEAF_BYTES: usize = 192;
+
 /// A basis, compared with the state.
 struct Judged<'a> {
     basis: &'a Basis,
@@ -37,6 +40,7 @@ impl<R: Records> Applying<'_, R> {
             .collect::<Result<_, _>>()?;
         let first = self.audit_head()?.tree.size();
         let (mut counts, mut each) = (Counts::default(), Vec::with_capacity(batch.uses.len()));
+        self.leaves.reserve(batch.uses.len() * LEAF_BYTES);
         for one in &batch.uses {
             let judged = judged
                 .get(one.basis)

@@ -62,7 +62,7 @@ impl LeafStore {
     }
 
     /// Returns the index of the first, and the bytes that were appended since the start, before and after.
-    pub(crate) fn append(&self, head: &AuditHead, leaves: &[Vec<u8>]) -> (u64, Range<u64>) {
+    pub(crate) fn append(&self, head: &AuditHead, leaves: &[u8]) -> (u64, Range<u64>) {
         let mut tail = self.tail();
         let (first, before) = (tail.size, tail.bytes);
         tail.extend(head, leaves);

@@ -31,21 +31,27 @@ impl Tail {
         Self { level, size, tree, open, closed: VecDeque::new(), bytes: 0 }
     }
 
-    /// `apply` has hashed the leaves into `head`. Only the end of a stretch among them has them hashed again.
-    pub(super) fn extend(&mut self, head: &AuditHead, leaves: &[Vec<u8>]) {
+    /// `apply` has hashed this bundle into `head`, which also knows the tree at the end of the last tile. Only the
+    /// ends of other stretches have their leaves hashed again.
+    pub(super) fn extend(&mut self, head: &AuditHead, leaves: &[u8]) {
         self.level = head.segment_level;
-        let mut hashed = 0;
-        for (count, leaf) in (1..).zip(leaves) {
+        // With segments of 65,536 a stretch is a tile.
+        let height = self.level / 2;
+        let (mut unhashed, mut count) = (bundle::leaves(leaves), 0);
+        for leaf in bundle::leaves(leaves) {
             bundle::push(&mut self.open.bundle, leaf);
             self.size += 1;
             self.bytes += leaf.len() as u64;
-            // With segments of 65,536 a stretch is a tile.
-            if self.size.trailing_zeros() >= self.level / 2 || self.open.bundle.len() > BODY_MAX / 4
-            {
-                for leaf in &leaves[hashed..count] {
-                    self.tree.push(leaf);
+            count += 1;
+            let zeros = self.size.trailing_zeros();
+            if zeros >= height || self.open.bundle.len() > BODY_MAX / 4 {
+                let since = unhashed.by_ref().take(std::mem::take(&mut count));
+                if zeros < self.level && self.size == head.tree.size() >> height << height {
+                    since.for_each(drop);
+                    self.tree = head.tree.below(self.level).down_to(height);
+                } else {
+                    since.for_each(|leaf| self.tree.push(leaf));
                 }
-                hashed = count;
                 self.close();
             }
         }

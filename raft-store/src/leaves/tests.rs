@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::{fs, io};
 
+use audit::bundle;
 use domain::{BeginAudit, Command, SwitchFormat};
 use terms::{ClusterId, Lineage, NodeId};
 use wal::DataFile;
@@ -39,7 +40,7 @@ impl Scene {
             let command = Command { change, by: domain::Principal::Cluster, ..first.clone() };
             let (effects, _) = domain::apply(&records, (1, index), &command).unwrap();
             records.extend(effects.changes.into_iter().map(|(name, value)| (name, value.unwrap())));
-            leaves.extend(effects.leaves);
+            leaves.extend(bundle::leaves(&effects.leaves).map(<[u8]>::to_vec));
         }
         assert_eq!(leaves.len(), size);
         let dir = tempfile::tempdir().unwrap();
@@ -55,9 +56,15 @@ impl Scene {
         domain::view::audit_head(&self.records).unwrap().unwrap()
     }
 
+    fn bundle(&self, from: usize) -> Vec<u8> {
+        let mut all = Vec::new();
+        self.leaves[from..].iter().for_each(|leaf| bundle::push(&mut all, leaf));
+        all
+    }
+
     fn write(&self, log: &Self) -> LeafStore {
         let store = LeafStore::open(&self.config, &Map::new(), Surplus::Cut).unwrap();
-        store.append(&log.head(), &log.leaves);
+        store.append(&log.head(), &log.bundle(0));
         store.sync().unwrap();
         store
     }
@@ -98,7 +105,7 @@ fn files_that_are_ahead_of_the_state_go_on_from_its_size() {
         earlier.write(&whole);
         let store = earlier.open();
         assert!(earlier.missing(&store).is_empty(), "cut to {size}");
-        assert_eq!(store.append(&whole.head(), &whole.leaves[size..]).0, size as u64);
+        assert_eq!(store.append(&whole.head(), &whole.bundle(size)).0, size as u64);
         store.sync().unwrap();
         assert!(
             whole
@@ -183,7 +190,7 @@ fn a_bad_sector_costs_only_the_frames_in_it() {
     let (mut before, mut offset, mut spared) = (audit::Frontier::default(), 0, Vec::new());
     for first in 0..40 {
         let mut stretch = Stretch { first, before, bundle: Vec::new() };
-        audit::bundle::push(&mut stretch.bundle, &[7; 500]);
+        bundle::push(&mut stretch.bundle, &[7; 500]);
         before = stretch.tree_before(first + 1);
         let behind = Frame::write(&file, offset, &stretch, before.root()).unwrap().behind();
         if behind <= file.1.start || file.1.end <= offset {

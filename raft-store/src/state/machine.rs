@@ -42,8 +42,8 @@ pub(crate) struct StateMachine {
 pub(crate) struct Decided {
     pub(crate) changes: Changes,
     pub(crate) note: Note,
-    /// With the head behind them; `None` where there are none.
-    pub(crate) leaves: Option<(domain::AuditHead, Vec<Vec<u8>>)>,
+    /// A bundle, with the head behind it; `None` where there are none.
+    pub(crate) leaves: Option<(domain::AuditHead, Vec<u8>)>,
     /// The change of each entry; `None` where nothing was changed.
     applied: Vec<Option<Change>>,
     replies: Vec<Reply>,
@@ -145,7 +145,11 @@ pub(crate) fn decide(
                 domain::readable(to, format_max).map_err(|newer| Broken(newer.to_string()))?;
             }
             let changed = effects.is_made && !effects.changes.is_empty();
-            leaves.extend(effects.leaves);
+            if leaves.is_empty() {
+                leaves = effects.leaves;
+            } else {
+                leaves.extend(effects.leaves);
+            }
             records.extend(effects.changes);
             applied.push(changed.then_some(command.change));
             replies.push(Reply(Some(outcome), effects.recorded));
