@@ -4,10 +4,12 @@
 //! one lets the callers that it has just answered catch up, and the uses that wait for a processor, because a
 //! batch costs as much as ten requests (docs/adr/0032).
 
-use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use domain::{Anchor, Basis, Use, Uses};
+use foldhash::fast::RandomState;
 use terms::OperationId;
 use tokio::time::Instant;
 
@@ -20,9 +22,14 @@ const SPACING: Duration = Duration::from_micros(500);
 const BUSY_SPACING: Duration = Duration::from_millis(10);
 const BUSY_CALLERS: usize = 16;
 const GATHERED_MAX: usize = 256;
+/// About so many requests are served in the time of a commit.
+const LAST_MAX: usize = 16;
 /// For each record that is missing. Those that come more slowly leave the processors time for small batches.
 const GATHERING_EACH: Duration = Duration::from_micros(200);
 const GATHERING_MAX: Duration = Duration::from_millis(20);
+const AWAITED_MAX: usize = (GATHERING_MAX.as_micros() / GATHERING_EACH.as_micros()) as usize;
+/// After so many waits in vain a batch goes at once. One alone may be a stall of this machine.
+const VAIN_MAX: usize = 2;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Record {
@@ -30,13 +37,24 @@ pub(crate) struct Record {
     pub(crate) one: Use,
 }
 
+/// The wait of the next batch for its records.
+#[derive(Clone, Copy, Debug)]
+struct Gathering {
+    count: usize,
+    until: Instant,
+    /// With fewer records by then they came too slowly.
+    least: usize,
+}
+
 /// The records of one term that are not applied yet. `W` is whoever waits for one.
 #[derive(Debug)]
 pub(crate) struct Queue<W> {
     pub(crate) term: u64,
-    pub(crate) pending: VecDeque<(Record, W)>,
+    pub(crate) pending: VecDeque<(Arc<Basis>, Use, W)>,
+    /// Those of the newest records. Most have the same, and are compared while they are in the processor's cache.
+    bases: BTreeSet<Arc<Basis>>,
     /// The attempts that are pending or in flight.
-    pub(crate) in_hand: HashMap<OperationId, u16>,
+    pub(crate) in_hand: HashMap<OperationId, u16, RandomState>,
     pub(crate) lost: Vec<u64>,
     /// For each batch in flight, `applied` when it was sealed.
     pub(crate) in_flight: VecDeque<u64>,
@@ -46,18 +64,21 @@ pub(crate) struct Queue<W> {
     applied: u64,
     sealed_at: Instant,
     round: Duration,
-    /// The next batch waits for so many records, until then at most.
-    gathering: Option<(usize, Instant)>,
-    gathered_in_vain: bool,
+    gathering: Option<Gathering>,
+    /// So many waits in a row were in vain.
+    in_vain: usize,
+    /// The most that have waited at once, since the leader has been busy and no wait was in vain.
+    callers: usize,
     is_busy: bool,
 }
 
 impl<W> Queue<W> {
     pub(crate) fn new(term: u64, now: Instant) -> Self {
-        let (pending, in_hand, lost, in_flight, round, gathering) = Default::default();
+        let (pending, bases, in_hand, lost, in_flight, round, gathering) = Default::default();
         Self {
             term,
             pending,
+            bases,
             in_hand,
             lost,
             in_flight,
@@ -66,9 +87,23 @@ impl<W> Queue<W> {
             sealed_at: now,
             round,
             gathering,
-            gathered_in_vain: false,
+            in_vain: 0,
+            callers: 0,
             is_busy: false,
         }
+    }
+
+    pub(crate) fn push(&mut self, Record { basis, one }: Record, waiter: W) {
+        let basis = self.bases.get(&basis).cloned().unwrap_or_else(|| {
+            // Records can be given up before they are sealed.
+            if self.bases.len() >= USES_MAX {
+                self.bases.clear();
+            }
+            let basis = Arc::new(basis);
+            self.bases.insert(Arc::clone(&basis));
+            basis
+        });
+        self.pending.push_back((basis, one, waiter));
     }
 
     pub(crate) fn seal(&mut self, now: Instant) -> Option<(Uses, Vec<W>)> {
@@ -81,7 +116,7 @@ impl<W> Queue<W> {
         let has_place = match self.in_flight.len() {
             0 => self
                 .gathering
-                .is_none_or(|(count, until)| self.pending.len() >= count || now >= until),
+                .is_none_or(|wait| self.pending.len() >= wait.count || now >= wait.until),
             IN_FLIGHT_MAX.. => false,
             _ => is_spaced || self.pending.len() >= USES_MAX,
         };
@@ -89,30 +124,32 @@ impl<W> Queue<W> {
             return None;
         }
         self.sealed_at = now;
-        self.gathered_in_vain =
-            self.gathering.take().is_some_and(|(count, _)| self.pending.len() < count);
+        let was_slow = self.gathering.take().is_some_and(|wait| self.pending.len() < wait.least);
+        self.in_vain = if was_slow { self.in_vain + 1 } else { 0 };
         self.in_flight.push_back(self.applied);
         let lost = self.lost.drain(..self.lost.len().min(LOST_MAX)).collect();
         let mut batch = Uses { answered: self.in_flight[0], lost, ..Uses::default() };
-        let (mut places, mut waiting, mut bytes) = (BTreeMap::new(), Vec::new(), 0);
+        let count = self.pending.len().min(USES_MAX);
+        batch.uses.reserve_exact(count);
+        let (mut places, mut waiting, mut bytes) = (BTreeMap::new(), Vec::with_capacity(count), 0);
+        let mut bases = Vec::new();
         while waiting.len() < USES_MAX
             && bytes < BYTES_MAX
-            && let Some((Record { basis, one }, waiter)) = self.pending.pop_front()
+            && let Some((basis, one, waiter)) = self.pending.pop_front()
         {
-            let next = places.len();
-            let basis = *places.entry(basis).or_insert_with_key(|basis| {
+            let basis = *places.entry(Arc::as_ptr(&basis)).or_insert_with(|| {
                 bytes += 192 + basis.policies.iter().map(String::len).sum::<usize>();
                 bytes += basis.anchors.iter().map(bytes_of).sum::<usize>();
-                next
+                bases.push(basis);
+                bases.len() - 1
             });
             let details: usize = one.attribution.details.iter().map(|(_, value)| value.len()).sum();
             bytes += 80 + one.attribution.request_id.len() + details + 32 * one.versions.len();
             batch.uses.push(Use { basis, ..one });
             waiting.push(waiter);
         }
-        let mut bases = Vec::from_iter(places);
-        bases.sort_unstable_by_key(|(_, place)| *place);
-        batch.bases = bases.into_iter().map(|(basis, _)| basis).collect();
+        self.bases.clear();
+        batch.bases = bases.into_iter().map(Arc::unwrap_or_clone).collect();
         Some((batch, waiting))
     }
 
@@ -127,13 +164,20 @@ impl<W> Queue<W> {
     pub(crate) fn gather(&mut self, callers: usize, now: Instant) -> Option<Instant> {
         self.is_busy = callers >= BUSY_CALLERS;
         // Requests that do not depend on answers pile up in a wait, and would be the reason for the next.
-        let is_worth_it = !std::mem::take(&mut self.gathered_in_vain) && self.is_busy;
-        // The last ones keep the processors busy during the commit.
-        let count = (callers - callers / 16).min(GATHERED_MAX);
-        let missing = u32::try_from(count.saturating_sub(self.pending.len())).unwrap_or(0);
-        self.gathering = (is_worth_it && self.in_flight.is_empty() && missing > 0)
-            .then(|| (count, now + GATHERING_MAX.min(GATHERING_EACH * missing)));
-        self.gathering.map(|(_, until)| until)
+        let is_worth_it = self.in_vain < VAIN_MAX && self.is_busy;
+        let known = if self.is_busy && self.in_vain == 0 { self.callers } else { 0 };
+        self.callers = known.max(callers);
+        // The last ones keep the processors busy during the commit. While more and more come, others do that.
+        let last = if callers > known { callers / 16 } else { (known / 5).min(LAST_MAX) };
+        let count = (self.callers - last).min(GATHERED_MAX);
+        let awaited = count.saturating_sub(self.pending.len()).min(AWAITED_MAX);
+        self.gathering =
+            (is_worth_it && self.in_flight.is_empty() && awaited > 0).then(|| Gathering {
+                count,
+                until: now + GATHERING_EACH * u32::try_from(awaited).expect("it is bounded"),
+                least: self.pending.len() + awaited,
+            });
+        self.gathering.map(|wait| wait.until)
     }
 }
 
@@ -153,7 +197,7 @@ mod tests {
 
     use super::*;
 
-    fn record(anchors: Vec<Anchor>) -> (Record, ()) {
+    fn record(anchors: Vec<Anchor>) -> Record {
         let (key, roles, valid_until, request_id, source, details) = Default::default();
         let basis = Basis {
             key,
@@ -175,22 +219,13 @@ mod tests {
         };
         let (decided_at, versions, aad, again) = Default::default();
         let (operation, intent) = (OperationId([0; 16]), Intent::Release);
-        (
-            Record {
-                basis,
-                one: Use {
-                    operation,
-                    attribution,
-                    basis: 0,
-                    decided_at,
-                    intent,
-                    versions,
-                    aad,
-                    again,
-                },
-            },
-            (),
-        )
+        let one =
+            Use { operation, attribution, basis: 0, decided_at, intent, versions, aad, again };
+        Record { basis, one }
+    }
+
+    fn arrive(queue: &mut Queue<()>, records: usize) {
+        (0..records).for_each(|_| queue.push(record(Vec::new()), ()));
     }
 
     #[test]
@@ -203,10 +238,10 @@ mod tests {
                 .map(|(batch, _)| (batch.uses.len(), batch.bases.len()))
         };
         assert_eq!(seal(&mut queue, 0), None);
-        queue.pending.push_back(record(Vec::new()));
+        arrive(&mut queue, 1);
         assert_eq!(seal(&mut queue, 0), Some((1, 1)));
-        queue.pending.extend((0..USES_MAX).map(|_| record(Vec::new())));
-        queue.pending.extend((0..9).map(|n| record(vec![Anchor::Absent(vec![n; BYTES_MAX / 2])])));
+        arrive(&mut queue, USES_MAX);
+        (0..9).for_each(|n| queue.push(record(vec![Anchor::Absent(vec![n; BYTES_MAX / 2])]), ()));
         let sealed = [0, 0, 1, 3, 4].map(|steps| seal(&mut queue, steps));
         assert_eq!(sealed, [Some((USES_MAX, 1)), None, Some((2, 2)), Some((2, 2)), None]);
         queue.complete(Some(7), SPACING * 40);
@@ -223,32 +258,56 @@ mod tests {
             (1, 1, GATHERING_MAX, true),
         ] {
             let mut queue = Queue { backlog, ..Queue::new(1, began) };
-            queue.pending.extend((0..records).map(|_| record(Vec::new())));
+            arrive(&mut queue, records);
             assert_eq!(queue.seal(began + after).is_some(), is_sealed, "{backlog}, {records}");
         }
     }
 
     #[test]
-    fn only_a_busy_leader_gathers_and_not_again_after_it_was_in_vain() {
+    fn only_a_busy_leader_gathers_and_not_after_it_was_twice_in_vain() {
         let (mut queue, mut now) = (Queue::new(1, Instant::now()), Instant::now());
-        for (callers, come, waits) in [
-            (1, 1, false),
-            (15, 1, false),
-            (64, 60, false),
-            (500, GATHERED_MAX, false),
-            (64, 59, true),
-            (64, 1, false),
-            (16, 1, true),
+        for (callers, come, wait_us) in [
+            (1, 1, 0),
+            (15, 1, 0),
+            // New callers, then known ones, of whom not all were in time for the last commit.
+            (64, 59, 12_000),
+            (64, 60, 0),
+            (64, 52, 0),
+            (60, 51, 10_400),
+            // Some have gone.
+            (32, 1, 6_000),
+            (64, 1, 0),
+            (500, GATHERED_MAX, 0),
+            // They keep the pace, and the time is too short for all of them.
+            (256, 100, 20_000),
+            (256, 100, 20_000),
+            (256, 99, 20_000),
+            (256, 99, 20_000),
+            (256, 1, 0),
         ] {
             queue.complete(Some(1), BUSY_SPACING);
             let until = queue.gather(callers, now);
-            queue.pending.extend((0..come).map(|_| record(Vec::new())));
-            if waits {
+            arrive(&mut queue, come);
+            if wait_us > 0 {
                 assert!(queue.seal(now).is_none());
-                now += GATHERING_EACH * u32::try_from(callers / 16 * 15).unwrap();
+                now += Duration::from_micros(wait_us);
                 assert_eq!(until, Some(now));
             }
             assert_eq!(queue.seal(now).unwrap().1.len(), come);
         }
+    }
+
+    #[test]
+    fn each_use_keeps_its_basis_and_few_bases_are_remembered() {
+        let mut queue = Queue::new(1, Instant::now());
+        let anchors = |n: usize| vec![Anchor::Absent(n.to_be_bytes().into())];
+        [1, 2, 1, 3, 2].into_iter().for_each(|n| queue.push(record(anchors(n)), n));
+        let (batch, waiters) = queue.seal(Instant::now()).unwrap();
+        assert_eq!(batch.bases.len(), 3);
+        for (one, n) in batch.uses.iter().zip(waiters) {
+            assert_eq!(batch.bases[one.basis].anchors, anchors(n));
+        }
+        (0..3 * USES_MAX).for_each(|n| queue.push(record(anchors(n)), n));
+        assert!(queue.bases.len() <= USES_MAX);
     }
 }

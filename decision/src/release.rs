@@ -93,7 +93,7 @@ impl Release {
             return Err(no_room());
         }
         let mut queue = self.queue_of(term)?;
-        queue.pending.push_back((record, None));
+        queue.push(record, None);
         self.launch(queue);
         Ok(())
     }
@@ -137,7 +137,7 @@ impl Release {
                 if in_hand.is_none() && record.one.again.unwrap_or(0) >= released {
                     let (tell, told) = oneshot::channel();
                     queue.in_hand.insert(operation, attempt);
-                    queue.pending.push_back((record, Some(Waiting { operation, releases, tell })));
+                    queue.push(record, Some(Waiting { operation, releases, tell }));
                     self.launch(queue);
                     return Ok(told);
                 }
@@ -183,7 +183,7 @@ impl Release {
         if queue.term < term {
             let earlier = std::mem::replace(&mut *queue, Queue::new(term, Instant::now()));
             queue.backlog = earlier.backlog;
-            for waiting in earlier.pending.into_iter().filter_map(|(_, waiter)| waiter) {
+            for waiting in earlier.pending.into_iter().filter_map(|(.., waiter)| waiter) {
                 drop(waiting.tell.send(Err(NOT_LEADER)));
             }
             self.completed.notify_waiters();
@@ -303,11 +303,11 @@ impl Release {
 impl Queue<Waiter> {
     /// The oldest records give up first. Nothing left their requests, so they need no leaf.
     fn drop_abandoned(&mut self) {
-        let is_gone = |(_, waiter): &mut (Record, Waiter)| {
+        let is_gone = |(.., waiter): &mut (_, _, Waiter)| {
             waiter.as_ref().is_some_and(|it| it.tell.is_closed())
         };
-        while let Some((record, _)) = self.pending.pop_front_if(is_gone) {
-            self.in_hand.remove(&record.one.operation);
+        while let Some((_, one, _)) = self.pending.pop_front_if(is_gone) {
+            self.in_hand.remove(&one.operation);
         }
     }
 }
