@@ -101,8 +101,7 @@ pub(crate) async fn search(edge: Edge<Services>, call: Call) -> Answer {
 pub(crate) async fn entry(edge: Edge<Services>, call: Call) -> Answer {
     let leaf = index("leaf", call.segment("leaf"))?;
     let reader = read(&edge, &call, Action::ShowAuditEntry).await?;
-    let found = reader.search(Search::all(leaf..leaf.saturating_add(1), 1)).await?;
-    Reply::json(found.entries.first().ok_or_else(|| Error::NotFound(format!("leaf {leaf}")))?)
+    Reply::json(&reader.entry(leaf).await?)
 }
 
 pub(crate) async fn proof(edge: Edge<Services>, call: Call) -> Result<Streamed, Refusal> {

@@ -7,6 +7,7 @@ mod header;
 mod prune;
 mod replay;
 mod sinks;
+mod tiles;
 mod verify;
 mod witnesses;
 
@@ -152,6 +153,9 @@ impl Search {
     }
 
     async fn run(&self, client: &Client, global: &Global) -> Result<AuditEntries, Failure> {
+        if self.from.zip(self.to).is_some_and(|(from, to)| from > to) {
+            return Err(Failure::local("`--from` is later than `--to`"));
+        }
         let principal = self.principal(client).await.map_err(|failure| {
             tip::at(failure, &Place::Namespace, "--namespace, or give its id", global)
         })?;
@@ -199,6 +203,11 @@ async fn tail(client: &Client, after: Option<u64>) -> Result<(), Failure> {
             log => Some(log?.size),
         },
     };
+    if let Some((after, size)) = after.zip(size).filter(|(after, size)| after >= size) {
+        notice(format!(
+            "warning: the log has {size} leaves, so nothing comes before leaf {after} is made"
+        ));
+    }
     let mut last = match (after, size) {
         (Some(after), _) => after,
         (None, Some(size)) => size.saturating_sub(1),

@@ -44,6 +44,12 @@ pub struct SetSettings {
     /// Whether each read gets a record (`noted`), or one a minute counts them (`counted`)
     #[arg(long, value_name = "HOW")]
     audit_reads: Option<wire::AuditReads>,
+    /// How often the leader signs an audit log that has grown
+    #[arg(long, value_name = "DURATION")]
+    audit_checkpoint_interval: Option<Span>,
+    /// How often the members sign it
+    #[arg(long, value_name = "DURATION")]
+    audit_cosign_interval: Option<Span>,
     /// The audit log is degraded when fewer witnesses have cosigned it in the last hour
     #[arg(long, value_name = "NUMBER")]
     audit_witnesses_required: Option<u32>,
@@ -126,8 +132,9 @@ impl SetSettings {
         let audit = wire::AuditSettingsPatch {
             retention: self.audit_retention.into(),
             reads: self.audit_reads.into(),
+            checkpoint_interval: self.audit_checkpoint_interval.into(),
+            cosign_interval: self.audit_cosign_interval.into(),
             witnesses_required: self.audit_witnesses_required.into(),
-            ..none.clone()
         };
         SettingsPatch {
             audit: if audit == none { Patch::Keep } else { Patch::Set(audit) },
@@ -167,6 +174,8 @@ fn table(settings: &Settings) -> Page {
             [
                 ("audit.retention", it.retention.into()),
                 ("audit.reads", it.reads.to_string()),
+                ("audit.checkpoint_interval", it.checkpoint_interval.to_string()),
+                ("audit.cosign_interval", it.cosign_interval.to_string()),
                 ("audit.witnesses_required", it.witnesses_required.to_string()),
             ]
         }))

@@ -135,6 +135,13 @@ impl Reader {
         self.ledger.search(search, &self.scope).await
     }
 
+    /// Whoever has a receipt is told that its leaf was pruned, and not that there never was one.
+    pub async fn entry(&self, leaf: u64) -> Result<AuditEntry, Error> {
+        self.check_served(leaf)?;
+        let mut found = self.search(Search::all(leaf..leaf + 1, 1)).await?;
+        found.entries.pop().ok_or_else(|| Error::NotFound(format!("leaf {leaf}")))
+    }
+
     /// The newest checkpoint and its size, if it has at least so many leaves.
     pub async fn checkpoint(
         &self,

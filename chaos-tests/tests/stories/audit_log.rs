@@ -104,6 +104,8 @@ async fn refusals_have_records_and_strangers_are_counted() {
     })
     .await;
 
+    let intervals = "--audit-checkpoint-interval 2s --audit-cosign-interval 17s";
+    assert!(typed(&cluster, &format!("cluster settings {intervals}"), 0).contains("17s"));
     typed(&cluster, "cluster settings --development false --audit-retention forever", 0);
     assert!(typed(&cluster, "cluster settings --audit-retention 400d", 2).contains("signatures"));
     let signed = format!(
@@ -148,7 +150,9 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     {
         assert!(typed(&cluster, &format!("audit verify {export}"), 1).contains(said), "{said}");
     }
-    assert!(fs::read_to_string(cluster.folder().join("sheet")).unwrap().contains(",\"'=1+1\","));
+    let sheet = fs::read_to_string(cluster.folder().join("sheet")).unwrap();
+    assert!(sheet.contains(",\"'=1+1\",") && sheet.contains(",\"default\","));
+    assert!(typed(&cluster, "audit verify tiles/export.json", 1).contains("give the directory"));
     let mut other = Command::new(
         std::env::var("STRONGROOM_TLOG_PYTHON").expect("`cargo xtask test` installs it"),
     );
@@ -183,6 +187,12 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
         write("changed", &[&lines[..301], &middle, &lines[rest..]].concat().join("\n"));
         assert!(typed(&cluster, "audit verify changed", 1).contains(said), "{said}");
     }
+    write("changed", &format!("{log}{}", lines[1]));
+    let added = format!("leaf {} was added", lines.len() - 1);
+    assert!(typed(&cluster, "audit verify changed", 1).contains(&added));
+    let shortened = lines[0].replace(&format!("\"end\":{}", lines.len() - 1), "\"end\":300");
+    write("changed", &[&[&*shortened], &lines[1..301]].concat().join("\n"));
+    assert!(typed(&cluster, "audit verify changed", 1).contains("leaf 300 is missing"));
     let mut no_text = log.clone().into_bytes();
     no_text[log.find(lines[301]).unwrap() + 40] = 0xff;
     fs::write(cluster.folder().join("changed"), no_text).unwrap();
@@ -191,7 +201,8 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
         "fork",
         &earlier.replace(earlier.lines().nth(2).unwrap(), &format!("{}=", "A".repeat(43))),
     );
-    assert!(typed(&cluster, "audit verify log --checkpoint fork", 1).contains("forked"));
+    let said = typed(&cluster, "audit verify log --checkpoint fork", 1);
+    assert!(said.contains("forked, unless that file is damaged"), "{said}");
     // `check.py` signed this one with a key of its own.
     assert!(typed(&cluster, "audit verify forged", 0).contains("warning"));
     assert!(
@@ -230,9 +241,18 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     })
     .await;
     assert!(typed(&cluster, "audit search --action pruned", 0).contains("disk"));
-    typed(&cluster, "audit show 5", 2);
+    assert!(typed(&cluster, "audit show 5", 2).contains("was pruned"));
     typed(&cluster, "audit export --tiles rest", 0);
-    assert!(typed(&cluster, "audit verify rest", 0).contains(&format!("leaves {segment} to")));
+    let said = typed(&cluster, "audit verify rest", 0);
+    assert!(said.contains(&format!("leaves {segment} to")) && said.contains("as pruned"), "{said}");
+    // The hashes of the pruned leaves are checked too.
+    let tile = format!("tile/{}/000.p", segment.ilog2() / 8);
+    let mut widths = fs::read_dir(cluster.folder().join("rest").join(&tile)).unwrap();
+    let path = widths.next().unwrap().unwrap().path();
+    let mut hashes = fs::read(&path).unwrap();
+    hashes[0] ^= 1;
+    fs::write(path, hashes).unwrap();
+    assert!(typed(&cluster, "audit verify rest", 1).contains(&tile));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

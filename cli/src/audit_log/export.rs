@@ -19,7 +19,7 @@ use crate::Failure;
 use crate::output::notice;
 use crate::target::Target;
 
-const COLUMNS: &str = "leaf,at,action,outcome,effective,reason,principal,keys,aad,source,request_id,operation,details\r\n";
+const COLUMNS: &str = "leaf,at,action,outcome,effective,reason,principal,keys,aad,source,request_id,operation,details,namespace,policies\r\n";
 const TRIES: usize = 5;
 
 #[derive(Args, Debug)]
@@ -31,8 +31,9 @@ pub struct Export {
     /// A file for spreadsheets; it proves nothing
     #[arg(long, group = "form", value_name = "FILE", value_hint = ValueHint::FilePath)]
     csv: Option<PathBuf>,
-    /// A new directory in the layout of c2sp.org/tlog-tiles, for `audit verify` and other tools
-    #[arg(long, group = "form", conflicts_with_all = ["from", "to"], value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
+    /// A new directory in the layout of c2sp.org/tlog-tiles, for `audit verify` and other tools. It has every
+    /// tile with a leaf that is kept, so `--from` and `--to` do not apply
+    #[arg(long, group = "form", conflicts_with_all = ["from", "to", "force"], value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
     tiles: Option<PathBuf>,
     /// The first leaf; default: the oldest that is kept
     #[arg(long, value_name = "LEAF")]
@@ -78,6 +79,9 @@ impl Export {
                 "there is no such range: the log has {size} leaves, kept from {}",
                 log.minimum
             )));
+        }
+        if let Some(to) = self.to.filter(|to| *to >= size) {
+            notice(format!("warning: the log has no leaf {to} yet"));
         }
         let proof = from_any(client, async |node| node.audit_proof(from).await).await?;
         let proof = Inclusion::parse(&proof).ok_or_else(strange)?;
@@ -248,6 +252,8 @@ fn row(it: &AuditEntry) -> String {
         &it.request_id,
         &it.operation,
         &details.join("; "),
+        &it.namespace,
+        &it.policies.join(" "),
     ];
     format!("{},{},{}\r\n", it.leaf, it.at, texts.map(cell).join(","))
 }

@@ -26,6 +26,9 @@ impl Extent {
         if !self.whole && self.from.or(self.to).is_none() {
             return Ok(());
         }
+        if let Some((from, to)) = self.from.zip(self.to).filter(|(from, to)| from > to) {
+            return Err(Failure::local(format_args!("`--from` {from} is behind `--to` {to}")));
+        }
         let Range { start, end } = exported;
         let (first, last) = (self.from.unwrap_or(kept.start), self.to.unwrap_or(kept.end - 1));
         let Some(missing) = [first, last.min(end)].into_iter().find(|it| !exported.contains(it))
@@ -57,7 +60,7 @@ mod tests {
             (10..90, 0..100, Some(20), Some(30), None),
             (10..90, 0..100, Some(10), None, Some(90)),
             (10..90, 0..100, Some(9), Some(89), Some(9)),
-            (10..90, 0..100, Some(10), Some(5), Some(5)),
+            (10..90, 0..100, Some(5), Some(5), Some(5)),
             (0..100, 0..100, None, Some(u64::MAX), Some(100)),
             (0..100, 0..100, Some(200), None, Some(200)),
         ] {
@@ -66,5 +69,7 @@ mod tests {
             let named = refusal.map(|why| why.to_string().split(' ').nth(1).unwrap().parse());
             assert_eq!(named, missing.map(Ok::<u64, _>), "{case}");
         }
+        let reversed = Extent { whole: false, from: Some(20), to: Some(10) }.check(0..90, 0..90);
+        assert_eq!(reversed.unwrap_err().to_string(), "`--from` 20 is behind `--to` 10");
     }
 }

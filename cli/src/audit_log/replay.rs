@@ -4,16 +4,31 @@ use std::collections::BTreeSet;
 
 use audit::proof::is_consistent;
 use audit::{Checkpoint, Frontier, Hash, Leaf, Subtree, Tile, Who};
+use crypto::note::Verifier;
 use serde_json::Value;
 use wire::AuditEntry;
 
 use super::header::{Header, hashes};
 use crate::Failure;
 
+/// A checkpoint that the verifier has kept from before.
+pub(super) struct Earlier {
+    checkpoint: Checkpoint,
+    note: String,
+}
+
+impl Earlier {
+    pub(super) fn parse(note: &str) -> Option<Self> {
+        Some(Self { checkpoint: Checkpoint::parse(note)?, note: note.to_owned() })
+    }
+}
+
 pub(super) struct Replay {
     tree: Frontier,
-    /// A checkpoint that the verifier has kept from before.
-    earlier: Option<Checkpoint>,
+    /// The size behind the last leaf that the export announces.
+    end: u64,
+    earlier: Option<Earlier>,
+    log_key: Option<Verifier>,
     /// As the last leaf lists them that lists any.
     pub(super) members: BTreeSet<u64>,
     /// Its leaves say that the cluster has none below this.
@@ -26,23 +41,28 @@ pub(super) struct Replay {
 }
 
 impl Replay {
-    pub(super) fn begin(header: &Header, earlier: Option<Checkpoint>) -> Result<Self, Failure> {
+    pub(super) fn begin(header: &Header, earlier: Option<Earlier>) -> Result<Self, Failure> {
         let tree = hashes(&header.before).and_then(|hashes| Frontier::new(header.from, hashes));
         let tree = tree
             .filter(|_| header.from < header.end)
             .ok_or_else(|| Failure::local("the range in the header is malformed"))?;
-        if let Some(size) = earlier
-            .as_ref()
-            .map(|it| it.size)
-            .filter(|size| !(header.from..=header.end).contains(size))
-        {
-            let leaf = size.min(header.end);
-            return Err(Failure::local(format_args!(
-                "leaf {leaf} is missing: the export does not reach the given checkpoint of {size} leaves"
-            )));
+        let (from, end) = (header.from, header.end);
+        match earlier.as_ref().map(|it| it.checkpoint.size) {
+            Some(size) if size < from => {
+                return Err(Failure::local(format_args!(
+                    "leaf {size} is missing: the export begins with leaf {from}, behind the given checkpoint of {size} leaves. Verify an export that has those between, and give its checkpoint"
+                )));
+            }
+            Some(size) if size > end => {
+                return Err(Failure::local(format_args!(
+                    "leaf {end} is missing: the export does not reach the given checkpoint of {size} leaves"
+                )));
+            }
+            Some(_) | None => {}
         }
+        let log_key = Verifier::parse(header.log_key.trim());
         let (members, unknown, renounced, tiled) = Default::default();
-        Ok(Self { tree, earlier, members, minimum: 0, unknown, renounced, tiled })
+        Ok(Self { tree, end, earlier, log_key, members, minimum: 0, unknown, renounced, tiled })
     }
 
     pub(super) fn fault(&self, why: impl std::fmt::Display) -> Failure {
@@ -50,6 +70,7 @@ impl Replay {
     }
 
     pub(super) fn line(&mut self, line: &str) -> Result<(), Failure> {
+        self.expect_more()?;
         let unread = |error: serde_json::Error| self.fault(format_args!("does not parse: {error}"));
         let (said, fields): (AuditEntry, Value) = (
             serde_json::from_str(line).map_err(unread)?,
@@ -77,6 +98,7 @@ impl Replay {
     }
 
     pub(super) fn push(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.expect_more()?;
         self.compare_earlier()?;
         let leaf = self.parse(bytes)?;
         if let Some(members) = leaf.detail("members") {
@@ -101,10 +123,18 @@ impl Replay {
                 end - 1
             )));
         }
-        if self.tree.size() > end {
-            return Err(Failure::local(format_args!("leaf {end} was added: nothing signs it")));
-        }
         self.compare_earlier()?;
+        let size = checkpoint.size;
+        if size < end {
+            return Err(Failure::local(format_args!(
+                "leaf {size} was added, or the checkpoint is that of an older export: nothing signs it"
+            )));
+        }
+        if size > end && header.consistency.is_empty() {
+            return Err(self.fault(format_args!(
+                "is missing: the export is cut, or its checkpoint of {size} leaves is that of a newer one"
+            )));
+        }
         let fits = hashes(&header.consistency)
             .is_some_and(|proof| is_consistent((end, self.tree.root()), checkpoint.tree(), &proof));
         fits.then_some(()).ok_or_else(|| {
@@ -115,21 +145,34 @@ impl Replay {
         })
     }
 
+    fn expect_more(&self) -> Result<(), Failure> {
+        if self.tree.size() < self.end {
+            Ok(())
+        } else {
+            Err(self.fault("was added: nothing signs it"))
+        }
+    }
+
     fn parse(&self, bytes: &[u8]) -> Result<Leaf, Failure> {
         Leaf::parse(bytes).map_err(|why| self.fault(format_args!("can not be read: {why}")))
     }
 
     fn compare_earlier(&self) -> Result<(), Failure> {
-        if self
-            .earlier
-            .as_ref()
-            .is_some_and(|it| it.size == self.tree.size() && it.root != self.tree.root())
-        {
-            return Err(
-                self.fault("follows another history than the given checkpoint: the log has forked")
-            );
-        }
-        Ok(())
+        let differs = |Earlier { checkpoint, .. }: &&Earlier| {
+            checkpoint.size == self.tree.size() && checkpoint.root != self.tree.root()
+        };
+        let Some(Earlier { note, .. }) = self.earlier.as_ref().filter(differs) else {
+            return Ok(());
+        };
+        // A forger brings a log key of his own, so this is no excuse.
+        let doubt = if self.log_key.as_ref().is_some_and(|key| key.has_signed(note)) {
+            ""
+        } else {
+            ", unless that file is damaged or of another log: the export's log key has not signed it"
+        };
+        Err(self.fault(format_args!(
+            "follows another history than the given checkpoint: the log has forked{doubt}"
+        )))
     }
 }
 

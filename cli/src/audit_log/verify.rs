@@ -1,11 +1,11 @@
 //! `audit verify`: needs the export and public keys, and nothing of the cluster.
 
 use std::collections::BTreeSet;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use audit::{Checkpoint, Tile, bundle, leaf_hash};
+use audit::Checkpoint;
 use clap::{Args, ValueHint};
 use crypto::note::Verifier;
 use serde::Serialize;
@@ -14,7 +14,7 @@ use wire::SignedStatement;
 
 use super::extent::Extent;
 use super::header::{BESIDE_TILES, Header};
-use super::replay::Replay;
+use super::replay::{Earlier, Replay};
 use crate::output::{facts, notice};
 use crate::{Failure, Global, operators_pem, progress};
 
@@ -48,7 +48,22 @@ struct Verified {
     from: u64,
     to: u64,
     size: u64,
+    /// The leaves say that the cluster has none below this.
+    minimum: u64,
     signed_by: Vec<String>,
+}
+
+impl Verified {
+    fn extent(&self) -> String {
+        let Self { from, to, size, minimum, .. } = self;
+        if to + 1 < *size || from > minimum {
+            format!("leaves {from} to {to}: only a part of {size}")
+        } else if *from > 0 {
+            format!("leaves {from} to {to}: all of {size} that are not recorded as pruned")
+        } else {
+            format!("leaves {from} to {to}: all of {size}")
+        }
+    }
 }
 
 impl Verify {
@@ -61,7 +76,7 @@ impl Verify {
         let earlier = self
             .checkpoint
             .as_deref()
-            .map(|file| read(file, Checkpoint::parse, "checkpoint"))
+            .map(|file| read(file, Earlier::parse, "checkpoint"))
             .transpose()?;
         let (header, mut replay) = if self.path.is_dir() {
             tiles(&self.path, earlier)?
@@ -107,13 +122,12 @@ impl Verify {
             from: header.from,
             to: header.end - 1,
             size: checkpoint.size,
+            minimum: replay.minimum,
             signed_by,
         };
         global.show(&verified, |it| {
-            let part = if it.to - it.from + 1 < it.size { "only a part" } else { "all" };
-            let leaves = format!("leaves {} to {}: {part} of {}", it.from, it.to, it.size);
             facts([
-                ("verified", leaves),
+                ("verified", it.extent()),
                 ("origin", it.origin.clone()),
                 ("signed by", it.signed_by.join(", ")),
             ])
@@ -132,7 +146,10 @@ fn read<T>(file: &Path, parse: impl FnOnce(&str) -> Option<T>, what: &str) -> Re
         .ok_or_else(|| Failure::at(file, format_args!("it has no {what}")))
 }
 
-fn lines(path: &Path, earlier: Option<Checkpoint>) -> Result<(Header, Replay), Failure> {
+fn lines(path: &Path, earlier: Option<Earlier>) -> Result<(Header, Replay), Failure> {
+    if path.ends_with(BESIDE_TILES) && path.with_file_name("tile").is_dir() {
+        return Err(Failure::at(path, "it is a part of an export of tiles: give the directory"));
+    }
     let unread = |error| Failure::at(path, error);
     let file = File::open(path).map_err(unread)?;
     let mut file = BufReader::new(progress(file.metadata().map_err(unread)?.len()).wrap_read(file));
@@ -163,45 +180,13 @@ fn lines(path: &Path, earlier: Option<Checkpoint>) -> Result<(Header, Replay), F
     }
 }
 
-fn tiles(directory: &Path, earlier: Option<Checkpoint>) -> Result<(Header, Replay), Failure> {
+fn tiles(directory: &Path, earlier: Option<Earlier>) -> Result<(Header, Replay), Failure> {
     let mut header: Header =
         read(&directory.join(BESIDE_TILES), |text| serde_json::from_str(text).ok(), "header")?;
     header.checkpoint =
         read(&directory.join("checkpoint"), |text| Some(text.to_owned()), "checkpoint")?;
     let mut replay = Replay::begin(&header, earlier)?;
-    for tile in Tile::over(None, header.from..header.end) {
-        let read = |tile: Tile| {
-            fs::read(directory.join(format!("tile/{tile}")))
-                .map_err(|why| replay.fault(format_args!("is missing: tile/{tile}: {why}")))
-        };
-        let (entries, hashes) = (read(tile)?, read(Tile { level: Some(0), ..tile })?);
-        let (mut leaves, mut hashes) = (bundle::leaves(&entries), hashes.chunks(32));
-        for _ in 0..tile.width {
-            let leaf = leaves.next().filter(|leaf| hashes.next() == Some(&leaf_hash(leaf)));
-            replay.push(leaf.ok_or_else(|| {
-                replay.fault("is altered or removed: it does not have the hash in its tile")
-            })?)?;
-        }
-        if leaves.next().is_some() || !bundle::is_whole(&entries) {
-            return Err(replay.fault(format_args!("was added to tile/{tile}")));
-        }
-        if hashes.next().is_some() {
-            let tile = Tile { level: Some(0), ..tile };
-            return Err(replay.fault(format_args!("was added to tile/{tile}")));
-        }
-        for (subtree, hash) in std::mem::take(&mut replay.tiled) {
-            let (tile, at) = Tile::with(subtree, header.end);
-            let fits = |hashes: Vec<u8>| {
-                hashes.len() as u64 == 32 * tile.width && hashes.chunks(32).nth(at) == Some(&hash)
-            };
-            if !fs::read(directory.join(format!("tile/{tile}"))).is_ok_and(fits) {
-                let first = subtree.leaves().start;
-                return Err(Failure::local(format_args!(
-                    "tile/{tile} is missing, or has another hash for the leaves from {first} on"
-                )));
-            }
-        }
-    }
+    super::tiles::check(directory, &header, &mut replay)?;
     Ok((header, replay))
 }
 

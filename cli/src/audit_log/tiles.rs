@@ -1,0 +1,69 @@
+//! Checks a directory of tiles: its leaves, and every hash that other tools would take from it.
+
+use std::fs;
+use std::path::Path;
+
+use audit::{Hash, Subtree, Tile, bundle, leaf_hash, node_hash};
+
+use super::header::{Header, hashes};
+use super::replay::Replay;
+use crate::Failure;
+
+pub(super) fn check(directory: &Path, header: &Header, replay: &mut Replay) -> Result<(), Failure> {
+    // Of leaves that were pruned the tiles above level 0 still have hashes.
+    let before = Subtree::covering(0..header.from).zip(hashes(&header.before).unwrap_or_default());
+    for (subtree, hash) in before.filter(|(subtree, _)| subtree.level >= Tile::HEIGHT) {
+        check_above(directory, header.end, subtree, &hash)?;
+    }
+    for tile in Tile::over(None, header.from..header.end) {
+        let read = |tile: Tile| {
+            fs::read(directory.join(format!("tile/{tile}")))
+                .map_err(|why| replay.fault(format_args!("is missing: tile/{tile}: {why}")))
+        };
+        let (entries, hashes) = (read(tile)?, read(Tile { level: Some(0), ..tile })?);
+        let (mut leaves, mut hashes) = (bundle::leaves(&entries), hashes.chunks(32));
+        for _ in 0..tile.width {
+            let leaf = leaves.next().filter(|leaf| hashes.next() == Some(&leaf_hash(leaf)));
+            replay.push(leaf.ok_or_else(|| {
+                replay.fault("is altered or removed: it does not have the hash in its tile")
+            })?)?;
+        }
+        if leaves.next().is_some() || !bundle::is_whole(&entries) {
+            return Err(replay.fault(format_args!("was added to tile/{tile}")));
+        }
+        if hashes.next().is_some() {
+            let tile = Tile { level: Some(0), ..tile };
+            return Err(replay.fault(format_args!("was added to tile/{tile}")));
+        }
+        for (subtree, hash) in std::mem::take(&mut replay.tiled) {
+            check_above(directory, header.end, subtree, &hash)?;
+        }
+    }
+    Ok(())
+}
+
+/// Whether the hashes that a tile above level 0 has for a subtree make this one.
+fn check_above(directory: &Path, size: u64, subtree: Subtree, hash: &Hash) -> Result<(), Failure> {
+    let height = subtree.level % Tile::HEIGHT;
+    let leftmost = Subtree { level: subtree.level - height, index: subtree.index << height };
+    let (tile, at) = Tile::with(leftmost, size);
+    let fits = |bytes: Vec<u8>| {
+        bytes.len() as u64 == 32 * tile.width
+            && bytes.as_chunks().0.get(at..at + (1 << height)).is_some_and(|it| root(it) == *hash)
+    };
+    if fs::read(directory.join(format!("tile/{tile}"))).is_ok_and(fits) {
+        return Ok(());
+    }
+    let first = subtree.leaves().start;
+    Err(Failure::local(format_args!(
+        "tile/{tile} is missing, or has another hash for the leaves from {first} on"
+    )))
+}
+
+/// Over a power of two of them.
+fn root(hashes: &[Hash]) -> Hash {
+    match hashes.split_at(hashes.len() / 2) {
+        ([], only) => only[0],
+        (left, right) => node_hash(&root(left), &root(right)),
+    }
+}
