@@ -9,6 +9,8 @@ import re
 from typing import Any
 
 import schemathesis
+from schemathesis.core.jsonschema import make_validator
+from schemathesis.core.parameters import ParameterLocation
 from schemathesis.specs.openapi.checks import negative_data_rejection
 
 OWN_TOKENS = os.environ["TOUR_OWN_TOKENS"].split(",")
@@ -67,6 +69,19 @@ def as_written(value: Any) -> Any:
     return int(value) if isinstance(value, float) and value.is_integer() else value
 
 
+def is_refused_by_item(response: Any, case: Any) -> bool:
+    """A batch is answered with 200 and refuses its items one by one. Whether the schema allows all that it took."""
+    items = case.body.get("batch") if isinstance(case.body, dict) else None
+    if response.status_code != 200 or not isinstance(items, list) or not items or not case.meta:
+        return False
+    if any(it.mode.is_negative for place, it in case.meta.components.items() if place != ParameterLocation.BODY):
+        return False
+    taken = [item for item, result in zip(items, response.json()["results"], strict=True) if "problem" not in result]
+    schema = case.operation.get_body_for_media_type(case.media_type).validation_schema
+    validator = make_validator(schema, case.operation.schema.adapter.jsonschema_validator_cls)
+    return not taken or bool(validator.is_valid({**case.body, "batch": taken}))
+
+
 @schemathesis.hook
 def before_call(_context: Any, case: Any, _kwargs: Any) -> None:
     operation = case.operation.definition.raw["operationId"].removesuffix("_in_namespace")
@@ -114,9 +129,7 @@ def what_the_schema_forbids_is_refused(context: Any, response: Any, case: Any) -
     description = str(case.meta and case.meta.phase.data.description)
     if description.lower().endswith("positive test case"):
         return None
-    # A batch is answered with 200, and refuses its items one by one.
-    is_batch = isinstance(case.body, dict) and "batch" in case.body and response.status_code == 200
-    if is_batch and any("`batch[" in it.get("problem", {}).get("detail", "") for it in response.json()["results"]):
+    if is_refused_by_item(response, case):
         return None
     refused: bool | None = negative_data_rejection(context, response, case)
     return refused
