@@ -22,8 +22,6 @@ const SPACING: Duration = Duration::from_micros(500);
 const BUSY_SPACING: Duration = Duration::from_millis(10);
 const BUSY_CALLERS: usize = 16;
 const GATHERED_MAX: usize = 256;
-/// About so many requests are served in the time of a commit.
-const LAST_MAX: usize = 16;
 /// For each record that is missing. Those that come more slowly leave the processors time for small batches.
 const GATHERING_EACH: Duration = Duration::from_micros(200);
 const GATHERING_MAX: Duration = Duration::from_millis(20);
@@ -67,8 +65,6 @@ pub(crate) struct Queue<W> {
     gathering: Option<Gathering>,
     /// So many waits in a row were in vain.
     in_vain: usize,
-    /// The most that have waited at once, since the leader has been busy and no wait was in vain.
-    callers: usize,
     is_busy: bool,
 }
 
@@ -88,7 +84,6 @@ impl<W> Queue<W> {
             round,
             gathering,
             in_vain: 0,
-            callers: 0,
             is_busy: false,
         }
     }
@@ -165,11 +160,8 @@ impl<W> Queue<W> {
         self.is_busy = callers >= BUSY_CALLERS;
         // Requests that do not depend on answers pile up in a wait, and would be the reason for the next.
         let is_worth_it = self.in_vain < VAIN_MAX && self.is_busy;
-        let known = if self.is_busy && self.in_vain == 0 { self.callers } else { 0 };
-        self.callers = known.max(callers);
-        // The last ones keep the processors busy during the commit. While more and more come, others do that.
-        let last = if callers > known { callers / 16 } else { (known / 5).min(LAST_MAX) };
-        let count = (self.callers - last).min(GATHERED_MAX);
+        // The last ones keep the processors busy during the commit.
+        let count = (callers - callers / 16).min(GATHERED_MAX);
         let awaited = count.saturating_sub(self.pending.len()).min(AWAITED_MAX);
         self.gathering =
             (is_worth_it && self.in_flight.is_empty() && awaited > 0).then(|| Gathering {
@@ -269,13 +261,10 @@ mod tests {
         for (callers, come, wait_us) in [
             (1, 1, 0),
             (15, 1, 0),
-            // New callers, then known ones, of whom not all were in time for the last commit.
             (64, 59, 12_000),
             (64, 60, 0),
-            (64, 52, 0),
-            (60, 51, 10_400),
-            // Some have gone.
-            (32, 1, 6_000),
+            (64, 59, 12_000),
+            (16, 1, 3_000),
             (64, 1, 0),
             (500, GATHERED_MAX, 0),
             // They keep the pace, and the time is too short for all of them.
