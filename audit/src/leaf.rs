@@ -148,8 +148,8 @@ impl<'a, T: Text<'a>> LeafOf<T> {
             .expect("writing to memory does not fail");
         let Ok(length) = u16::try_from(bundle.len() - start - 2) else {
             bundle.truncate(start);
-            let (stamp, again, action) = (self.stamp, self.again, "oversized".into());
-            return Self { stamp, again, action, ..Self::default() }.push_to(bundle);
+            let (stamp, action, again) = (self.stamp, "oversized".into(), self.again);
+            return Self { stamp, action, again, ..Self::default() }.push_to(bundle);
         };
         bundle[start..start + 2].copy_from_slice(&length.to_be_bytes());
         &bundle[start + 2..]

@@ -290,7 +290,9 @@ mod tests {
     fn each_use_keeps_its_basis_and_few_bases_are_remembered() {
         let mut queue = Queue::new(1, Instant::now());
         let anchors = |n: usize| vec![Anchor::Absent(n.to_be_bytes().into())];
-        [1, 2, 1, 3, 2].into_iter().for_each(|n| queue.push(record(anchors(n)), n));
+        for n in [1, 2, 1, 3, 2] {
+            queue.push(record(anchors(n)), n);
+        }
         let (batch, waiters) = queue.seal(Instant::now()).unwrap();
         assert_eq!(batch.bases.len(), 3);
         for (one, n) in batch.uses.iter().zip(waiters) {
