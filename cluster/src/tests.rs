@@ -273,6 +273,8 @@ impl Cluster {
                     && status.voters.len() == 1
                     && status.voters[0].len() == voters
                     && node.unwrapper.can_unwrap()
+                    // A slot that goes before it has signed for a delegate leaves its node without connections.
+                    && node.roster.delegates().signed().is_some()
             })
     }
 

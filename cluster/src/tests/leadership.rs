@@ -74,10 +74,6 @@ async fn members_without_slots_reach_each_other_and_one_takes_care() {
     let leader = cluster.leader().node_id();
     let others: Vec<NodeId> =
         cluster.nodes.values().map(Node::node_id).filter(|node| *node != leader).collect();
-    let signed = |cluster: &Cluster| {
-        cluster.nodes.values().all(|node| node.roster.delegates().signed().is_some())
-    };
-    cluster.until("keys in memory stand for all", signed).await;
     for node in &others {
         cluster.pull(*node);
     }

@@ -22,6 +22,8 @@ pub(super) struct Unheard {
     nodes: Mutex<BTreeMap<NodeId, Vec<Vec<u8>>>>,
     /// Whether callers are left without an answer.
     is_silent: AtomicBool,
+    /// A call that waits holds the node's state open, which a start in the same process would take for damage.
+    pub(super) stopped: CancellationToken,
 }
 
 impl Unheard {
@@ -42,7 +44,7 @@ impl Unheard {
             return Ok(());
         }
         if self.is_silent.load(Ordering::Relaxed) {
-            tokio::time::sleep(SILENCE).await;
+            self.stopped.run_until_cancelled(tokio::time::sleep(SILENCE)).await;
         }
         Err(Refusal::Unavailable("as if the link were cut".into()))
     }

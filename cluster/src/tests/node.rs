@@ -227,6 +227,7 @@ impl Node {
     pub(super) async fn stop(self) {
         self.stop.send_replace(true);
         self.wire.cancel();
+        self.unheard.stopped.cancel();
         self.replica().clone().stop().await;
         self.slot.close().await;
     }
