@@ -22,6 +22,8 @@ const SPACING: Duration = Duration::from_micros(500);
 const BUSY_SPACING: Duration = Duration::from_millis(10);
 const BUSY_CALLERS: usize = 16;
 const GATHERED_MAX: usize = 256;
+/// The last seventh of the callers, and at most so many, keep the processors busy during the commit.
+const LEFT_OUT_MAX: usize = 16;
 /// For each record that is missing. Those that come more slowly leave the processors time for small batches.
 const GATHERING_EACH: Duration = Duration::from_micros(200);
 const GATHERING_MAX: Duration = Duration::from_millis(20);
@@ -160,8 +162,7 @@ impl<W> Queue<W> {
         self.is_busy = callers >= BUSY_CALLERS;
         // Requests that do not depend on answers pile up in a wait, and would be the reason for the next.
         let is_worth_it = self.in_vain < VAIN_MAX && self.is_busy;
-        // The last ones keep the processors busy during the commit.
-        let count = (callers - callers / 16).min(GATHERED_MAX);
+        let count = (callers - (callers / 7).min(LEFT_OUT_MAX)).min(GATHERED_MAX);
         let awaited = count.saturating_sub(self.pending.len()).min(AWAITED_MAX);
         self.gathering =
             (is_worth_it && self.in_flight.is_empty() && awaited > 0).then(|| Gathering {
@@ -261,12 +262,14 @@ mod tests {
         for (callers, come, wait_us) in [
             (1, 1, 0),
             (15, 1, 0),
-            (64, 59, 12_000),
-            (64, 60, 0),
-            (64, 59, 12_000),
-            (16, 1, 3_000),
+            (64, 54, 11_000),
+            (64, 55, 0),
+            (64, 54, 11_000),
+            (16, 1, 2_800),
             (64, 1, 0),
             (500, GATHERED_MAX, 0),
+            (256, 239, 20_000),
+            (256, 240, 0),
             // They keep the pace, and the time is too short for all of them.
             (256, 100, 20_000),
             (256, 100, 20_000),
