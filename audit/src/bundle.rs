@@ -1,9 +1,21 @@
 //! Leaves one after another, each behind its length in two bytes: an entry bundle of c2sp.org/tlog-tiles.
 
 pub fn push(bundle: &mut Vec<u8>, leaf: &[u8]) {
-    let length = u16::try_from(leaf.len()).expect("a leaf is cut to size when it is encoded");
-    bundle.extend_from_slice(&length.to_be_bytes());
-    bundle.extend_from_slice(leaf);
+    push_with(bundle, |bundle| bundle.extend_from_slice(leaf))
+        .expect("a leaf is cut to size when it is encoded");
+}
+
+/// Adds what `write` appends as one leaf, and returns where that begins. One that is too long is not added.
+pub(crate) fn push_with(bundle: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) -> Option<usize> {
+    let start = bundle.len() + 2;
+    bundle.resize(start, 0);
+    write(bundle);
+    let Ok(length) = u16::try_from(bundle.len() - start) else {
+        bundle.truncate(start - 2);
+        return None;
+    };
+    bundle[start - 2..start].copy_from_slice(&length.to_be_bytes());
+    Some(start)
 }
 
 /// The leaves, as far as they are whole.

@@ -9,6 +9,8 @@ use std::net::IpAddr;
 use postcard::ser_flavors::Size;
 use serde::{Deserialize, Serialize};
 
+use crate::bundle;
+
 const FORMAT: u8 = 1;
 
 /// The bits of [`LeafOf::roles`], from the lowest.
@@ -125,16 +127,13 @@ impl Text<'_> for String {}
 impl<'a> Text<'a> for &'a str {}
 
 impl<'a, T: Text<'a>> LeafOf<T> {
-    /// A bundle has two bytes for the length.
-    pub const BYTES_MAX: usize = u16::MAX as usize;
-
-    /// At most [`Leaf::BYTES_MAX`] bytes. The largest request of the API fits; of anything larger the
+    /// No more than a [bundle] takes: 65,535. The largest request of the API fits; of anything larger the
     /// stamp is kept.
     pub fn into_bytes(self) -> Vec<u8> {
         self.push_to(&mut Vec::new()).to_vec()
     }
 
-    /// Adds those bytes to a [bundle](crate::bundle), and returns them.
+    /// Adds those bytes to a [bundle], and returns them.
     pub fn push_to(mut self, bundle: &mut Vec<u8>) -> &[u8] {
         if self.keys.len() > NAMED_MAX {
             for key in &mut self.keys {
@@ -142,17 +141,16 @@ impl<'a, T: Text<'a>> LeafOf<T> {
             }
         }
         self.rests_on.truncate(NAMED_MAX / 2);
-        let start = bundle.len();
-        bundle.extend([0, 0, FORMAT]);
-        *bundle = postcard::to_extend(&self, std::mem::take(bundle))
-            .expect("writing to memory does not fail");
-        let Ok(length) = u16::try_from(bundle.len() - start - 2) else {
-            bundle.truncate(start);
+        let write = |bundle: &mut Vec<u8>| {
+            bundle.push(FORMAT);
+            *bundle = postcard::to_extend(&self, std::mem::take(bundle))
+                .expect("writing to memory does not fail");
+        };
+        let Some(start) = bundle::push_with(bundle, write) else {
             let (stamp, action, again) = (self.stamp, "oversized".into(), self.again);
             return Self { stamp, action, again, ..Self::default() }.push_to(bundle);
         };
-        bundle[start..start + 2].copy_from_slice(&length.to_be_bytes());
-        &bundle[start + 2..]
+        &bundle[start..]
     }
 
     /// So many of the bytes behind the stamp say who did what with which keys.

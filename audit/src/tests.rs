@@ -35,6 +35,15 @@ fn root_by_definition(leaves: Range<u64>) -> Hash {
     )
 }
 
+#[test]
+fn only_a_power_of_two_of_hashes_has_a_root_over_it() {
+    for count in 0..=16_u64 {
+        let hashes: Vec<_> = (0..count).map(|leaf| leaf_hash(&leaf.to_be_bytes())).collect();
+        let root = count.is_power_of_two().then(|| root_by_definition(0..count));
+        assert_eq!(crate::root_over(&hashes), root, "{count}");
+    }
+}
+
 /// The proof with each hash changed in turn, with one more, and with one less.
 fn spoiled(proof: &[Hash]) -> Vec<Vec<Hash>> {
     let changed = (0..proof.len()).map(|at| [&proof[..at], &[[7; 32]], &proof[at + 1..]].concat());

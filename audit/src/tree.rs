@@ -15,6 +15,17 @@ pub fn node_hash(left: &Hash, right: &Hash) -> Hash {
     Sha256::new().chain_update([1]).chain_update(left).chain_update(right).finalize().into()
 }
 
+/// The root over a power of two of neighbouring subtrees of one size.
+pub fn root_over(hashes: &[Hash]) -> Option<Hash> {
+    match hashes.split_at(hashes.len() / 2) {
+        ([], only) => only.first().copied(),
+        (left, right) if left.len() == right.len() => {
+            Some(node_hash(&root_over(left)?, &root_over(right)?))
+        }
+        _ => None,
+    }
+}
+
 /// The `index`th complete subtree of 2^`level` leaves.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Subtree {

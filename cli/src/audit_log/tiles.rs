@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use audit::{Hash, Subtree, Tile, bundle, leaf_hash, node_hash};
+use audit::{Hash, Subtree, Tile, bundle, leaf_hash, root_over};
 
 use super::header::{Header, hashes};
 use super::replay::Replay;
@@ -49,7 +49,7 @@ fn check_above(directory: &Path, size: u64, subtree: Subtree, hash: &Hash) -> Re
     let (tile, at) = Tile::with(leftmost, size);
     let fits = |bytes: Vec<u8>| {
         bytes.len() as u64 == 32 * tile.width
-            && bytes.as_chunks().0.get(at..at + (1 << height)).is_some_and(|it| root(it) == *hash)
+            && bytes.as_chunks().0.get(at..at + (1 << height)).and_then(root_over) == Some(*hash)
     };
     if fs::read(directory.join(format!("tile/{tile}"))).is_ok_and(fits) {
         return Ok(());
@@ -58,12 +58,4 @@ fn check_above(directory: &Path, size: u64, subtree: Subtree, hash: &Hash) -> Re
     Err(Failure::local(format_args!(
         "tile/{tile} is missing, or has another hash for the leaves from {first} on"
     )))
-}
-
-/// Over a power of two of them.
-fn root(hashes: &[Hash]) -> Hash {
-    match hashes.split_at(hashes.len() / 2) {
-        ([], only) => only[0],
-        (left, right) => node_hash(&root(left), &root(right)),
-    }
 }
