@@ -9,7 +9,9 @@ use client::Request;
 use http::Method;
 use serde_json::{Value, json};
 
-use super::auditor::{change, encrypt, eventually, small_segments, typed, with_uses};
+use super::auditor::{
+    change, encrypt, eventually, first_warning, small_segments, typed, with_uses,
+};
 use super::support::{half_turn, turn};
 
 const FIRST_FILE: &str = "0000000000000000.leaves";
@@ -228,6 +230,14 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     eventually("three copies", async || client.audit().await.unwrap().copies == 3).await;
     typed(&cluster, "audit export --tiles all", 0);
     assert!(typed(&cluster, "audit verify all", 0).contains("leaves 0 to"));
+    for (from, to, first) in
+        [(0, 0, 0), (255, 256, 0), (300, 1_023, 256), (segment, segment, segment)]
+    {
+        typed(&cluster, &format!("audit export --tiles part-{from} --from {from} --to {to}"), 0);
+        let said = typed(&cluster, &format!("audit verify part-{from} --from {from} --to {to}"), 0);
+        assert!(said.contains(&format!("leaves {first} to {to}: only a part")), "{said}");
+        typed(&cluster, &format!("audit verify part-{from} --whole"), 1);
+    }
     let first = fs::metadata(files.join(FIRST_FILE)).unwrap();
     super::support::figure("bytes a leaf", first.len() / segment);
     assert!(typed(&cluster, "audit search --action create_key", 0).contains("k v1"));
@@ -242,7 +252,14 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     .await;
     assert!(typed(&cluster, "audit search --action pruned", 0).contains("disk"));
     assert!(typed(&cluster, "audit show 5", 2).contains("was pruned"));
-    typed(&cluster, "audit export --tiles rest", 0);
+    let pruned = format!("leaves 6 to {} were pruned", segment - 1);
+    assert!(first_warning(&cluster, "audit tail --after-leaf 5").contains(&pruned));
+    let early = first_warning(&cluster, "audit tail --after-leaf 99999999");
+    assert!(early.contains("nothing comes before leaf 99999999"), "{early}");
+    let reversed = typed(&cluster, "audit search --from 1m --to 1h", 1);
+    assert!(reversed.contains("`--from` is later than `--to`"), "{reversed}");
+    let exported = typed(&cluster, "audit export --tiles rest --to 99999999", 0);
+    assert!(exported.contains("no leaf 99999999 yet"), "{exported}");
     let said = typed(&cluster, "audit verify rest", 0);
     assert!(said.contains(&format!("leaves {segment} to")) && said.contains("as pruned"), "{said}");
     // The hashes of the pruned leaves are checked too.

@@ -1,6 +1,8 @@
 //! What the stories of the audit log share.
 
-use std::process::Command;
+use std::io::{BufRead, BufReader};
+use std::process::{Command, Stdio};
+use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
 use chaos_tests::dev_cluster::{DevCluster, Plan};
@@ -53,19 +55,33 @@ pub(crate) async fn each_entry(client: &Client, mut look: impl FnMut(AuditEntry)
 /// Types a command in the cluster's folder. Returns all that it printed.
 #[track_caller]
 pub(crate) fn typed(cluster: &DevCluster, line: &str, code: i32) -> String {
+    let output = command(cluster, line).output().unwrap();
+    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert_eq!(output.status.code(), Some(code), "{line}: {printed}");
+    printed
+}
+
+/// Of a command that would go on for ever.
+pub(crate) fn first_warning(cluster: &DevCluster, line: &str) -> String {
+    let mut command = command(cluster, line);
+    let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let (said, (tell, told)) = (BufReader::new(child.stderr.take().unwrap()), mpsc::channel());
+    std::thread::spawn(move || tell.send(said.lines().next()));
+    let warning = told.recv_timeout(Duration::from_mins(1));
+    child.kill().unwrap();
+    child.wait().unwrap();
+    warning.expect("it warns").expect("it does not end silently").unwrap()
+}
+
+fn command(cluster: &DevCluster, line: &str) -> Command {
     let mut command = Command::new(chaos_tests::dev_cluster::binary());
     command
         .args(line.split(' '))
         .current_dir(cluster.folder())
-        .env("STRONGROOM_ADDR", &cluster.nodes[*cluster.alive().last().unwrap_or(&0)].address);
-    let output = command
+        .env("STRONGROOM_ADDR", &cluster.nodes[*cluster.alive().last().unwrap_or(&0)].address)
         .env("STRONGROOM_TOKEN", &cluster.token)
-        .env("STRONGROOM_CACERT", &cluster.ca)
-        .output()
-        .unwrap();
-    let printed = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    assert_eq!(output.status.code(), Some(code), "{line}: {printed}");
-    printed
+        .env("STRONGROOM_CACERT", &cluster.ca);
+    command
 }
 
 /// Segments of 256 leaves.

@@ -31,9 +31,9 @@ pub struct Export {
     /// A file for spreadsheets; it proves nothing
     #[arg(long, group = "form", value_name = "FILE", value_hint = ValueHint::FilePath)]
     csv: Option<PathBuf>,
-    /// A new directory in the layout of c2sp.org/tlog-tiles, for `audit verify` and other tools. It has every
-    /// tile with a leaf that is kept, so `--from` and `--to` do not apply
-    #[arg(long, group = "form", conflicts_with_all = ["from", "to", "force"], value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
+    /// A new directory in the layout of c2sp.org/tlog-tiles, for `audit verify` and other tools. It begins with
+    /// a whole tile of 256 leaves. Other tools need the newest tiles, so give no `--to` for them
+    #[arg(long, group = "form", conflicts_with = "force", value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
     tiles: Option<PathBuf>,
     /// The first leaf; default: the oldest that is kept
     #[arg(long, value_name = "LEAF")]
