@@ -262,6 +262,10 @@ async fn write_requests(
             () = shared.queued.notified() => {}
             _ = pings.tick() => writer.put(0, Kind::Ping, &[]).await?,
         }
+        // Tokio runs this task right after the one that queued a request, so each would be written alone.
+        if shared.state().waiting.len() > 1 {
+            tokio::task::yield_now().await;
+        }
         while shared.take(&mut batch) {
             for (id, request) in batch.drain(..) {
                 writer.put(id, Kind::Request, &request).await?;

@@ -126,6 +126,12 @@ impl Reply {
 async fn write_answers(mut writer: Writer, mut queue: mpsc::Receiver<Reply>) -> io::Result<()> {
     let mut batch = Vec::new();
     while queue.recv_many(&mut batch, ANSWERS_MAX).await > 0 {
+        // Tokio runs this task right after the first call that ends, so each answer would be written alone. The
+        // reader has a sender, and so has each call that still runs.
+        if queue.sender_strong_count() > 1 {
+            tokio::task::yield_now().await;
+            batch.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(ANSWERS_MAX));
+        }
         for reply in batch.drain(..) {
             writer.put(reply.id, reply.kind, &reply.payload).await?;
         }

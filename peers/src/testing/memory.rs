@@ -7,12 +7,14 @@ use std::collections::HashMap;
 use std::fmt;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures_util::future::BoxFuture;
 use rustls::{AlertDescription, CertificateError, Error as TlsError};
-use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream, duplex};
 use tokio::sync::mpsc;
+use tokio_util::io::InspectWriter;
 
 use crate::error::SetupError;
 use crate::frame::invalid;
@@ -32,7 +34,10 @@ type Connections = mpsc::UnboundedSender<Box<dyn ByteStream>>;
 
 /// Maps addresses to listeners. Clones share them.
 #[derive(Clone, Default)]
-pub struct MemoryNetwork(Arc<Mutex<HashMap<String, Connections>>>);
+pub struct MemoryNetwork {
+    listeners: Arc<Mutex<HashMap<String, Connections>>>,
+    writes: Arc<AtomicUsize>,
+}
 
 /// Its address is free again when it is dropped.
 pub struct MemoryListener(tokio::sync::Mutex<mpsc::UnboundedReceiver<Box<dyn ByteStream>>>);
@@ -63,8 +68,20 @@ impl MemoryNetwork {
         Peers::over(Arc::new(transport), roster, options)
     }
 
+    /// How often anybody has written. On a socket each would be a system call.
+    pub fn writes(&self) -> usize {
+        self.writes.load(Ordering::Relaxed)
+    }
+
+    fn counted(&self, stream: DuplexStream) -> Box<dyn ByteStream> {
+        let writes = Arc::clone(&self.writes);
+        Box::new(InspectWriter::new(stream, move |_| {
+            writes.fetch_add(1, Ordering::Relaxed);
+        }))
+    }
+
     fn listeners(&self) -> MutexGuard<'_, HashMap<String, Connections>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.listeners.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -105,10 +122,10 @@ impl Transport for MemoryTransport {
     fn open<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn ByteStream>>> {
         Box::pin(async move {
             let listener = self.network.listeners().get(address).cloned();
-            let (near, far) = duplex(BUFFER);
+            let [near, far] = <[_; 2]>::from(duplex(BUFFER)).map(|end| self.network.counted(end));
             let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
-            listener.ok_or_else(refused)?.send(Box::new(far)).map_err(|_| refused())?;
-            Ok(Box::new(near) as Box<dyn ByteStream>)
+            listener.ok_or_else(refused)?.send(far).map_err(|_| refused())?;
+            Ok(near)
         })
     }
 

@@ -1,12 +1,13 @@
-//! The transport in memory admits the same peers as TLS.
+//! The transport in memory admits the same peers as TLS, and shows how often they write.
 
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::fixture::{CLIENT, Obedient, PATIENCE, SERVER};
+use super::fixture::{CLIENT, Obedient, PATIENCE, SERVER, until};
 use crate::testing::{FixedRoster, MemoryNetwork, SoftwareIdentity};
 use crate::{
     CallError, Caller, CancellationToken, Identity, Lane, NotSent, Options, Peers, Roster,
@@ -50,4 +51,38 @@ async fn the_roster_decides_in_memory_too() {
     assert_eq!(introduction.server_spki, server.spki());
     let caller = introduction.call("who".into(), deadline).await.unwrap();
     assert_eq!(caller, format!("{:?}", Caller::Stranger { spki: stranger.spki().to_vec() }));
+}
+
+/// One worker, as on a busy node, where no other is free to take tasks over.
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn requests_and_answers_that_are_ready_together_are_written_together() {
+    const CALLS: usize = 48;
+    let [client, server] = [(); 2].map(|()| SoftwareIdentity::generate());
+    let roster = Arc::new(FixedRoster::new([(CLIENT, &client), (SERVER, &server)]));
+    let network = MemoryNetwork::default();
+    let [client, server] = [client, server]
+        .map(|it| network.peers(Arc::new(it), roster.clone(), Options::default()).unwrap());
+    let (uploads, _seen) = mpsc::unbounded_channel();
+    let (calls, gate) = (AtomicUsize::new(0), Semaphore::new(0));
+    let (service, listener) =
+        (Arc::new(Obedient { calls, gate, uploads }), network.listen(ADDRESS));
+    let served = service.clone();
+    tokio::spawn(async move { server.serve(listener, served, CancellationToken::new()).await });
+    let call = move |request: &'static str| {
+        let (client, deadline) = (client.clone(), Instant::now() + PATIENCE);
+        async move { client.call(SERVER, ADDRESS, Lane::Forward, request.into(), deadline).await }
+    };
+    call("who").await.unwrap();
+
+    let on_the_worker = tokio::spawn(async move {
+        let before = network.writes();
+        let calls: JoinSet<_> = (0..CALLS).map(|_| call("wait")).collect();
+        until(|| service.calls.load(Ordering::SeqCst) > CALLS).await;
+        let asked = network.writes();
+        service.gate.add_permits(CALLS);
+        assert!(calls.join_all().await.iter().all(Result::is_ok));
+        [asked - before, network.writes() - asked]
+    });
+    let writes = on_the_worker.await.unwrap();
+    assert!(writes.iter().all(|writes| (1..CALLS / 4).contains(writes)), "{writes:?}");
 }
