@@ -66,7 +66,7 @@ pub(crate) fn first_warning(cluster: &DevCluster, line: &str) -> String {
     let mut command = command(cluster, line);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
     let (said, (tell, told)) = (BufReader::new(child.stderr.take().unwrap()), mpsc::channel());
-    std::thread::spawn(move || tell.send(said.lines().next()));
+    tokio::task::spawn_blocking(move || tell.send(said.lines().next()));
     let warning = told.recv_timeout(Duration::from_mins(1));
     child.kill().unwrap();
     child.wait().unwrap();
