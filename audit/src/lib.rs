@@ -20,4 +20,4 @@ pub use leaf::{
     Anchor, KeyUse, KeyUseOf, Leaf, LeafOf, NoLeaf, Outcome, ROLES, Stamp, Tag, Text, Who,
 };
 pub use tile::Tile;
-pub use tree::{Frontier, Hash, Subtree, leaf_hash, node_hash, root_over};
+pub use tree::{Frontier, Hash, Subtree, leaf_hash, root_over};

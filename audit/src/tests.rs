@@ -29,7 +29,7 @@ fn root_by_definition(leaves: Range<u64>) -> Hash {
     if middle == leaves.start {
         return leaf_hash(&middle.to_be_bytes());
     }
-    crate::node_hash(
+    crate::tree::node_hash(
         &root_by_definition(leaves.start..middle),
         &root_by_definition(middle..leaves.end),
     )
