@@ -15,6 +15,15 @@ use crate::{
 
 const ADDRESS: &str = "server";
 
+/// Serves calls at `ADDRESS` until the test ends.
+fn serve(network: &MemoryNetwork, server: Peers) -> Arc<Obedient> {
+    let (calls, gate) = (AtomicUsize::new(0), Semaphore::new(0));
+    let service = Arc::new(Obedient { calls, gate, uploads: mpsc::unbounded_channel().0 });
+    let (listener, served) = (network.listen(ADDRESS), service.clone());
+    tokio::spawn(async move { server.serve(listener, served, CancellationToken::new()).await });
+    service
+}
+
 #[tokio::test]
 async fn the_roster_decides_in_memory_too() {
     let [client, server, stranger] = [(); 3].map(|()| SoftwareIdentity::generate());
@@ -24,13 +33,7 @@ async fn the_roster_decides_in_memory_too() {
         let roster: Arc<dyn Roster> = Arc::new(roster.clone());
         network.peers(Arc::new(identity.clone()), roster, Options::default()).unwrap()
     };
-    let (uploads, _seen) = mpsc::unbounded_channel();
-    let (calls, gate) = (AtomicUsize::new(0), Semaphore::new(0));
-    let service = Arc::new(Obedient { calls, gate, uploads });
-    let (serving, listener) = (node(&server, &roster), network.listen(ADDRESS));
-    tokio::spawn(async move {
-        serving.serve(listener, service, CancellationToken::new()).await;
-    });
+    serve(&network, node(&server, &roster));
 
     let deadline = Instant::now() + PATIENCE;
     let who = async |peers: &Peers, address: &str| {
@@ -62,12 +65,7 @@ async fn requests_and_answers_that_are_ready_together_are_written_together() {
     let network = MemoryNetwork::default();
     let [client, server] = [client, server]
         .map(|it| network.peers(Arc::new(it), roster.clone(), Options::default()).unwrap());
-    let (uploads, _seen) = mpsc::unbounded_channel();
-    let (calls, gate) = (AtomicUsize::new(0), Semaphore::new(0));
-    let (service, listener) =
-        (Arc::new(Obedient { calls, gate, uploads }), network.listen(ADDRESS));
-    let served = service.clone();
-    tokio::spawn(async move { server.serve(listener, served, CancellationToken::new()).await });
+    let service = serve(&network, server);
     let call = move |request: &'static str| {
         let (client, deadline) = (client.clone(), Instant::now() + PATIENCE);
         async move { client.call(SERVER, ADDRESS, Lane::Forward, request.into(), deadline).await }
