@@ -77,6 +77,8 @@ async fn refusals_have_records_and_strangers_are_counted() {
             expected
         );
     }
+    let sheet = typed(&cluster, "audit export --csv -", 0);
+    assert!(sheet.contains(",\"k/1\",") && sheet.contains(",\"no\","), "{sheet}");
     let used: Value = serde_json::from_str(&typed(
         &cluster,
         "audit search --key k --outcome released -o json",
@@ -166,12 +168,12 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     for tile in ["tile/0/001", "tile/1/000.p/2"] {
         let path = cluster.folder().join("tiles").join(tile);
         let good = fs::read(&path).unwrap();
-        fs::write(&path, [&good[..], &[7; 32]].concat()).unwrap();
-        assert!(typed(&cluster, "audit verify tiles", 1).contains(tile), "{tile}");
+        for bad in [[&good[..], &[7; 32]], [&[7; 32], &good[32..]]] {
+            fs::write(&path, bad.concat()).unwrap();
+            assert!(typed(&cluster, "audit verify tiles", 1).contains(tile), "{tile}");
+        }
         fs::write(&path, good).unwrap();
     }
-    write("tiles/tile/1/000.p/2", &"x".repeat(64));
-    assert!(typed(&cluster, "audit verify tiles", 1).contains("tile/1/000.p/2"));
 
     let log = fs::read_to_string(cluster.folder().join("log")).unwrap();
     let lines: Vec<&str> = log.lines().collect();
@@ -187,7 +189,9 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
         (vec![], lines.len(), "leaf 300 is missing"),
     ] {
         write("changed", &[&lines[..301], &middle, &lines[rest..]].concat().join("\n"));
-        assert!(typed(&cluster, "audit verify changed", 1).contains(said), "{said}");
+        for verify in ["audit verify changed", "audit verify changed --checkpoint earlier"] {
+            assert!(typed(&cluster, verify, 1).contains(said), "{verify}: {said}");
+        }
     }
     write("changed", &format!("{log}{}", lines[1]));
     let added = format!("leaf {} was added", lines.len() - 1);
@@ -205,6 +209,10 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     );
     let said = typed(&cluster, "audit verify log --checkpoint fork", 1);
     assert!(said.contains("forked, unless that file is damaged"), "{said}");
+    let root = serde_json::from_str::<Value>(lines[0]).unwrap()["checkpoint"].take();
+    let root = root.as_str().unwrap().lines().nth(2).unwrap();
+    write("changed", &log.replacen(root, &format!("{}=", "A".repeat(43)), 1));
+    assert!(typed(&cluster, "audit verify changed", 1).contains("has not signed the checkpoint"));
     // `check.py` signed this one with a key of its own.
     assert!(typed(&cluster, "audit verify forged", 0).contains("warning"));
     assert!(

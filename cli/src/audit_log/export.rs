@@ -126,13 +126,11 @@ impl Export {
                 }
                 text += &if self.csv.is_some() { row(entry) } else { json(entry)? };
             }
-            target
-                .write_all(std::mem::take(&mut text).as_bytes())
-                .map_err(|error| Failure::at(file, error))?;
+            target.write_all(std::mem::take(&mut text).as_bytes()).map_err(Failure::local)?;
             next += entries.len() as u64;
             progress.inc(entries.len() as u64);
         }
-        target.finish().map_err(|error| Failure::at(file, error))
+        target.finish().map_err(Failure::local)
     }
 }
 
@@ -231,11 +229,11 @@ fn json(value: &impl serde::Serialize) -> Result<String, Failure> {
 }
 
 fn row(it: &AuditEntry) -> String {
-    let keys: Vec<_> = it
-        .keys
-        .iter()
-        .map(|key| format!("{}/{}", key.name.as_ref().unwrap_or(&key.id), key.version))
-        .collect();
+    let named = |key: &wire::AuditKey| match (key.name.as_ref().unwrap_or(&key.id), key.version) {
+        (name, 0) => name.clone(),
+        (name, version) => format!("{name}/{version}"),
+    };
+    let keys: Vec<_> = it.keys.iter().map(named).collect();
     let details: Vec<_> =
         it.details.iter().map(|(name, value)| format!("{name}={value}")).collect();
     let (reason, aad) =

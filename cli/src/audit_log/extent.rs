@@ -12,10 +12,10 @@ pub(super) struct Extent {
     /// Demand every leaf under its checkpoint that was not pruned
     #[arg(long)]
     whole: bool,
-    /// Demand the leaves from this one on
+    /// Demand the leaves from this one on; without --to, up to the checkpoint
     #[arg(long, value_name = "LEAF")]
     from: Option<u64>,
-    /// Demand the leaves up to this one
+    /// Demand the leaves up to this one; without --from, all that were not pruned
     #[arg(long, value_name = "LEAF")]
     to: Option<u64>,
 }

@@ -28,6 +28,8 @@ pub(super) struct Replay {
     /// The size behind the last leaf that the export announces.
     end: u64,
     earlier: Option<Earlier>,
+    /// That of the tree when it had the size of `earlier`.
+    root_then: Option<Hash>,
     log_key: Option<Verifier>,
     /// As the last leaf lists them that lists any.
     pub(super) members: BTreeSet<u64>,
@@ -61,8 +63,19 @@ impl Replay {
             Some(_) | None => {}
         }
         let log_key = Verifier::parse(header.log_key.trim());
-        let (members, unknown, renounced, tiled) = Default::default();
-        Ok(Self { tree, end, earlier, log_key, members, minimum: 0, unknown, renounced, tiled })
+        let (root_then, members, minimum, unknown, renounced, tiled) = Default::default();
+        Ok(Self {
+            tree,
+            end,
+            earlier,
+            root_then,
+            log_key,
+            members,
+            minimum,
+            unknown,
+            renounced,
+            tiled,
+        })
     }
 
     pub(super) fn fault(&self, why: impl std::fmt::Display) -> Failure {
@@ -99,7 +112,9 @@ impl Replay {
 
     pub(super) fn push(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         self.expect_more()?;
-        self.compare_earlier()?;
+        if self.earlier.as_ref().is_some_and(|it| it.checkpoint.size == self.tree.size()) {
+            self.root_then = Some(self.tree.root());
+        }
         let leaf = self.parse(bytes)?;
         if let Some(members) = leaf.detail("members") {
             self.members = members.split(',').filter_map(|id| id.parse().ok()).collect();
@@ -123,7 +138,6 @@ impl Replay {
                 end - 1
             )));
         }
-        self.compare_earlier()?;
         let size = checkpoint.size;
         if size < end {
             return Err(Failure::local(format_args!(
@@ -137,12 +151,14 @@ impl Replay {
         }
         let fits = hashes(&header.consistency)
             .is_some_and(|proof| is_consistent((end, self.tree.root()), checkpoint.tree(), &proof));
-        fits.then_some(()).ok_or_else(|| {
-            Failure::local(format_args!(
+        if !fits {
+            return Err(Failure::local(format_args!(
                 "a leaf from {from} to {} is altered: they do not hash to the checkpoint",
                 end - 1
-            ))
-        })
+            )));
+        }
+        // Last, or the cluster would be blamed for a changed export.
+        self.compare_earlier()
     }
 
     fn expect_more(&self) -> Result<(), Failure> {
@@ -158,10 +174,9 @@ impl Replay {
     }
 
     fn compare_earlier(&self) -> Result<(), Failure> {
-        let differs = |Earlier { checkpoint, .. }: &&Earlier| {
-            checkpoint.size == self.tree.size() && checkpoint.root != self.tree.root()
-        };
-        let Some(Earlier { note, .. }) = self.earlier.as_ref().filter(differs) else {
+        let root = self.root_then.unwrap_or_else(|| self.tree.root());
+        let differs = |earlier: &&Earlier| earlier.checkpoint.root != root;
+        let Some(Earlier { checkpoint, note }) = self.earlier.as_ref().filter(differs) else {
             return Ok(());
         };
         // A forger brings a log key of his own, so this is no excuse.
@@ -170,8 +185,9 @@ impl Replay {
         } else {
             ", unless that file is damaged or of another log: the export's log key has not signed it"
         };
-        Err(self.fault(format_args!(
-            "follows another history than the given checkpoint: the log has forked{doubt}"
+        Err(Failure::local(format_args!(
+            "leaf {} follows another history than the given checkpoint: the log has forked{doubt}",
+            checkpoint.size
         )))
     }
 }

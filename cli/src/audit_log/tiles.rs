@@ -20,20 +20,22 @@ pub(super) fn check(directory: &Path, header: &Header, replay: &mut Replay) -> R
             fs::read(directory.join(format!("tile/{tile}")))
                 .map_err(|why| replay.fault(format_args!("is missing: tile/{tile}: {why}")))
         };
-        let (entries, hashes) = (read(tile)?, read(Tile { level: Some(0), ..tile })?);
+        let of_hashes = Tile { level: Some(0), ..tile };
+        let (entries, hashes) = (read(tile)?, read(of_hashes)?);
         let (mut leaves, mut hashes) = (bundle::leaves(&entries), hashes.chunks(32));
         for _ in 0..tile.width {
             let leaf = leaves.next().filter(|leaf| hashes.next() == Some(&leaf_hash(leaf)));
             replay.push(leaf.ok_or_else(|| {
-                replay.fault("is altered or removed: it does not have the hash in its tile")
+                replay.fault(format_args!(
+                    "is altered or removed, or its hash in tile/{of_hashes} is"
+                ))
             })?)?;
         }
         if leaves.next().is_some() || !bundle::is_whole(&entries) {
             return Err(replay.fault(format_args!("was added to tile/{tile}")));
         }
         if hashes.next().is_some() {
-            let tile = Tile { level: Some(0), ..tile };
-            return Err(replay.fault(format_args!("was added to tile/{tile}")));
+            return Err(replay.fault(format_args!("was added to tile/{of_hashes}")));
         }
         for (subtree, hash) in std::mem::take(&mut replay.tiled) {
             check_above(directory, header.end, subtree, &hash)?;

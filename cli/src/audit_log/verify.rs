@@ -87,8 +87,7 @@ impl Verify {
             Checkpoint::parse(&header.checkpoint).filter(|it| it.origin == header.origin);
         let checkpoint = checkpoint
             .ok_or_else(|| Failure::local("the export has no checkpoint of its origin"))?;
-        replay.finish(&header, &checkpoint)?;
-        self.extent.check(header.from..header.end, replay.minimum..checkpoint.size)?;
+        // First, or the leaves would be blamed for a changed checkpoint.
         let log_key = Verifier::parse(self.log_key.as_ref().unwrap_or(&header.log_key).trim());
         if !log_key
             .ok_or_else(|| Failure::local("the log key is not `name+id+key` of Ed25519"))?
@@ -96,6 +95,8 @@ impl Verify {
         {
             return Err(Failure::local("the log key has not signed the checkpoint"));
         }
+        replay.finish(&header, &checkpoint)?;
+        self.extent.check(header.from..header.end, replay.minimum..checkpoint.size)?;
         let mut signed_by = vec!["the log key".to_owned()];
         if header.end < checkpoint.size {
             // They may have changed since.
