@@ -215,7 +215,7 @@ fn decide(world: &World, derived: &Derived, asked: Asked) -> Option<Basis> {
     let mut sight = Sight::new(derived, view, &invocation, caller).unwrap();
     let look = |sight: &Sight<'_>| {
         let key = sight.key(&target("k").name)?.expect("it is there");
-        Ok(view::version(sight, key.id, Version::FIRST)?)
+        sight.version(key.id, Version::FIRST)
     };
     sight.admit(&[], look).ok()?;
     Some(sight.basis().unwrap())
@@ -310,4 +310,24 @@ fn every_anchor_that_changed_supersedes_and_none_changed_releases() {
     let Rounds { superseded, released, .. } = rounds.into_inner().unwrap();
     println!("FIGURE decisions superseded = {superseded}");
     println!("FIGURE decisions released = {released}");
+}
+
+#[test]
+fn a_key_and_a_version_are_noted_alike_by_either_way_of_reading_them() {
+    let world = World::new();
+    let team = namespace("team");
+    let id = view::key(&world.records, &team, "k").unwrap().expect("it is there").id;
+    for noted in [Noted::ForUse, Noted::ForChange, Noted::Nothing] {
+        for (name, version) in [("k", Version::FIRST), ("absent", Version(9))] {
+            let [short, plain] = [(); 2].map(|()| Noting::new(&world.records, noted, world.now));
+            assert_eq!(short.key(&team, name).unwrap(), view::key(&plain, &team, name).unwrap());
+            assert_eq!(
+                short.version(id, version).unwrap(),
+                view::version(&plain, id, version).unwrap()
+            );
+            let anchors = short.take_anchors();
+            assert_eq!(anchors, plain.take_anchors(), "{noted:?}, {name}");
+            assert!(noted != Noted::ForUse || anchors.is_some_and(|it| it.len() == 2));
+        }
+    }
 }

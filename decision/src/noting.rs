@@ -2,8 +2,8 @@
 
 use std::cell::{Cell, RefCell};
 
-use domain::{Anchor, Anchored, Broken, Record, Records};
-use terms::Time;
+use domain::{Anchor, Anchored, Broken, Key, KeyVersion, Record, Records, view};
+use terms::{KeyId, Namespace, Time, Version};
 
 /// What becomes of a decision, and so what has to be noted of it.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -34,6 +34,34 @@ impl<'a> Noting<'a> {
     /// For records that change only with the revision of one that was noted.
     pub(crate) fn covered(&self) -> Self {
         Self::new(self.records, Noted::Nothing, self.now)
+    }
+
+    pub(crate) fn key(&self, namespace: &Namespace, name: &str) -> Result<Option<Key>, Broken> {
+        self.decoded_once(|records| view::key(records, namespace, name), Anchor::of_key)
+    }
+
+    pub(crate) fn version(
+        &self,
+        key: KeyId,
+        version: Version,
+    ) -> Result<Option<KeyVersion>, Broken> {
+        let anchor = |found: &KeyVersion| Anchor::of_version(key, found);
+        self.decoded_once(|records| view::version(records, key, version), anchor)
+    }
+
+    /// Notes what `read` of one record would, but `get` would decode the record a second time for its anchor.
+    fn decoded_once<T>(
+        &self,
+        read: impl Fn(&Self) -> Result<Option<T>, Broken>,
+        anchor: impl FnOnce(&T) -> Anchor,
+    ) -> Result<Option<T>, Broken> {
+        if self.noted == Noted::ForUse
+            && let Some(found) = read(&self.covered())?
+        {
+            self.anchors.borrow_mut().push(anchor(&found));
+            return Ok(Some(found));
+        }
+        read(self)
     }
 
     pub(crate) fn holds_until(&self, end: Option<Time>) {

@@ -8,7 +8,9 @@ mod admit;
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use domain::{Anchor, Basis, Broken, Issuer, IssuerBody, Key, Principal, Record, Records, view};
+use domain::{
+    Anchor, Basis, Broken, Issuer, IssuerBody, Key, KeyVersion, Principal, Record, Records, view,
+};
 use policy::{Context, Mentions, Verdict};
 use terms::{AuthMethod, KeyId, KeyName, Right, Roles, Scope, Time, Version};
 
@@ -101,9 +103,13 @@ impl<'a> Sight<'a> {
         match &self.site.scope {
             Scope::Key(_, own) if own == name => Ok(self.site.key.as_deref().cloned()),
             Scope::Cluster | Scope::Namespace(_) | Scope::Key(..) => {
-                Ok(view::key(self.view, &self.invocation.namespace, name)?)
+                Ok(self.view.key(&self.invocation.namespace, name)?)
             }
         }
+    }
+
+    pub fn version(&self, key: KeyId, version: Version) -> Result<Option<KeyVersion>, Error> {
+        Ok(self.view.version(key, version)?)
     }
 
     pub fn issuer_body(&self, issuer: &Issuer) -> Result<Arc<IssuerBody>, Error> {

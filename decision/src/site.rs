@@ -34,7 +34,7 @@ impl Site {
         let of_namespace =
             |it: &NamespaceRecord| rules(&Scope::Namespace(it.name.clone()), it.rules);
         let key = match &scope {
-            Scope::Key(namespace, name) => view::key(view, namespace, name)?.map(Arc::new),
+            Scope::Key(namespace, name) => view.key(namespace, name)?.map(Arc::new),
             Scope::Cluster | Scope::Namespace(_) => None,
         };
         let rules = [

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use crypto::key::PublicKey;
 use decision::{Error, Invocation, Sight};
-use domain::{Key, KeyState, KeyVersion, Wrapped, view};
+use domain::{Key, KeyState, KeyVersion, Wrapped};
 use terms::limits::TRIED_VERSIONS_MAX;
 use terms::{KeyId, KeyUse, Operation, Right, Rule, State, Time, Version};
 
@@ -170,7 +170,8 @@ pub(super) fn version_of(
     key: &Key,
     version: Version,
 ) -> Result<KeyVersion, Error> {
-    view::version(sight, key.id, version)?
+    sight
+        .version(key.id, version)?
         .ok_or_else(|| Error::NotFound(format!("version {version} of the key {}", key.name)))
 }
 

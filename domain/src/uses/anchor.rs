@@ -64,17 +64,9 @@ impl Anchored {
             ([tables::TOKEN, id @ ..], Some(_)) => {
                 Anchor::Token(TokenId(id.try_into().map_err(|_| tables::malformed(record))?))
             }
-            ([tables::KEY, ..], Some(value)) => {
-                let Key { id, namespace, name, revision, .. } = parse(record, value)?;
-                Anchor::Key { id, namespace, name: name.into(), revision }
-            }
+            ([tables::KEY, ..], Some(value)) => Anchor::of_key(&parse(record, value)?),
             ([tables::VERSION, ..], Some(value)) => {
-                let (key, version) = tables::version_of(record, 1)?;
-                Anchor::Version {
-                    key,
-                    version,
-                    revision: parse::<KeyVersion>(record, value)?.revision,
-                }
+                Anchor::of_version(tables::version_of(record, 1)?.0, &parse(record, value)?)
             }
             (_, None) if revised(record).is_some() => Anchor::Absent(record.to_vec()),
             (_, Some(value)) if revised(record).is_some() => {
@@ -117,6 +109,15 @@ impl Anchored {
 }
 
 impl Anchor {
+    pub fn of_key(Key { id, namespace, name, revision, .. }: &Key) -> Self {
+        let (namespace, name) = (namespace.clone(), name.as_str().to_owned());
+        Self::Key { id: *id, namespace, name, revision: *revision }
+    }
+
+    pub fn of_version(key: KeyId, KeyVersion { version, revision, .. }: &KeyVersion) -> Self {
+        Self::Version { key, version: *version, revision: *revision }
+    }
+
     fn of_rules(Key { namespace, name, life, .. }: &Key) -> Self {
         let (namespace, name) = (namespace.clone(), name.to_string());
         Self::KeyRules { namespace, name, revision: Some(life.rules.revision) }
