@@ -97,12 +97,12 @@ fn copy(bugs: &BTreeMap<String, Bug>) -> Outcome<PathBuf> {
 }
 
 /// The server, and the tests by the folder of their package. The dependencies are those of this checkout.
-/// Unoptimised, our own crates get other file names, so cargo never takes them for the checkout's.
+/// By another number of units our own crates get other file names, so cargo never takes them for the checkout's.
 fn build(source: &Path) -> Outcome<(PathBuf, BTreeMap<PathBuf, PathBuf>)> {
     let (target, mut tests) = (target_directory()?, BTreeMap::new());
     let mut build = cargo(&["build", "--workspace", "--bin", "strongroom", "--tests", "--locked"]);
     build.arg("--message-format=json-render-diagnostics").current_dir(source);
-    build.env("CARGO_TARGET_DIR", &target).env("CARGO_PROFILE_DEV_OPT_LEVEL", "0");
+    build.env("CARGO_TARGET_DIR", &target).env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "15");
     run_quietly_seeing(build.env("CARGO_PROFILE_DEV_DEBUG", "0"), |line| {
         let made: Value = serde_json::from_str(line).unwrap_or_default();
         let folder = made["manifest_path"].as_str().and_then(|it| Path::new(it).parent());
