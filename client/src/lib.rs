@@ -23,11 +23,12 @@
 //! # }
 //! ```
 //!
-//! It is not on crates.io. To depend on it:
+//! It is not on crates.io. Depend on it by the path of a clone of this repository, as below, or
+//! replace `path` with `git` and the URL that you cloned from:
 //!
 //! ```toml
 //! [dependencies]
-//! strongroom = { package = "client", git = "https://github.com/strongroom-kms/strongroom" }
+//! strongroom = { package = "client", path = "../strongroom/client" }
 //! tokio = { version = "1", features = ["macros", "rt-multi-thread"] }
 //! ```
 //!
