@@ -53,7 +53,6 @@ ARG VERSION
 ARG REVISION
 LABEL org.opencontainers.image.title="Strongroom" \
     org.opencontainers.image.description="A key management service as a Raft cluster, with an HSM slot in every node" \
-    org.opencontainers.image.source="https://github.com/strongroom-kms/strongroom" \
     org.opencontainers.image.licenses="Apache-2.0" \
     org.opencontainers.image.version="${VERSION}" \
     org.opencontainers.image.revision="${REVISION}"
@@ -93,7 +92,6 @@ ARG VERSION
 ARG REVISION
 LABEL org.opencontainers.image.title="Strongroom" \
     org.opencontainers.image.description="A key management service as a Raft cluster, with an HSM slot in every node" \
-    org.opencontainers.image.source="https://github.com/strongroom-kms/strongroom" \
     org.opencontainers.image.licenses="Apache-2.0" \
     org.opencontainers.image.version="${VERSION}" \
     org.opencontainers.image.revision="${REVISION}"

@@ -6,6 +6,3 @@ version: 0.2.0
 # Never again 0.1.0: that program does not know the configuration that this chart writes.
 appVersion: 0.2.0
 kubeVersion: ">=1.29.0-0"
-home: https://github.com/strongroom-kms/strongroom
-sources:
-  - https://github.com/strongroom-kms/strongroom
