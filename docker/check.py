@@ -17,6 +17,8 @@ import yaml
 ROOT = pathlib.Path(__file__).resolve().parent.parent
 COMPOSE = ROOT / "docker-compose.yml"
 SOFTHSM = ROOT / "docker-compose.softhsm.yml"
+# The pages that show `docker build`.
+BUILD_PAGES = [ROOT / "docs" / "deploy.md", ROOT / "helm" / "strongroom" / "README.md"]
 NODES = ["n1", "n2", "n3"]
 USER = "65532:65532"
 
@@ -30,6 +32,7 @@ def problems() -> Iterator[str]:
     for file, document in [(COMPOSE, plain), (SOFTHSM, softhsm)]:
         yield from of_schema(file.name, document)
     yield from of_services(plain["services"])
+    yield from of_documented_builds([plain["services"]["setup"], softhsm["services"]["setup"]])
     for kind, services in [("embedded", plain["services"]), ("pkcs11", softhsm["services"])]:
         yield from of_nodes(kind, services)
 
@@ -70,6 +73,19 @@ def of_dockerfile(text: str) -> Iterator[str]:
         tags = set(re.findall(r"image: strongroom:([0-9.]+)", file.read_text()))
         if tags != {version}:
             yield f"{file.name}: images of {tags}, not of {version}"
+
+
+def of_documented_builds(services: list[dict[str, Any]]) -> Iterator[str]:
+    """Each documented `docker build` gives its target the same name as the Compose service that builds it."""
+    images = {service["build"]["target"]: service["image"] for service in services}
+    for page in BUILD_PAGES:
+        commands = re.findall(r"^docker build .*$", page.read_text(), re.MULTILINE)
+        if not commands:
+            yield f"{page.relative_to(ROOT)}: there is no `docker build`"
+        for command in commands:
+            build = re.fullmatch(r"docker build (?:--target (\S+) )?--tag (\S+) \.", command)
+            if not build or images.get(build[1] or "strongroom") != build[2]:
+                yield f"{page.relative_to(ROOT)}: `{command}` must build one of {images}"
 
 
 def of_context(patterns: list[str]) -> Iterator[str]:

@@ -29,6 +29,10 @@ FIRST_CHART = pathlib.Path(__file__).resolve().parent / "released" / "strongroom
 
 
 CONFIGURATION = CHART.parent.parent / "docs" / "configuration.md"
+# The pages that say how to build the chart's default image.
+INSTALL_PAGES = [CHART / "README.md", CHART.parent.parent / "docs" / "deploy.md"]
+# In the notes, when the hosts must already have the image.
+LOAD_HINT = "names no registry"
 # `strongroom init` hands out the first token; pods log to stderr, and keep their names when they move.
 UNUSED = {"bootstrap.token_file", "log.file", "peers.moved"}
 # A pod has one volume, and the usual segments fit it.
@@ -53,6 +57,8 @@ def problems() -> Iterator[str]:
     yield from of_refusals()
     yield from of_secrets()
     yield from of_upgrades()
+    yield from of_default_image()
+    yield from of_image_upgrades()
     yield from of_restarts()
     yield from of_access()
     yield from of_maintenance()
@@ -156,7 +162,8 @@ def bootstrap(release: Release) -> Any:
 
 def of_upgrades() -> Iterator[str]:
     """What was installed with the first chart goes on with this one."""
-    image = {"image": {"tag": "0.1.0"}}
+    repository = first_chart_repository()
+    image = {"image": {"repository": repository, "tag": "0.1.0"}}
     for name, values in FIRST_CHARTS.items():
         before = render(values, chart=FIRST_CHART).objects
         there = with_ready(before, values.get("replicas", 3))
@@ -176,8 +183,53 @@ def of_upgrades() -> Iterator[str]:
             yield f"chart 0.1, {name}: a person can not upgrade with a node down"
         if refusal(values, with_ready(before, 0)) or refusal(values, with_ready(now, 1)):
             yield f"chart 0.1, {name}: an upgrade is refused that takes nothing"
-        if "run ghcr.io" not in refusal(values | image, there):
+        if f"run {repository}:0.1.0 already" not in refusal(values | image, there):
             yield f"chart 0.1, {name}: the program of before is given a configuration that it refuses"
+
+
+def first_chart_repository() -> str:
+    """The default `image.repository` of the released charts."""
+    with helm.Chart.load(FIRST_CHART) as first:
+        return str(first.values["image"]["repository"])
+
+
+def server_container(release: Release) -> Object:
+    return next(one for one in pods(release)["spec"]["containers"] if one["name"] == "strongroom")
+
+
+def of_default_image() -> Iterator[str]:
+    """The default image is the one that the documented `docker build` produces, and it works once loaded."""
+    release = render({})
+    image, policy = (server_container(release)[key] for key in ("image", "imagePullPolicy"))
+    for page in INSTALL_PAGES:
+        built = re.findall(r"^docker build --tag (\S+) \.$", page.read_text(), re.MULTILINE)
+        if set(built) != {image}:
+            yield f"{page.name} builds {built}, but the default image is {image}"
+        for named in sorted(set(re.findall(r"\bstrongroom:\d+(?:\.\d+)+", page.read_text())) - {image}):
+            yield f"{page.name} names {named}, but the default image is {image}"
+    if policy == "Always":
+        yield "the default pull policy ignores a loaded image"
+    if LOAD_HINT not in release.notes:
+        yield "the notes do not say that the default image must be loaded"
+    if LOAD_HINT in render({"image": {"repository": "registry.example/strongroom"}}).notes:
+        yield "the notes say that an image from a registry must be loaded"
+
+
+def of_image_upgrades() -> Iterator[str]:
+    """A release with the earlier default repository can keep it or leave it, and the notes report a change."""
+    earlier = {"image": {"repository": first_chart_repository()}}
+    pushed = {"image": {"repository": "registry.example/strongroom"}}
+    for chart, before in (("0.1", render({}, chart=FIRST_CHART)), ("0.2", render(earlier))):
+        there, old = with_ready(before.objects, 3), server_container(before)["image"]
+        for values in ({}, earlier, pushed):
+            try:
+                after = render(values, there=there)
+            except helm.HelmError as error:
+                yield f"chart {chart}: the upgrade from {old} with {values} is rejected: {error}"
+                continue
+            new = server_container(after)["image"]
+            if (f"The image changes from {old} to {new}." in after.notes) != (old != new):
+                yield f"chart {chart}: the notes are wrong about the upgrade from {old} to {new}"
 
 
 def render_with_values_of_before(values: Values, there: list[Object]) -> list[Object]:

@@ -96,7 +96,7 @@ INSTALLATIONS: dict[str, Installation] = {
             "extraInitContainers": [
                 {
                     "name": "token",
-                    "image": "ghcr.io/strongroom-kms/strongroom:0.2.0-softhsm",
+                    "image": "strongroom:0.2.0-softhsm",
                     "command": ["sh", "-ec", SOFTHSM],
                     "env": [{"name": "POD_NAME", "valueFrom": {"fieldRef": {"fieldPath": "metadata.name"}}}],
                     "volumeMounts": [

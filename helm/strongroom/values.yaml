@@ -5,11 +5,14 @@
 replicas: 3
 
 image:
-  repository: ghcr.io/strongroom-kms/strongroom
+  # No image is published. This is the name that the `docker build` in README.md ("The image") produces:
+  # load that image onto every host, or push it to your registry and set its name here.
+  repository: strongroom
   # The chart's appVersion when empty.
   tag: ""
   # sha256:...; the tag is then only for people.
   digest: ""
+  # A loaded image needs IfNotPresent or Never. Always works only with a registry.
   pullPolicy: IfNotPresent
 imagePullSecrets: []
 
