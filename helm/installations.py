@@ -259,7 +259,11 @@ INSTALLATIONS: dict[str, Installation] = {
             "metrics": {
                 "expose": True,
                 "serviceMonitor": {"enabled": True},
-                "prometheusRule": {"enabled": True, "labels": {"release": "prometheus"}},
+                "prometheusRule": {
+                    "enabled": True,
+                    "labels": {"release": "prometheus"},
+                    "runbookBaseUrl": "https://git.example/strongroom/blob/main",
+                },
             },
             "networkPolicy": {"scrapers": [MONITORING]},
         }
@@ -304,6 +308,14 @@ REFUSED: dict[str, tuple[Values, str]] = {
     "zones for other nodes": ({"zones": ["a"]}, "zones names 1 nodes, replicas is 3"),
     "a zone that is no word": ({"zones": ["a b", "b", "c"]}, "zones"),
     "scraping loopback": ({"metrics": {"serviceMonitor": {"enabled": True}}}, "metrics.expose"),
+    "a runbook URL without a scheme": (
+        {"metrics": {"prometheusRule": {"runbookBaseUrl": "git.example/strongroom"}}},
+        "runbookBaseUrl",
+    ),
+    "a runbook URL that Prometheus would expand as a template": (
+        {"metrics": {"prometheusRule": {"runbookBaseUrl": "https://git.example/{{branch}}"}}},
+        "runbookBaseUrl",
+    ),
     "a heartbeat of nothing": ({"raft": {"heartbeat": "0ms"}}, "heartbeat"),
     "elections that end before they begin": ({"raft": {"election_min": "500ms"}}, "below election_max"),
     "a heartbeat that is too slow": ({"raft": {"heartbeat": "150ms"}}, "twice heartbeat"),

@@ -4,6 +4,7 @@ Prometheus' own tool reads their expressions and runs alerts-test.yaml. Besides,
 wakes, and docs/metrics.md has to know the alerts and every metric that is asked for.
 """
 
+import copy
 import json
 import pathlib
 import re
@@ -22,7 +23,8 @@ ALERTS = CHART / "alerts.yaml"
 TESTS = CHART.parent / "alerts-test.yaml"
 DASHBOARD = CHART.parent / "dashboard.json"
 MANUAL = ROOT / "docs" / "metrics.md"
-PAGES = "https://github.com/strongroom-kms/strongroom/blob/main/"
+# The base URL in the manual's example.
+RUNBOOK_BASE = "https://git.example/strongroom/blob/main"
 
 # What a node serves as suffixes of a histogram, and what Prometheus itself adds.
 SUFFIX = re.compile(r"_(bucket|sum|count)$")
@@ -31,7 +33,7 @@ METRIC = re.compile(r"\b(?:strongroom|process)_\w+")
 
 def main() -> int:
     rules, panels = yaml.safe_load(ALERTS.read_text()), json.loads(DASHBOARD.read_text())["panels"]
-    found = [*of_promtool(sys.argv[1], panels), *of_alerts(rules), *of_panels(panels)]
+    found = [*of_promtool(sys.argv[1], panels), *of_alerts(rules), *of_runbook_links(rules), *of_panels(panels)]
     for problem in found:
         print(f"monitoring: {problem}", file=sys.stderr)
     print(f"monitoring: {len(alerts(rules))} alerts, {len(panels)} panels; {len(found)} problems")
@@ -84,11 +86,34 @@ def of_alerts(rules: Any) -> Iterator[str]:
         yield from (f"{name} {error}" for error in unknown(alert["expr"]))
         if not notes.keys() >= {"summary", "description"} or alert["labels"]["severity"] not in ("critical", "warning"):
             yield f"{name} does not say what it is about"
-        yield from (f"{name}: {error}" for error in of_page(notes.get("runbook_url", "")))
-    values = {"metrics": {"expose": True, "prometheusRule": {"enabled": True}}}
-    installed = [one["spec"] for one in render(values).objects if one["kind"] == "PrometheusRule"]
-    if installed != [rules]:
-        yield "the chart installs something else"
+        yield from (f"{name}: {error}" for error in of_page(notes.get("manual", "")))
+        if "runbook_url" in notes:
+            yield f"{name} must not have a runbook_url in {ALERTS.name}: the base URL differs by installation"
+
+
+def installed_rules(base: str | None) -> list[Any]:
+    """The rules that the chart installs. `None` leaves the base URL at its default."""
+    values = {"metrics": {"expose": True, "prometheusRule": {"enabled": True, "runbookBaseUrl": base}}}
+    if base is None:
+        del values["metrics"]["prometheusRule"]["runbookBaseUrl"]
+    return [one["spec"] for one in render(values).objects if one["kind"] == "PrometheusRule"]
+
+
+def of_runbook_links(rules: Any) -> Iterator[str]:
+    """A base URL adds a link to every alert and changes nothing else, with Helm and without it."""
+    linked = copy.deepcopy(rules)
+    for alert in alerts(linked):
+        alert["annotations"]["runbook_url"] = f"{RUNBOOK_BASE}/{alert['annotations'].get('manual')}"
+    for base, expected in ((None, rules), ("", rules), (RUNBOOK_BASE, linked), (f"{RUNBOOK_BASE}/", linked)):
+        if installed_rules(base) != [expected]:
+            yield f"with runbookBaseUrl {base!r} the chart installs other rules than expected"
+    command = re.search(r"^(base=.*\nsed .*) > \S+$", MANUAL.read_text(), re.MULTILINE)
+    if not command:
+        yield "docs/metrics.md does not show how to add links without Helm"
+        return
+    ran = subprocess.run(["sh", "-c", command[1]], cwd=ROOT, capture_output=True, text=True, check=False)
+    if yaml.safe_load(ran.stdout) != linked:
+        yield f"the command in docs/metrics.md does not add the same links as the chart\n{ran.stderr}"
 
 
 def of_panels(panels: list[Any]) -> Iterator[str]:
@@ -106,9 +131,9 @@ def of_panels(panels: list[Any]) -> Iterator[str]:
 
 def of_page(link: str) -> Iterator[str]:
     """A page of the manual, and a heading that is on it."""
-    path, _, anchor = link.removeprefix(PAGES).partition("#")
+    path, _, anchor = link.partition("#")
     page = ROOT / path
-    if not link.startswith(PAGES) or not page.is_file():
+    if not page.is_file():
         yield f"there is no page {link}"
     elif anchor and anchor not in headings(page):
         yield f"{path} has no heading {anchor}"

@@ -1,6 +1,7 @@
 # Alerts for Prometheus. The chart installs them with `metrics.prometheusRule.enabled`; elsewhere name this
 # file in `rule_files`. Metrics of one cluster need a `job` or `namespace` of their own.
 # docs/metrics.md describes the metrics and how to change a threshold.
+# The annotation `manual` is a page in the Strongroom repository. docs/metrics.md says how to make it a link.
 groups:
   - name: strongroom
     rules:
@@ -18,7 +19,7 @@ groups:
         annotations:
           summary: No node leads. Keys can neither be used nor changed.
           description: Start the nodes that are down. `strongroom status` shows which nodes answer.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md
+          manual: docs/troubleshooting.md
 
       - alert: StrongroomNoUsableHsm
         expr: max by (namespace, job) (strongroom_caretaker) == 1
@@ -27,7 +28,7 @@ groups:
         annotations:
           summary: No HSM slot works. Keys cannot be used.
           description: "`strongroom cluster status` shows the fault of each slot."
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#a-failing-hsm-slot
+          manual: docs/troubleshooting.md#a-failing-hsm-slot
 
       - alert: StrongroomRequestsFail
         expr: |
@@ -38,7 +39,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of all requests fail."
           description: The label `code` of strongroom_http_problems_total names the problem.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/problems.md
+          manual: docs/problems.md
 
       - alert: StrongroomSurvivesNoLoss
         expr: |
@@ -49,7 +50,7 @@ groups:
         annotations:
           summary: The cluster stops when it loses one more node.
           description: "`strongroom status` shows which nodes are down, behind, or without a working HSM slot."
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/operations.md#check-the-cluster
+          manual: docs/operations.md#check-the-cluster
 
       - alert: StrongroomSettingBroken
         expr: strongroom_warnings == 1
@@ -58,7 +59,7 @@ groups:
         annotations:
           summary: "`{{ $labels.setting }}` does not work on {{ $labels.instance }}."
           description: "`strongroom status` shows the cause. The node serves without it."
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/configuration.md
+          manual: docs/configuration.md
 
       - alert: StrongroomSurvivesFewerLosses
         expr: |
@@ -70,7 +71,7 @@ groups:
         annotations:
           summary: The cluster survives the loss of {{ $value }} more nodes, which is fewer than it should.
           description: "`strongroom status` shows which nodes are down, behind, or without a working HSM slot."
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/operations.md#check-the-cluster
+          manual: docs/operations.md#check-the-cluster
 
       - alert: StrongroomNodeDown
         expr: max by (namespace, job, node) (strongroom_member_up) == 0
@@ -79,7 +80,7 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} does not answer the leader.
           description: Start it. If it does not come back, remove it with `strongroom cluster remove`.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#a-node-refuses-to-start
+          manual: docs/troubleshooting.md#a-node-refuses-to-start
 
       - alert: StrongroomNodeBehind
         expr: max by (namespace, job, node) (strongroom_member_lag_entries) > 1024
@@ -88,7 +89,7 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} lacks {{ $value }} log entries and does not catch up.
           description: Its disk is full or slow, or its network is.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#a-failing-disk
+          manual: docs/troubleshooting.md#a-failing-disk
 
       - alert: StrongroomLeaderChanges
         expr: max by (namespace, job) (delta(strongroom_raft_term[15m])) > 4
@@ -96,7 +97,7 @@ groups:
         annotations:
           summary: The cluster held {{ $value | humanize }} elections in 15 minutes.
           description: Look for slow disks, a busy machine or a slow network. For distant nodes raise `raft.heartbeat` and the times of elections.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/configuration.md
+          manual: docs/configuration.md
 
       - alert: StrongroomHsmUnhealthy
         expr: strongroom_hsm_healthy == 0
@@ -105,7 +106,7 @@ groups:
         annotations:
           summary: The HSM slot of {{ $labels.instance }} fails.
           description: "`strongroom cluster status` shows why."
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#a-failing-hsm-slot
+          manual: docs/troubleshooting.md#a-failing-hsm-slot
 
       - alert: StrongroomHsmSessionsRefused
         expr: increase(strongroom_hsm_sessions_refused_total[15m]) > 0
@@ -114,7 +115,7 @@ groups:
         annotations:
           summary: The HSM of {{ $labels.instance }} refuses sessions.
           description: Lower `hsm.workers`, or end other programs that use the device.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/hsm.md
+          manual: docs/hsm.md
 
       - alert: StrongroomDiskFull
         expr: max without (state) (strongroom_storage_state{state="ok"}) == 0
@@ -123,7 +124,7 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is nearly full.
           description: Free space, or enlarge the disk of `data_dir`. If the disks of a majority are full, changes are refused.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#a-full-disk
+          manual: docs/troubleshooting.md#a-full-disk
 
       - alert: StrongroomDiskSlow
         expr: |
@@ -134,7 +135,7 @@ groups:
         annotations:
           summary: One in a hundred syncs on {{ $labels.instance }} takes {{ $value | humanizeDuration }} or longer.
           description: Every change waits for a sync. If this node leads, let another one lead with `strongroom cluster transfer-leader`.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#a-failing-disk
+          manual: docs/troubleshooting.md#a-failing-disk
 
       - alert: StrongroomDamagedData
         expr: |
@@ -145,7 +146,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} found damaged or lost data. Strongroom repairs it from other nodes."
           description: Check the disk, and the memory of the machine.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#damage-on-a-running-node
+          manual: docs/troubleshooting.md#damage-on-a-running-node
 
       - alert: StrongroomScrubOverdue
         expr: time() - strongroom_scrub_finished_timestamp_seconds > 2 * 86400
@@ -154,7 +155,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not checked all its data for {{ $value | humanizeDuration }}."
           description: The check should finish once in `storage.scrub_interval`, which is a day unless configured.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#damage-on-a-running-node
+          manual: docs/troubleshooting.md#damage-on-a-running-node
 
       - alert: StrongroomBackupOverdue
         expr: |
@@ -165,7 +166,7 @@ groups:
         annotations:
           summary: The last two scheduled backups are missing.
           description: The log of the nodes and `strongroom status` say why.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/recovery.md#scheduled-backups
+          manual: docs/recovery.md#scheduled-backups
 
       - alert: StrongroomCertificateExpires
         expr: strongroom_certificate_expiry_timestamp_seconds - time() < 7 * 86400
@@ -174,7 +175,7 @@ groups:
         annotations:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.
           description: Replace the files of `[tls]`. Certificates of the cluster's own CA are renewed ten days before they expire; the log says why this failed.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/operations.md#rotate-the-ca-of-the-nodes-certificates
+          manual: docs/operations.md#rotate-the-ca-of-the-nodes-certificates
 
       - alert: StrongroomExposedKeys
         expr: max by (namespace, job) (strongroom_exposed_versions) > 0
@@ -183,7 +184,7 @@ groups:
         annotations:
           summary: A lost HSM can open {{ $value }} key versions.
           description: Rotate these keys and encrypt their data again.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/operations.md#a-lost-or-stolen-hsm
+          manual: docs/operations.md#a-lost-or-stolen-hsm
 
       - alert: StrongroomDamagedKeys
         expr: max by (namespace, job) (strongroom_kek_damaged_versions) > 0
@@ -191,7 +192,7 @@ groups:
         annotations:
           summary: "{{ $value }} key versions do not open."
           description: The log of the leader names them. Earlier epochs of the KEK stay until these versions are destroyed.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/operations.md#rotate-the-kek
+          manual: docs/operations.md#rotate-the-kek
 
       - alert: StrongroomFileDescriptors
         expr: process_open_fds / process_max_fds > 0.8 and on (namespace, job, instance) strongroom_build_info
@@ -200,7 +201,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
           description: Raise the limit (`LimitNOFILE`, `ulimit -n`), or find callers that open too many connections.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/deploy.md
+          manual: docs/deploy.md
 
       - alert: StrongroomAuditFailing
         expr: strongroom_audit_state == 2
@@ -209,7 +210,7 @@ groups:
         annotations:
           summary: The audit log cannot be written on {{ $labels.instance }}. Uses of keys are refused.
           description: Free space, or enlarge the disks. `strongroom audit status` shows the cause.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#the-audit-log-is-degraded-or-failing
+          manual: docs/troubleshooting.md#the-audit-log-is-degraded-or-failing
 
       - alert: StrongroomAuditDegraded
         expr: strongroom_audit_state == 1
@@ -218,7 +219,7 @@ groups:
         annotations:
           summary: The audit log is degraded on {{ $labels.instance }}.
           description: It lacks room, a recent checkpoint or witnesses. `strongroom audit status` shows the cause.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#the-audit-log-is-degraded-or-failing
+          manual: docs/troubleshooting.md#the-audit-log-is-degraded-or-failing
 
       - alert: StrongroomAuditLeavesMissing
         expr: strongroom_audit_missing_leaves > 0
@@ -227,7 +228,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lacks {{ $value }} leaves of the audit log."
           description: It fetches them from other nodes. Start those that are down, and keep their data.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#the-audit-log-is-degraded-or-failing
+          manual: docs/troubleshooting.md#the-audit-log-is-degraded-or-failing
 
       - alert: StrongroomAuditSinkFailing
         expr: max by (namespace, job) (strongroom_audit_sinks_failing) > 0
@@ -236,7 +237,7 @@ groups:
         annotations:
           summary: Deliveries to {{ $value }} audit sinks fail.
           description: "`strongroom audit sinks list` shows which."
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#an-audit-sink-or-witness-fails
+          manual: docs/troubleshooting.md#an-audit-sink-or-witness-fails
 
       - alert: StrongroomAuditSinkBehind
         expr: max by (namespace, job, sink) (strongroom_audit_sink_lag_leaves) > 100000
@@ -245,7 +246,7 @@ groups:
         annotations:
           summary: The audit sink {{ $labels.sink }} is {{ $value | humanize }} leaves behind.
           description: Its receiver is down or too slow. See `strongroom audit sinks list`.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#an-audit-sink-or-witness-fails
+          manual: docs/troubleshooting.md#an-audit-sink-or-witness-fails
 
       - alert: StrongroomAuditSinkMissedLeaves
         expr: sum by (namespace, job) (increase(strongroom_audit_sink_missed_leaves_total[1h])) > 0
@@ -253,7 +254,7 @@ groups:
         annotations:
           summary: An audit sink will never get some leaves.
           description: Its receiver has a gap. See `strongroom audit sinks list`, and keep the exports and backups of that time.
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#an-audit-sink-or-witness-fails
+          manual: docs/troubleshooting.md#an-audit-sink-or-witness-fails
 
       - alert: StrongroomAuditWitnessFailing
         expr: max by (namespace, job) (strongroom_audit_witnesses_failing) > 0
@@ -262,4 +263,4 @@ groups:
         annotations:
           summary: "{{ $value }} witnesses do not cosign the audit log."
           description: "`strongroom audit witnesses list` shows which."
-          runbook_url: https://github.com/strongroom-kms/strongroom/blob/main/docs/troubleshooting.md#an-audit-sink-or-witness-fails
+          manual: docs/troubleshooting.md#an-audit-sink-or-witness-fails

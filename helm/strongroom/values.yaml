@@ -155,6 +155,10 @@ metrics:
   prometheusRule:
     enabled: false
     labels: {}
+    # The URL at which a browser shows your copy of the repository, such as
+    # https://git.example/strongroom/blob/main. Each alert then has a `runbook_url`. Empty: alerts have
+    # no link, and only name their page in the annotation `manual`.
+    runbookBaseUrl: ""
 
 service:
   type: ClusterIP

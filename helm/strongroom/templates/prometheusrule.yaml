@@ -10,6 +10,15 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  {{- $.Files.Get "alerts.yaml" | nindent 2 }}
+  {{- $alerts := $.Files.Get "alerts.yaml" | fromYaml }}
+  {{- with .runbookBaseUrl }}
+  {{- $base := trimSuffix "/" . }}
+  {{- range $alerts.groups }}
+  {{- range .rules }}
+  {{- $_ := set .annotations "runbook_url" (printf "%s/%s" $base .annotations.manual) }}
+  {{- end }}
+  {{- end }}
+  {{- end }}
+  {{- toYaml $alerts | nindent 2 }}
 {{- end }}
 {{- end }}
