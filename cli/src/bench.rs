@@ -99,6 +99,7 @@ pub(crate) async fn run(bench: Bench, global: &Global) -> Result<(), Failure> {
     if bench.size > PLAINTEXT_MAX {
         return Err(Failure::local(format_args!("a plaintext has at most {PLAINTEXT_MAX} bytes")));
     }
+    crate::warn_if_unoptimized();
     let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
     let threads = bench.threads.map_or(cores, NonZeroUsize::get);
     let (options, shared) = (bench.clone(), global.clone());

@@ -79,6 +79,7 @@ pub use failure::{Failure, usage};
 pub use format::Format;
 pub use global::{Global, pem};
 pub use help::{completions, man_pages, with_examples, with_plain_usage};
+pub use notice::warn_if_unoptimized;
 pub use output::{facts, print};
 pub use progress::progress;
 pub use status::{LocalNode, Status};

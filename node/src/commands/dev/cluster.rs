@@ -82,6 +82,8 @@ pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
     let resumed = prepare(&plan, &audit_segment_leaves)?;
     let _running = members::Running::begin(&plan.dir)?;
 
+    cli::warn_if_unoptimized();
+
     let mut servers = Servers(Vec::new());
     for node in &plan.nodes {
         servers.0.push(start(node)?);
@@ -107,8 +109,10 @@ pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
     if let Err(why) = mark(&plan).await {
         crate::logging::say(format_args!("the cluster could not be marked for development: {why}"));
     }
+    let cargo_folder = cargo_output_folder();
+    files::write_path(&plan, cargo_folder.as_deref()).map_err(|error| error.to_string())?;
     files::write_cluster(&plan, &pids).map_err(|error| error.to_string())?;
-    greet(&plan, resumed);
+    greet(&plan, resumed, program_to_name().filter(|_| cargo_folder.is_none()));
     told_to_end.await;
     say("stopping");
     tokio::join!(stop(servers), members::stop_restarted(&plan.dir, &pids));
@@ -240,7 +244,7 @@ fn say(what: &str) {
     let _ = writeln!(std::io::stderr(), "{what} ...");
 }
 
-fn greet(plan: &Plan, resumed: bool) {
+fn greet(plan: &Plan, resumed: bool, alias: Option<PathBuf>) {
     let (bold, plain) =
         if std::io::stdout().is_terminal() { ("\x1b[1m", "\x1b[0m") } else { ("", "") };
     let count = plan.nodes.len();
@@ -255,7 +259,7 @@ fn greet(plan: &Plan, resumed: bool) {
         page += "The slots are embedded tokens: files, not HSMs. Do not keep real keys here.\n";
     }
     page += "\nIn another terminal:\n\n";
-    if let Some(program) = program_to_name() {
+    if let Some(program) = alias {
         let _ = writeln!(page, "  alias strongroom={}", files::shell_word(&program));
     }
     let _ = writeln!(page, "  source {}", files::shell_word(&plan.dir.join("env")));
@@ -266,6 +270,12 @@ fn greet(plan: &Plan, resumed: bool) {
     let _ = writeln!(page, "  strongroom dev kill n1{}", members::at(&plan.dir));
     // The cluster runs, whoever reads this.
     let _ = cli::print(&page);
+}
+
+/// The folder of this program, if `cargo run` started it. The user then has no installed `strongroom`.
+fn cargo_output_folder() -> Option<PathBuf> {
+    std::env::var_os("CARGO_PKG_NAME").filter(|package| package == env!("CARGO_PKG_NAME"))?;
+    Some(std::env::current_exe().ok()?.parent()?.to_owned())
 }
 
 /// This program, where `strongroom` alone does not start it.

@@ -32,6 +32,25 @@ pub(super) fn write_founding(plan: &Plan, founded: &Founding) -> io::Result<()> 
     secret_file::write(&plan.dir.join("env"), env.as_bytes())
 }
 
+/// Makes `env` put this folder on the shell's `PATH`, in place of the folder of an earlier start.
+pub(super) fn write_path(plan: &Plan, folder: Option<&Path>) -> io::Result<()> {
+    let file = plan.dir.join("env");
+    let old = match fs::read_to_string(&file) {
+        // The cluster runs without it.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+        read => read?,
+    };
+    let new = with_path(&old, folder);
+    if new == old { Ok(()) } else { secret_file::write(&file, new.as_bytes()) }
+}
+
+fn with_path(env: &str, folder: Option<&Path>) -> String {
+    const MARK: &str = " # the program that cargo built";
+    let kept = env.lines().filter(|line| !line.ends_with(MARK)).map(str::to_owned);
+    let added = folder.map(|folder| format!("export PATH={}:\"$PATH\"{MARK}", shell_word(folder)));
+    kept.chain(added).map(|line| line + "\n").collect()
+}
+
 /// Last, and at once: who sees this file sees a whole cluster.
 pub(super) fn write_cluster(plan: &Plan, pids: &[u32]) -> io::Result<()> {
     let token = fs::read_to_string(plan.token())?;
@@ -116,4 +135,19 @@ fn node_id(data_dir: &Path) -> io::Result<u64> {
     let document: Value = serde_json::from_slice(&fs::read(&path)?)?;
     let id = document.get("node_id").and_then(Value::as_u64);
     id.ok_or_else(|| io::Error::other(format!("{} names no node", path.display())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_latest_build_is_put_on_the_path() {
+        let plain = "export STRONGROOM_TOKEN=t\nexport PATH=/own:$PATH\n";
+        let debug = with_path(plain, Some(Path::new("/my clone/debug")));
+        assert!(debug.starts_with(&format!("{plain}export PATH='/my clone/debug':\"$PATH\" #")));
+        let release = Some(Path::new("/release"));
+        assert_eq!(with_path(&debug, release), with_path(plain, release));
+        assert_eq!(with_path(&debug, None), plain);
+    }
 }
