@@ -73,7 +73,7 @@ class Sealed:
         )
 
     def open(self, private_key: "PrivateKey") -> bytes:
-        """The secret itself. Needs `cryptography`: `pip install strongroom[sealed]`."""
+        """The secret itself. Needs `cryptography`, which the extra `sealed` installs."""
         suite = _suite(KEMS.get(type(private_key).__name__, "X25519"))
         from cryptography.exceptions import InvalidTag  # noqa: PLC0415
 
@@ -97,5 +97,5 @@ def _suite(kem: str) -> "Suite":
     try:
         from cryptography.hazmat.primitives.hpke import AEAD, KDF, KEM, Suite  # noqa: PLC0415
     except ImportError:
-        raise ConfigurationError("to seal, and to open sealed answers, install strongroom[sealed]") from None
+        raise ConfigurationError("to seal, and to open sealed answers, install cryptography 47 or later") from None
     return Suite(getattr(KEM, kem), KDF.HKDF_SHA256, AEAD.AES_256_GCM)

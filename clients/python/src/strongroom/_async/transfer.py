@@ -17,7 +17,7 @@ class AsyncTransfer(AsyncChanges):
     async def import_material(
         self, name: str, material: bytes, *, material_expires_at: datetime | None = None, new_version: bool = False
     ) -> Key:
-        """Bring raw bytes, a seed or PKCS#8 DER into a key whose `origin` is `external`. Needs `strongroom[sealed]`.
+        """Bring raw bytes, a seed or PKCS#8 DER into a key whose `origin` is `external`. Needs `cryptography`.
 
         This is `import_parameters`, `sealing.seal` and `import_sealed`. After an indefinite error, read the key.
         """
