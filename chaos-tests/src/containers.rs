@@ -1,6 +1,6 @@
 //! Containers on a Docker engine: the images, and the cluster that the Compose file makes of them.
 //!
-//! The engine belongs to the tests (`cargo xtask engine`) and has its own network. The files that
+//! The engine belongs to the tests (`cargo xtask test --full`) and has its own network. The files that
 //! are built and run are those of the repository, unchanged. Only the base image for compiling is a
 //! stand-in, whose `cargo` returns the program under test.
 
@@ -17,7 +17,9 @@ use tokio::time::{Instant, sleep};
 use wire::{Health, Phase, Role};
 
 use crate::dev_cluster::binary;
+use crate::isolated::run_test_under;
 use crate::program::{self, ProgramError};
+use crate::requirements::tool;
 use crate::workload::Called;
 
 /// The Dockerfile's default base image for compiling.
@@ -25,36 +27,20 @@ const BUILD_BASE: &str = "rust:1.95-bookworm";
 const SERVE_MAX: Duration = Duration::from_mins(2);
 const POLL: Duration = Duration::from_millis(50);
 
-/// Whether the story has to run in this process, which is in the engine's network and reaches the
-/// published ports. If not, the story was run there in another process, or skipped with a message
-/// because there is no engine.
+/// Returns `true` in the engine's network, where the test reaches the published ports and must go on. Outside,
+/// it runs the test inside and returns `false` when the test has passed there.
 ///
 /// `module` is `module_path!()` and `test` the function's name.
 #[must_use]
 pub fn enter(module: &str, test: &str) -> bool {
-    let Some(network) = env::var_os("CHAOS_ENGINE_NETWORK") else {
-        println!("skipped: no Docker engine (`cargo xtask test` starts one where it can)");
-        return false;
-    };
+    let network = tool("CHAOS_ENGINE_NETWORK");
     let here = fs::read_link("/proc/self/ns/net").expect("a process has a network");
     if fs::read_link(&network).expect("the engine runs") == here {
         return true;
     }
-    // The name of a test does not include the name of its binary.
-    let (_, module) = module.split_once("::").expect("a module of a test binary");
     let mut command = Command::new("nsenter");
-    command.arg(format!("--net={}", Path::new(&network).display()));
-    command.arg(env::current_exe().expect("a test has a path"));
-    command.args(["--exact", &format!("{module}::{test}"), "--nocapture", "--include-ignored"]);
-    let output = command.stdin(Stdio::null()).output().expect("nsenter is there");
-    let text = String::from_utf8_lossy(&output.stdout);
-    // The closing lines are left out, because they would be counted as another test.
-    for line in text.lines().filter(|line| !line.starts_with("test result")) {
-        println!("{line}");
-    }
-    print!("{}", String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "the story failed in the engine's network: see above");
-    assert!(text.contains("1 passed"), "there is no test {module}::{test}");
+    command.arg(format!("--net={}", network.display()));
+    run_test_under(command, module, test);
     false
 }
 

@@ -27,6 +27,7 @@ use self::node::POLL;
 pub use self::node::{Node, SoftHsm};
 pub use self::plan::{Hsm, Plan, Wire};
 use self::ports::Ports;
+pub use self::ports::reserve_address;
 pub use self::process::binary;
 use self::process::show_end;
 pub(crate) use self::process::signal;
@@ -50,6 +51,7 @@ pub struct DevCluster {
     pub operator_key: PathBuf,
     pub nodes: Vec<Node>,
     pub wire: Option<PeerWire>,
+    ports: Option<Ports>,
     binary: PathBuf,
     dev: Child,
     folder: Option<TempDir>,
@@ -62,11 +64,12 @@ impl DevCluster {
     pub async fn start(plan: &Plan) -> Self {
         let binary = binary();
         let folder = TempDir::with_prefix("strongroom-chaos-").expect("a temporary folder");
-        let ports = Ports::free(plan.nodes, plan.wire);
+        let ports = Ports::reserve();
+        let routes = ports.proxy_routes(plan.nodes);
         let wire = match plan.wire {
             Wire::Direct => None,
-            Wire::Proxied => Some(PeerWire::start(&ports.routes()).await.expect("free ports")),
-            Wire::Taped => Some(PeerWire::start_taped(&ports.routes()).await.expect("free ports")),
+            Wire::Proxied => Some(PeerWire::start(&routes).await.expect("free ports")),
+            Wire::Taped => Some(PeerWire::start_taped(&routes).await.expect("free ports")),
         };
         let data = folder.path().join("data");
         let mut command = Command::new(&binary);
@@ -78,8 +81,8 @@ impl DevCluster {
         if plan.minting == Minting::Within {
             command.args(["--minting", "within"]);
         }
-        if let Some(advertised) = ports.advertised_base {
-            command.args(["--peer-advertise-base-port", &advertised.to_string()]);
+        if wire.is_some() {
+            command.args(["--peer-advertise-base-port", &ports.proxy_base().to_string()]);
         }
         if !plan.zones.is_empty() {
             assert_eq!(plan.zones.len(), plan.nodes, "a zone for each node");
@@ -92,6 +95,7 @@ impl DevCluster {
             operator_key: PathBuf::new(),
             nodes: Vec::new(),
             wire,
+            ports: Some(ports),
             binary,
             dev,
             folder: Some(folder),

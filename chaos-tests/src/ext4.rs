@@ -25,29 +25,6 @@ pub struct Ext4 {
     folder: Option<TempDir>,
 }
 
-/// Why this machine does not support it.
-pub fn impossible() -> Option<&'static str> {
-    if !rustix::process::geteuid().is_root() {
-        return Some("not root");
-    }
-    let tool = |name: &str| {
-        ["/sbin", "/usr/sbin", "/bin", "/usr/bin"]
-            .iter()
-            .any(|dir| Path::new(dir).join(name).exists())
-    };
-    if !tool("mkfs.ext4") || !tool("mount") {
-        return Some("no mkfs.ext4 or mount");
-    }
-    sweep();
-    // Only trying shows whether a container may mount.
-    let folder = TempDir::with_prefix(prefix()).expect("a temporary folder");
-    let made = Ext4::make(folder, Path::new("mount"), 16);
-    made.err().map(|why| {
-        println!("{why}");
-        "loop devices can not be mounted"
-    })
-}
-
 fn prefix() -> String {
     format!("{PREFIX}{}-", std::process::id())
 }
@@ -76,6 +53,8 @@ fn sweep() {
 impl Ext4 {
     /// Moves what is in the directory onto a file system of its own, mounted in its place.
     pub fn under(dir: &Path, mebibytes: u64) -> Self {
+        assert!(rustix::process::geteuid().is_root(), "this test needs root, for loop devices");
+        sweep();
         let folder = TempDir::with_prefix(prefix()).expect("a temporary folder");
         let (here, aside) = (dir.to_path_buf(), folder.path().join("aside"));
         run(Command::new("cp").arg("-a").arg(dir).arg(&aside)).expect("it can be copied");

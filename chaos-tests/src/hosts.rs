@@ -13,7 +13,7 @@ use std::process::{Output, Stdio};
 
 use tempfile::TempDir;
 
-use crate::machine::{self, Machine, quoted, quoted_path};
+use crate::machine::{Machine, quoted, quoted_path};
 
 const SUDO: &str = include_str!("hosts/sudo.sh");
 const SYSTEMCTL: &str = include_str!("hosts/systemctl.sh");
@@ -24,11 +24,6 @@ const SCP: &str = include_str!("hosts/scp.sh");
 pub struct Hosts {
     machine: Machine,
     folder: Option<TempDir>,
-}
-
-/// Why this machine does not support it.
-pub fn impossible() -> Option<String> {
-    machine::impossible()
 }
 
 impl Hosts {

@@ -42,7 +42,7 @@ use self::set::Set;
 pub use self::set::Version;
 pub use self::world::NAMESPACE;
 use self::world::{World, lock};
-use crate::machine::{self, Machine};
+use crate::machine::Machine;
 use crate::program::ProgramError;
 
 const TICK: Duration = Duration::from_millis(50);
@@ -54,11 +54,6 @@ pub struct Kubernetes {
     set: Arc<Mutex<Set>>,
     controller: JoinHandle<()>,
     folder: Option<TempDir>,
-}
-
-/// Why the model can not run on this machine.
-pub fn impossible() -> Option<String> {
-    helm::python().err().map(str::to_owned).or_else(machine::impossible)
 }
 
 impl Kubernetes {

@@ -26,6 +26,7 @@ pub mod proxy;
 pub mod quirks;
 pub mod random;
 pub mod receipts;
+pub mod requirements;
 pub mod revocation;
 pub mod surface;
 pub mod terminal;

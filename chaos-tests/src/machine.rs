@@ -38,24 +38,9 @@ pub(crate) struct Machine {
     thread: Option<JoinHandle<()>>,
 }
 
-/// Why this machine does not support it.
-pub(crate) fn impossible() -> Option<String> {
-    if !rustix::process::geteuid().is_root() {
-        return Some("not root".into());
-    }
-    let folders = ["/sbin", "/usr/sbin", "/bin", "/usr/bin"];
-    let missing = ["unshare", "nsenter", "setpriv", "mount", "ip", "chroot"]
-        .into_iter()
-        .find(|tool| !folders.iter().any(|folder| Path::new(folder).join(tool).exists()));
-    if let Some(tool) = missing {
-        return Some(format!("no {tool}"));
-    }
-    // Only trying shows whether a container may do this.
-    Machine::start().err().map(|why| format!("no namespaces: {why}"))
-}
-
 impl Machine {
     pub(crate) fn start() -> Result<Self, ProgramError> {
+        assert!(rustix::process::geteuid().is_root(), "this test needs root, for namespaces");
         let failed = || ProgramError::io("unshare");
         let script = format!(
             "set -e\nmount -t tmpfs none /run\nip link set lo up\n\

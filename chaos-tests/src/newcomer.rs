@@ -3,7 +3,7 @@
 //! Nothing here signs or admits anything by itself: what the command line refuses stays refused.
 
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Output, Stdio};
 use std::time::Duration;
@@ -12,7 +12,9 @@ use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 use wire::NodeId;
 
-use crate::dev_cluster::{DevCluster, Hsm, Node, NodeDescription, Signal, SoftHsm, binary, spawn};
+use crate::dev_cluster::{
+    DevCluster, Hsm, Node, NodeDescription, Signal, SoftHsm, binary, reserve_address, spawn,
+};
 
 const COMMAND_MAX: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(50);
@@ -68,9 +70,7 @@ impl Home {
         let pin = format!("{:016x}", getrandom::u64().expect("randomness"));
         fs::write(&pin_file, &pin).expect("written");
         let (slot, hsm) = slot(&pin);
-        let held: [TcpListener; 3] =
-            std::array::from_fn(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port"));
-        let listens = held.map(|held| held.local_addr().expect("it is bound"));
+        let listens = std::array::from_fn(|_| reserve_address());
         let [api, peers, admin] = listens;
         let text = format!(
             "[node]\nname = '{name}'\ndata_dir = '{}'\n[api]\nlisten = '{api}'\n\

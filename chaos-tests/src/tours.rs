@@ -4,9 +4,9 @@
 //! `cargo xtask` installs them.
 
 use std::ffi::OsStr;
-use std::path::{Path, PathBuf};
+use std::fs;
+use std::path::Path;
 use std::time::Duration;
-use std::{env, fs};
 
 use client::Request;
 use serde_json::Value;
@@ -76,15 +76,4 @@ pub fn address(cluster: &DevCluster) -> String {
 pub async fn document(cluster: &DevCluster) -> Value {
     let request = Request::get("/v1/openapi.json");
     cluster.client().call::<Value>(request).await.expect("it answers").value
-}
-
-/// The tool that a variable names. Where none does, says so: the test is skipped.
-pub fn tool(variable: &str) -> Option<PathBuf> {
-    let named = env::var_os(variable).map(PathBuf::from);
-    if named.is_none() {
-        println!(
-            "skipped: {variable} names no tool; `cargo xtask` installs it for `test` or `prove openapi`"
-        );
-    }
-    named
 }

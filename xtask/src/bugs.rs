@@ -33,7 +33,7 @@ pub(crate) fn find(names: &[String]) -> Outcome {
     if let Some(unknown) = names.iter().find(|name| !bugs.contains_key(*name)) {
         return Err(Failure(format!("xtask/bugs.toml has no {unknown}")));
     }
-    tools::system_packages()?;
+    tools::system_packages(&tools::TEST_PACKAGES)?;
     let (source, readers) = (copy(&bugs)?, tools::audit_readers()?);
     let (server, tests) = build(&source)?;
     // Where the test failed, if it did.
@@ -102,8 +102,8 @@ fn build(source: &Path) -> Outcome<(PathBuf, BTreeMap<PathBuf, PathBuf>)> {
     let (target, mut tests) = (target_directory()?, BTreeMap::new());
     let mut build = cargo(&["build", "--workspace", "--bin", "strongroom", "--tests", "--locked"]);
     build.arg("--message-format=json-render-diagnostics").current_dir(source);
-    build.env("CARGO_TARGET_DIR", &target).env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "15");
-    run_quietly_seeing(build.env("CARGO_PROFILE_DEV_DEBUG", "0"), |line| {
+    build.env("CARGO_TARGET_DIR", &target).env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "3");
+    run_quietly_seeing(&mut build, |line| {
         let made: Value = serde_json::from_str(line).unwrap_or_default();
         let folder = made["manifest_path"].as_str().and_then(|it| Path::new(it).parent());
         if let Some((folder, test)) = folder.zip(made["executable"].as_str())

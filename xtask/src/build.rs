@@ -45,3 +45,25 @@ pub(crate) fn target_directory() -> Outcome<PathBuf> {
         .ok_or_else(|| Failure("cargo metadata names no target directory".into()))?;
     Ok(target.into())
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+
+    /// Otherwise `cargo xtask test` compiles again what `cargo dev` has built.
+    #[test]
+    fn cargo_dev_builds_every_crate_with_the_features_of_the_tests() {
+        let crates = |selection: &[&str]| -> BTreeSet<String> {
+            let tree = ["tree", "--locked", "--prefix=none", "--format={p} {f}"];
+            let tree = read(cargo(&tree).args(selection)).unwrap();
+            tree.lines().map(|line| line.trim_end_matches("(*)").trim().to_owned()).collect()
+        };
+        let dev = crates(&["--package=strongroom", "--features=test-features", "--edges=no-dev"]);
+        let tests = crates(&["--workspace"]);
+        let others: Vec<_> =
+            dev.difference(&tests).filter(|it| !it.starts_with("strongroom ")).collect();
+        assert!(others.is_empty(), "extend `test-features` in node/Cargo.toml for {others:?}");
+    }
+}

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-use crate::shell::{Failure, Outcome, on_path, program, read, run};
+use crate::shell::{Failure, Outcome, is_root, program, read, run};
 use crate::tools;
 
 /// Debian's packages, each with a program of it.
@@ -42,47 +42,12 @@ pub(crate) struct Engine {
     folder: PathBuf,
 }
 
-pub(crate) fn install_and_run(command: &[String]) -> Outcome {
-    install()?;
-    let Some((name, arguments)) = command.split_first() else { return Ok(()) };
-    let engine = Engine::start()?;
-    run(Command::new(name).args(arguments).envs(engine.environment()))
-}
-
-/// Installs what is missing and makes the base.
-fn install() -> Outcome {
-    if !is_root() || !on_path("apt-get") {
-        let why = "an engine for the tests is Debian's and needs root; without it they are skipped";
-        return Err(Failure(why.into()));
-    }
-    let missing: Vec<_> = PACKAGES.iter().filter(|(_, program)| !on_path(program)).collect();
-    if !missing.is_empty() {
-        let apt = |arguments: &[&str]| {
-            run(program("apt-get", arguments).env("DEBIAN_FRONTEND", "noninteractive"))
-        };
-        apt(&["update", "-q"])?;
-        let mut install = vec!["install", "-q", "-y", "--no-install-recommends"];
-        install.extend(missing.iter().map(|(package, _)| package));
-        apt(&install)?;
-    }
-    base().map(|base| println!("the base of the images is {}", base.display()))
-}
-
-/// Starts an engine if possible. If not, prints why the tests of containers are skipped.
-pub(crate) fn start_if_possible() -> Option<Engine> {
-    let missing = PACKAGES.iter().find(|(_, program)| !on_path(program));
-    let started = if !is_root() {
-        Err(Failure("not root".into()))
-    } else if let Some((package, _)) = missing {
-        Err(Failure(format!("no {package}; `cargo xtask engine` installs it")))
-    } else {
-        Engine::start()
-    };
-    started.map_err(|why| println!("The tests of containers are SKIPPED: {why}")).ok()
-}
-
 impl Engine {
     pub(crate) fn start() -> Outcome<Self> {
+        if !is_root() {
+            return Err(Failure("it needs root, for a Docker engine".into()));
+        }
+        tools::system_packages(&PACKAGES)?;
         let base = base()?;
         sweep()?;
         let name = format!("{PREFIX}{}", std::process::id());
@@ -249,10 +214,6 @@ fn base() -> Outcome<PathBuf> {
         fs::rename(fresh, &base)?;
     }
     Ok(base)
-}
-
-fn is_root() -> bool {
-    read(&mut program("id", &["-u"])).is_ok_and(|user| user == "0")
 }
 
 fn child_of(parent: u32) -> Option<u32> {

@@ -1,4 +1,4 @@
-//! The project's own commands: `cargo xtask check`, `fix`, `test`, `prove`, `fuzz`, `kryoptic`.
+//! The project's own commands: `cargo xtask check`, `fix`, `test`, `prove`, `fuzz`, `bugs`.
 //!
 //! `check` changes nothing and is what CI runs; `fix` changes things. Every program that is needed
 //! and missing is installed into a cache folder (or by the system's packages), saying so; nothing
@@ -12,6 +12,7 @@ mod check;
 mod engine;
 mod fuzz;
 mod house;
+mod openapi;
 mod prove;
 mod released;
 mod shell;
@@ -41,22 +42,8 @@ enum Command {
         /// Only these steps: house, clippy, fmt
         steps: Vec<String>,
     },
-    /// Installs what the tests need, builds the server, runs every test
-    Test {
-        /// Passed on to `cargo test`
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        arguments: Vec<String>,
-    },
-    /// Installs what a Docker engine for the tests needs (Debian, as root); runs a command beside one
-    Engine {
-        /// For example `cargo test -p chaos-tests --test cluster containers`
-        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
-        command: Vec<String>,
-    },
-    /// Builds Kryoptic, a second PKCS#11 token, once: the tests run on it where it is
-    Kryoptic,
-    /// Builds the program that counts as released, once: the tests upgrade clusters of it
-    Released,
+    /// Installs what the tests need, builds the server, and runs the tests
+    Test(test::Options),
     /// Puts the bugs of xtask/bugs.toml into a copy of the source; a test must find each
     Bugs {
         /// Only these
@@ -85,13 +72,9 @@ fn main() -> ExitCode {
     let outcome = match Arguments::parse().command {
         Command::Check { steps } => check::check(&steps),
         Command::Fix { steps } => check::fix(&steps),
-        Command::Test { arguments } => test::test(&arguments),
-        Command::Engine { command } => engine::install_and_run(&command),
+        Command::Test(options) => test::test(&options),
         Command::Bugs { names } => bugs::find(&names),
         Command::Fuzz { targets, seconds } => fuzz::fuzz(&targets, seconds),
-        Command::Kryoptic => tools::kryoptic().map(|module| println!("{}", module.display())),
-        Command::Released => released::strongroom()
-            .map(|program| program.iter().for_each(|program| println!("{}", program.display()))),
         Command::Prove { list: false, name: Some(name), sizes } => prove::prove(&name, &sizes),
         Command::Prove { .. } => prove::list(),
     };

@@ -4,7 +4,6 @@
 //! variables. It states a figure by printing a line `FIGURE name = value`. A failed run is not
 //! recorded, and a proof without figures is a failed one. A proof may instead consist of others, its parts.
 
-mod openapi;
 mod record;
 
 use std::collections::BTreeMap;
@@ -19,7 +18,7 @@ use crate::build::{build_bench, build_server, build_unaudited};
 use crate::engine::Engine;
 use crate::shell::{Failure, Outcome, cargo, program, read, root, run_seeing};
 use crate::test::Counts;
-use crate::{released, tools};
+use crate::{openapi, released, tools};
 
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -47,7 +46,7 @@ enum Need {
     Etcd,
     /// Named to the proof as `KRYOPTIC_MODULE`.
     Kryoptic,
-    /// The released program, named to the proof as `STRONGROOM_RELEASED`.
+    /// The programs of all releases.
     Released,
     /// A Docker engine, as for the tests.
     Engine,
@@ -132,7 +131,7 @@ fn run_parts(parts: &[String]) -> Outcome<Stated> {
 }
 
 fn run_command(name: &str, proof: &Proof) -> Outcome<Stated> {
-    tools::system_packages()?;
+    tools::system_packages(&tools::TEST_PACKAGES)?;
 
     let mut figures = Vec::new();
     let mut counts = Counts::default();
@@ -141,24 +140,24 @@ fn run_command(name: &str, proof: &Proof) -> Outcome<Stated> {
         ref words => cargo(words),
     };
     command.envs(&proof.sizes);
+    if proof.cargo.iter().any(|word| word.starts_with("stories::")) {
+        // Two clusters on one machine would distort each other's figures.
+        command.env("RUST_TEST_THREADS", "1");
+    }
     command.env("STRONGROOM_PYTHON", tools::python()?);
+    command.env("STRONGROOM_CLIENT_PYTHON", tools::client_python()?);
     let mut engine = None;
     for need in &proof.needs {
         match need {
             Need::Etcd => command.env("ETCD_BIN", tools::etcd()?),
             Need::Kryoptic => command.env("KRYOPTIC_MODULE", tools::kryoptic()?),
             Need::Released => {
-                let program = released::strongroom()?;
-                let missing = || Failure(format!("{name} needs the released program"));
-                command.env("STRONGROOM_RELEASED", program.ok_or_else(missing)?)
+                command.envs([released::build(released::V0_1)?, released::build(released::V0_2)?])
             }
             Need::Engine => command.envs(engine.insert(Engine::start()?).environment()),
             Need::Openapi => command.envs(openapi::tools()?),
             Need::AuditReaders => command.envs(tools::audit_readers()?),
-            Need::IdentityProviders => {
-                let missing = || Failure(format!("{name} needs Node.js with npm"));
-                command.envs([tools::identity_providers()?.ok_or_else(missing)?])
-            }
+            Need::IdentityProviders => command.envs([tools::identity_providers()?]),
             Need::Unaudited => command.env("STRONGROOM_UNAUDITED", build_unaudited()?),
         };
     }

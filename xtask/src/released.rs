@@ -1,4 +1,4 @@
-//! Builds the released program once, from its commit. The tests upgrade clusters of it.
+//! Builds the program of a release once, from its commit. The tests upgrade clusters of it.
 //!
 //! Its stored data and its public surface are in `chaos-tests/tests/released`. The source comes
 //! from this clone, and only the program is kept of the build.
@@ -14,25 +14,24 @@ use crate::build::target_directory;
 use crate::shell::{Failure, Outcome, cargo, program, read, root, run, run_quietly_seeing};
 use crate::tools;
 
-/// The commit of the last release.
-const COMMIT: &str = "cfb7c3656e6853090def4e033eb532323dc3cd21";
+/// The commits of the releases.
+pub(crate) const V0_1: &str = "cfb7c3656e6853090def4e033eb532323dc3cd21";
+pub(crate) const V0_2: &str = "0935000c35435b00f6e6d61259efb976588c1f80";
 
-/// The released program; `None`, with a message, if this clone does not have its commit.
-pub(crate) fn strongroom() -> Outcome<Option<PathBuf>> {
-    let short = &COMMIT[..12];
+/// Returns the variable that names the program to the tests, and the program.
+pub(crate) fn build(commit: &str) -> Outcome<(String, PathBuf)> {
+    let short = &commit[..7];
+    let variable = format!("STRONGROOM_RELEASE_{short}");
     let home = tools::cache()?.join("released");
     let kept = home.join(format!("strongroom-{short}"));
     if kept.is_file() {
-        return Ok(Some(kept));
+        return Ok((variable, kept));
     }
-    let commit = format!("{COMMIT}^{{commit}}");
-    let has_it = program("git", &["cat-file", "-e", &commit]).output()?.status.success();
-    if !has_it {
-        println!(
-            "This clone does not have the commit {short}, which is what was released: nothing is \
-             upgraded from it. `git fetch --unshallow` brings it."
-        );
-        return Ok(None);
+    let mut lookup = program("git", &["cat-file", "-e", &format!("{commit}^{{commit}}")]);
+    if !lookup.output()?.status.success() {
+        return Err(Failure(format!(
+            "it needs the released commit {short}, which this clone lacks: run `git fetch --unshallow`"
+        )));
     }
     println!("Building the released program, {short}, into {}: once", home.display());
     let start = Instant::now();
@@ -45,14 +44,14 @@ pub(crate) fn strongroom() -> Outcome<Option<PathBuf>> {
     let source = source.canonicalize()?;
     let archive = source.with_extension("tar");
     let mut export = program("git", &["archive", "--format=tar", "--output"]);
-    run(export.arg(&archive).arg(COMMIT))?;
+    run(export.arg(&archive).arg(commit))?;
     // With the present time instead of the commit's, because cargo compares times.
     run(program("tar", &["--extract", "--touch", "--file"]).arg(&archive).arg("-C").arg(&source))?;
     fs::remove_file(archive)?;
-    build(&source, &kept)?;
+    compile(&source, &kept)?;
     fs::remove_dir_all(source)?;
     println!("built {} in {:.0?}", kept.display(), start.elapsed());
-    Ok(Some(kept))
+    Ok((variable, kept))
 }
 
 /// Builds in the target directory of this checkout, to reuse the compiled dependencies.
@@ -60,15 +59,16 @@ pub(crate) fn strongroom() -> Outcome<Option<PathBuf>> {
 /// Our own crates have the same names in both versions, and cargo would confuse them. With another
 /// number of codegen units the released ones get other file names; that of dependencies is fixed.
 /// The released ones are removed afterwards.
-fn build(source: &Path, kept: &Path) -> Outcome {
+fn compile(source: &Path, kept: &Path) -> Outcome {
     take_our_profile(&source.join("Cargo.toml"))?;
     let mut made = Vec::new();
     let arguments = ["build", "--workspace", "--bin", "strongroom", "--locked"];
     let mut command = cargo(&arguments);
     command.arg("--message-format=json-render-diagnostics").current_dir(source);
     command.env("CARGO_TARGET_DIR", target_directory()?);
-    command.env("CARGO_PROFILE_DEV_DEBUG", "0").env("CARGO_INCREMENTAL", "0");
-    command.env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "4");
+    // As in our build. Without it, everything that depends on tokio would be compiled again.
+    command.args(["--features", "tokio/test-util"]);
+    command.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "2");
     run_quietly_seeing(&mut command, |line| {
         made.extend(serde_json::from_str::<Made>(line).ok().filter(|it| it.is_of(source)));
     })?;

@@ -101,6 +101,10 @@ pub(crate) fn on_path(program: &str) -> bool {
     })
 }
 
+pub(crate) fn is_root() -> bool {
+    read(&mut program("id", &["-u"])).is_ok_and(|user| user == "0")
+}
+
 fn announce(command: &Command) {
     println!("$ {}", line(command));
 }

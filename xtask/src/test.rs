@@ -1,118 +1,146 @@
-//! `test`: installs what the tests need, runs them and counts them.
+//! `test`: installs what the selected tests need, runs them with cargo-nextest, and reports the result.
 
-use crate::build::build_server;
-use crate::engine::{self, Engine};
-use crate::shell::{Outcome, cargo, run_seeing};
-use crate::{released, tools};
+mod report;
+mod requirements;
 
-pub(crate) fn test(arguments: &[String]) -> Outcome {
-    tools::system_packages()?;
-    // This comes first, because it writes a program of the same name to the place of ours.
-    let released = released::strongroom()?;
-    let binary = build_server("dev")?;
-    let mut total = Counts::default();
-    let mut command = cargo(&["test", "--workspace", "--no-fail-fast"]);
-    command.args(arguments).env("STRONGROOM_BIN", binary);
-    command.env("STRONGROOM_PYTHON", tools::python()?);
-    command.env("STRONGROOM_CLIENT_PYTHON", tools::client_python()?);
-    command.envs(tools::audit_readers()?);
-    command.envs(tools::identity_providers()?);
-    command.envs(released.map(|program| ("STRONGROOM_RELEASED", program)));
-    command.envs(tools::kryoptic_if_built()?.map(|module| ("KRYOPTIC_MODULE", module)));
-    let engine = engine::start_if_possible();
-    command.envs(engine.iter().flat_map(Engine::environment));
-    let mut failures = Failures::default();
-    let outcome = run_seeing(&mut command, |line| {
-        total.add(line);
-        failures.add(line);
-    });
-    // Again at the end, where a long log is read first.
-    for line in failures.lines {
-        println!("{line}");
-    }
-    let Counts { passed, failed, ignored } = total;
-    println!("\ntotal: {passed} passed, {failed} failed, {ignored} skipped");
-    outcome
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::PathBuf;
+use std::process::Command;
+use std::time::Instant;
+
+use serde_json::Value;
+
+pub(crate) use self::report::Counts;
+use self::requirements::{REQUIREMENTS, Requirement, Tier, Variables};
+use crate::build::{build_server, target_directory};
+use crate::shell::{Failure, Outcome, cargo, program, read, run, run_seeing};
+use crate::tools;
+
+#[derive(clap::Args)]
+pub(crate) struct Options {
+    /// Add the tests that need root, containers, released programs or large third-party clients
+    #[arg(long)]
+    full: bool,
+    /// Run only the tests whose names contain one of these
+    filters: Vec<String>,
+    /// Options for `cargo nextest run`, such as `--no-capture` or `--stress-count 20`
+    #[arg(last = true)]
+    nextest_options: Vec<String>,
 }
 
-/// The name of each failed test, and the beginning of what it said when it panicked.
+pub(crate) fn test(options: &Options) -> Outcome {
+    let start = Instant::now();
+    tools::system_packages(&tools::TEST_PACKAGES)?;
+    let nextest = Nextest { program: tools::cargo_nextest()?, filters: &options.filters };
+    build_server("dev")?;
+    let plan = plan(&nextest, options.full)?;
+    // Building a released program replaces ours in the target directory. This puts it back.
+    let server = build_server("dev")?;
+    let prepared = start.elapsed();
+
+    let folder = target_directory()?.join("test-run");
+    if folder.exists() {
+        fs::remove_dir_all(&folder)?;
+    }
+    fs::create_dir_all(&folder)?;
+    let mut command = nextest.command("run", &plan.filterset);
+    // Most tests of clusters wait for much of their time.
+    let threads = 2 * std::thread::available_parallelism().map_or(1, usize::from);
+    command.env("NEXTEST_TEST_THREADS", threads.to_string()).args(&options.nextest_options);
+    command.envs(plan.variables).env("STRONGROOM_BIN", server);
+    command.env("TEST_TIMES", folder.join("times")).env("CHAOS_TEMPLATES", folder.join("clusters"));
+    let mut outcome = if plan.tests.is_empty() { Ok(()) } else { run(&mut command) };
+    let results = report::parse(&fs::read_to_string(folder.join("times")).unwrap_or_default());
+    fs::write(folder.join("times.tsv"), report::table(&results))?;
+    let mut counts = report::count(&plan.tests, &results);
+    if options.filters.is_empty() {
+        // nextest does not run examples in doc comments.
+        let doctests = run_seeing(&mut cargo(&["test", "--workspace", "--doc"]), |line| {
+            counts.add(line);
+        });
+        outcome = outcome.and(doctests);
+    }
+
+    println!("\n{}", report::slowest(&results));
+    println!("The times of all tests are in {}", folder.join("times.tsv").display());
+    println!("{prepared:.0?} to install and build, {:.0?} in total", start.elapsed());
+    if plan.only_in_full > 0 {
+        println!("{} more tests run with `cargo xtask test --full`", plan.only_in_full);
+    }
+    let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
+    let (text, passed) = report::conclude(counts, &plan.cannot_run, options.full || is_ci);
+    println!("{text}");
+    outcome?;
+    if passed { Ok(()) } else { Err(Failure("tests failed, or none ran".into())) }
+}
+
+/// Which tests run, and with what.
 #[derive(Default)]
-struct Failures {
-    lines: Vec<String>,
-    left: usize,
+struct Plan {
+    tests: BTreeSet<String>,
+    /// The same tests in nextest's filter language.
+    filterset: String,
+    variables: Variables,
+    /// The reason for each test that this machine cannot run.
+    cannot_run: BTreeMap<String, String>,
+    only_in_full: usize,
+    /// Kept because the tests need it running.
+    engine: Option<crate::engine::Engine>,
 }
 
-impl Failures {
-    fn add(&mut self, line: &str) {
-        if line.starts_with("---- ") && line.ends_with(" stdout ----") {
-            self.left = 1;
-        } else if line.starts_with("thread '") && line.contains(" panicked at ") {
-            self.left = 4;
-        } else if line.is_empty() || line.starts_with("note: run with") {
-            self.left = 0;
+/// Installs only what the selected tests need.
+fn plan(nextest: &Nextest<'_>, full: bool) -> Outcome<Plan> {
+    let mut plan =
+        Plan { tests: nextest.list("all()")?, filterset: "all()".into(), ..Plan::default() };
+    for Requirement { tier, tests, provide } in REQUIREMENTS {
+        let affected: Vec<_> = nextest.list(tests)?.intersection(&plan.tests).cloned().collect();
+        if affected.is_empty() {
+            continue;
         }
-        if self.left > 0 {
-            self.left -= 1;
-            self.lines.push(line.chars().take(400).collect());
-        }
-    }
-}
-
-/// Sums the closing lines of all test binaries.
-#[derive(Debug, Default, PartialEq)]
-pub(crate) struct Counts {
-    pub(crate) passed: u64,
-    pub(crate) failed: u64,
-    pub(crate) ignored: u64,
-}
-
-impl Counts {
-    /// `test result: ok. 3 passed; 0 failed; 1 ignored; 0 measured; ...`
-    pub(crate) fn add(&mut self, line: &str) {
-        let Some((_, counts)) =
-            line.strip_prefix("test result: ").and_then(|rest| rest.split_once(". "))
-        else {
-            return;
-        };
-        for count in counts.split("; ") {
-            match count.split_once(' ').map(|(n, what)| (n.parse::<u64>(), what)) {
-                Some((Ok(n), "passed")) => self.passed += n,
-                Some((Ok(n), "failed")) => self.failed += n,
-                Some((Ok(n), "ignored")) => self.ignored += n,
-                Some(_) | None => {}
+        if tier == Tier::Full && !full {
+            plan.only_in_full += affected.len();
+        } else {
+            match provide(&mut plan.engine) {
+                Ok(variables) => {
+                    plan.variables.extend(variables);
+                    continue;
+                }
+                Err(Failure(why)) => {
+                    plan.cannot_run.extend(affected.iter().map(|test| (test.clone(), why.clone())));
+                }
             }
         }
+        plan.tests.retain(|test| !affected.contains(test));
+        plan.filterset = format!("{} - ({tests})", plan.filterset);
     }
+    Ok(plan)
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+struct Nextest<'a> {
+    program: PathBuf,
+    filters: &'a [String],
+}
 
-    #[test]
-    fn of_a_failure_its_name_and_its_message_are_kept() {
-        let kept = ["---- a::b stdout ----", "thread 'a::b' (7) panicked at a.rs:3:5:", "not 2"];
-        let mut failures = Failures::default();
-        for line in ["test a::b ... FAILED", kept[0], "FIGURE c = 1", kept[1], kept[2], "", "a log"]
-        {
-            failures.add(line);
-        }
-        assert_eq!(failures.lines, kept);
+impl Nextest<'_> {
+    fn command(&self, subcommand: &str, filterset: &str) -> Command {
+        let mut command = program(&self.program, &["nextest", subcommand, "--workspace"]);
+        // Only these targets are built already.
+        command.args(["--tests", "--cargo-quiet", "--filterset", filterset]).args(self.filters);
+        command
     }
 
-    #[test]
-    fn closing_lines_are_summed_and_nothing_else_is() {
-        let mut counts = Counts::default();
-        for line in [
-            "running 4 tests",
-            "test result: ok. 3 passed; 0 failed; 1 ignored; 0 measured; 0 filtered out; \
-             finished in 0.01s",
-            "test result: FAILED. 2 passed; 1 failed; 0 ignored; 0 measured; 9 filtered out; \
-             finished in 0.01s",
-            "a log that says 7 passed; 7 failed",
-        ] {
-            counts.add(line);
+    /// The tests that both the filterset and the user's filters match, each as `binary test`.
+    fn list(&self, filterset: &str) -> Outcome<BTreeSet<String>> {
+        let listed = read(self.command("list", filterset).args(["--message-format", "json"]))?;
+        let listed: Value = serde_json::from_str(&listed)
+            .map_err(|error| Failure(format!("cargo nextest list: {error}")))?;
+        let mut tests = BTreeSet::new();
+        for (binary, suite) in listed["rust-suites"].as_object().into_iter().flatten() {
+            let cases = suite["testcases"].as_object().into_iter().flatten();
+            let matching = cases.filter(|(_, case)| case["filter-match"]["status"] == "matches");
+            tests.extend(matching.map(|(test, _)| format!("{binary} {test}")));
         }
-        assert_eq!(counts, Counts { passed: 5, failed: 1, ignored: 1 });
+        Ok(tests)
     }
 }

@@ -6,18 +6,24 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::shell::{Failure, Outcome, cargo, on_path, program, read, root, run};
+use crate::shell::{Failure, Outcome, cargo, is_root, on_path, program, read, root, run};
 
-const CARGO_DENY_VERSION: &str = "0.20.2";
+const CARGO_DENY_VERSION: &str = "0.19.0";
+const CARGO_NEXTEST_VERSION: &str = "0.9.132";
 /// As xtask/kryoptic/Cargo.toml pins it.
 const KRYOPTIC_VERSION: &str = "1.5.4";
 /// Needed by bindgen, which generates the bindings of OpenSSL.
 const LIBCLANG: &str = "libclang==18.1.1";
 
-/// What the tests need of the system, each package with a program of it: the software HSM that the PKCS#11
-/// tests run against, and another reader of the format of backups.
-const PACKAGES: [(&str, &str); 3] =
-    [("softhsm2", "softhsm2-util"), ("age", "age"), ("openssl", "openssl")];
+/// The system packages that the tests need, each with a program of it. `age` is a second reader of backups.
+pub(crate) const TEST_PACKAGES: [(&str, &str); 6] = [
+    ("softhsm2", "softhsm2-util"),
+    ("age", "age"),
+    ("openssl", "openssl"),
+    ("curl", "curl"),
+    ("iproute2", "ip"),
+    ("xz-utils", "xz"),
+];
 
 /// `$XDG_CACHE_HOME/strongroom`, or `~/.cache/strongroom`.
 pub(crate) fn cache() -> Outcome<PathBuf> {
@@ -32,30 +38,46 @@ pub(crate) fn cache() -> Outcome<PathBuf> {
     Ok(folder)
 }
 
-/// The pinned cargo-deny; built from source the first time, which takes some minutes.
 pub(crate) fn cargo_deny() -> Outcome<PathBuf> {
-    let home = cache()?.join("tools").join(format!("cargo-deny-{CARGO_DENY_VERSION}"));
-    let deny = home.join("bin/cargo-deny");
-    if !deny.is_file() {
-        println!("Installing cargo-deny {CARGO_DENY_VERSION} into {}", home.display());
-        let version = format!("={CARGO_DENY_VERSION}");
-        let mut install = cargo(&["install", "--locked", "cargo-deny", "--version", &version]);
-        // It runs for seconds; optimising it takes minutes.
-        install.arg("--debug").env("CARGO_PROFILE_DEV_DEBUG", "0");
-        // It uses a temporary build folder, because it shares nothing with ours.
-        run(install.arg("--root").arg(&home).env_remove("CARGO_TARGET_DIR"))?;
+    cargo_tool("cargo-deny", CARGO_DENY_VERSION)
+}
+
+pub(crate) fn cargo_nextest() -> Outcome<PathBuf> {
+    cargo_tool("cargo-nextest", CARGO_NEXTEST_VERSION)
+}
+
+/// Installs conda-forge's build if `micromamba` is on the path. Otherwise compiles it, which takes some minutes.
+fn cargo_tool(name: &str, version: &str) -> Outcome<PathBuf> {
+    let home = cache()?.join("tools").join(format!("{name}-{version}"));
+    let tool = home.join("bin").join(name);
+    if tool.is_file() {
+        return Ok(tool);
     }
-    Ok(deny)
+    println!("Installing {name} {version} into {}", home.display());
+    if on_path("micromamba") {
+        let create = ["create", "--yes", "--quiet", "--override-channels", "-c", "conda-forge"];
+        let mut create = program("micromamba", &create);
+        match run(create.arg("--prefix").arg(&home).arg(format!("{name}={version}"))) {
+            Ok(()) => return Ok(tool),
+            Err(why) => println!("{why}; compiling {name} instead"),
+        }
+    }
+    let mut install = cargo(&["install", "--locked", name, "--version", &format!("={version}")]);
+    // Optimizing it takes longer than it would ever save.
+    install.arg("--debug").env("CARGO_PROFILE_DEV_DEBUG", "0");
+    // It uses a temporary build folder, because it shares nothing with ours.
+    run(install.arg("--root").arg(&home).env_remove("CARGO_TARGET_DIR"))?;
+    Ok(tool)
 }
 
 /// Kryoptic, the second software token that the tests know, as a PKCS#11 module; built from source the
 /// first time, with OpenSSL, which takes some ten minutes.
 pub(crate) fn kryoptic() -> Outcome<PathBuf> {
-    let module = kryoptic_place()?;
+    let home = cache()?.join("tools").join(format!("kryoptic-{KRYOPTIC_VERSION}"));
+    let module = home.join("libstrongroom_kryoptic.so");
     if module.is_file() {
         return Ok(module);
     }
-    let home = module.parent().expect("it is in a folder").to_owned();
     println!("Building Kryoptic {KRYOPTIC_VERSION} into {}", home.display());
     fs::create_dir_all(&home)?;
     let venv = home.join("venv");
@@ -73,16 +95,6 @@ pub(crate) fn kryoptic() -> Outcome<PathBuf> {
     fs::remove_dir_all(target)?;
     fs::remove_dir_all(venv)?;
     Ok(module)
-}
-
-/// The module, if it was built.
-pub(crate) fn kryoptic_if_built() -> Outcome<Option<PathBuf>> {
-    Ok(Some(kryoptic_place()?).filter(|module| module.is_file()))
-}
-
-fn kryoptic_place() -> Outcome<PathBuf> {
-    let home = cache()?.join("tools").join(format!("kryoptic-{KRYOPTIC_VERSION}"));
-    Ok(home.join("libstrongroom_kryoptic.so"))
 }
 
 /// The Python of a virtual environment with what the checks and the tests need.
@@ -154,13 +166,12 @@ fn make_venv(home: &Path, packages: &[&str]) -> Outcome<PathBuf> {
     Ok(python)
 }
 
-/// Other people's identity providers, as the variable that names them to tests. `None` without Node.js.
-pub(crate) fn identity_providers() -> Outcome<Option<(&'static str, PathBuf)>> {
+/// Third-party identity providers, as the variable that names them to tests.
+pub(crate) fn identity_providers() -> Outcome<(&'static str, PathBuf)> {
     if !on_path("node") || !on_path("npm") {
-        println!("Node.js with npm is not on the path: the logins at real issuers are skipped");
-        return Ok(None);
+        return Err(Failure("it needs Node.js and npm (Debian and Ubuntu: nodejs npm)".into()));
     }
-    Ok(Some(("STRONGROOM_IDP_MODULES", node_modules("idp", "chaos-tests/idp")?)))
+    Ok(("STRONGROOM_IDP_MODULES", node_modules("idp", "chaos-tests/idp")?))
 }
 
 /// A `node_modules` in the cache that holds exactly what the lock file in `scripts` names.
@@ -218,9 +229,9 @@ fn unpacked(package: &str, name: &str) -> Outcome<PathBuf> {
     Ok(found)
 }
 
-/// Installs the missing ones of [`PACKAGES`].
-pub(crate) fn system_packages() -> Outcome {
-    let missing = PACKAGES.iter().filter(|(_, program)| !on_path(program));
+/// Installs each of these Debian packages whose program is not on the path.
+pub(crate) fn system_packages(packages: &[(&str, &str)]) -> Outcome {
+    let missing = packages.iter().filter(|(_, program)| !on_path(program));
     let missing: Vec<_> = missing.map(|(package, _)| *package).collect();
     if missing.is_empty() {
         return Ok(());
@@ -233,9 +244,7 @@ pub(crate) fn system_packages() -> Outcome {
     if !on_path("apt-get") {
         return Err(Failure(by_hand));
     }
-    let is_root = fs::read_to_string("/proc/self/status").is_ok_and(|status| {
-        status.lines().any(|line| line.split_whitespace().take(3).eq(["Uid:", "0", "0"]))
-    });
+    let is_root = is_root();
     let apt = |arguments: &[&str]| {
         let mut command = if is_root {
             program("apt-get", arguments)

@@ -1,46 +1,72 @@
-//! Ports for a cluster whose nodes may reach one another through a proxy.
+//! Loopback ports that no other test uses, even while the node that listens on them is down.
+//!
+//! A test reserves a block of ports by listening on the last one. The kernel makes that exclusive between
+//! processes and ends it with the process. All blocks lie below the range of ephemeral ports.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::ops::Range;
+use std::sync::atomic::{AtomicU16, Ordering};
+use std::sync::{Mutex, PoisonError};
 
-use super::plan::Wire;
 use crate::proxy::Route;
-use crate::random::Random;
 
-/// Free ports below the range of outgoing connections.
+const CLUSTER_PORTS: Range<u16> = 11_000..26_000;
+/// `strongroom dev` takes ten ports for each of up to nine nodes, and a proxy takes as many.
+const CLUSTER_BLOCK: u16 = 200;
+const SINGLE_PORTS: Range<u16> = 27_000..32_000;
+
+/// The ports of one cluster, reserved until this value is dropped.
 #[derive(Debug)]
 pub(super) struct Ports {
     pub(super) base: u16,
-    pub(super) advertised_base: Option<u16>,
-    nodes: u16,
+    _reservation: TcpListener,
 }
 
 impl Ports {
-    pub(super) fn free(nodes: usize, wire: Wire) -> Self {
-        let nodes = u16::try_from(nodes).expect("few nodes");
-        let mut random = Random::new(getrandom::u64().expect("randomness"));
-        for _ in 0..1000 {
-            let base = u16::try_from(random.within(11_000..31_000)).expect("a port");
-            let ports = Self {
-                base,
-                advertised_base: (wire != Wire::Direct).then_some(base + 10 * nodes),
-                nodes,
-            };
-            if (0..20 * nodes).all(|port| TcpListener::bind(local(base + port)).is_ok()) {
-                return ports;
-            }
-        }
-        panic!("no {} free ports in a row", 20 * nodes);
+    /// Prefers low ports, so that few cluster templates are needed. A process does not reuse a block soon,
+    /// because a test expects two of its clusters to differ.
+    pub(super) fn reserve() -> Self {
+        static NEXT: AtomicU16 = AtomicU16::new(0);
+        let (base, reservation) = reserve(CLUSTER_PORTS, CLUSTER_BLOCK, &NEXT);
+        Self { base, _reservation: reservation }
     }
 
-    pub(super) fn routes(&self) -> Vec<Route> {
-        let advertised = self.advertised_base.expect("a proxied wire");
-        (0..self.nodes)
+    /// The base port of the proxy between the nodes.
+    pub(super) fn proxy_base(&self) -> u16 {
+        self.base + CLUSTER_BLOCK / 2
+    }
+
+    pub(super) fn proxy_routes(&self, nodes: usize) -> Vec<Route> {
+        (0..u16::try_from(nodes).expect("at most nine nodes"))
             .map(|node| Route {
-                advertised: local(advertised + 10 * node + 1),
+                advertised: local(self.proxy_base() + 10 * node + 1),
                 listening: local(self.base + 10 * node + 1),
             })
             .collect()
     }
+}
+
+/// An address for a server that the test starts later. It stays reserved until this process ends.
+pub fn reserve_address() -> SocketAddr {
+    static NEXT: AtomicU16 = AtomicU16::new(0);
+    static RESERVATIONS: Mutex<Vec<TcpListener>> = Mutex::new(Vec::new());
+    let (port, reservation) = reserve(SINGLE_PORTS, 2, &NEXT);
+    RESERVATIONS.lock().unwrap_or_else(PoisonError::into_inner).push(reservation);
+    local(port)
+}
+
+/// Returns the first port of the next free block, and the listener that reserves the block.
+fn reserve(range: Range<u16>, size: u16, next: &AtomicU16) -> (u16, TcpListener) {
+    let blocks = (range.end - range.start) / size;
+    let try_next_block = |_| {
+        let first = range.start + next.fetch_add(1, Ordering::Relaxed) % blocks * size;
+        let last = first + size - 1;
+        let reservation = TcpListener::bind(local(last)).ok()?;
+        let is_free = (first..last).all(|port| TcpListener::bind(local(port)).is_ok());
+        is_free.then_some((first, reservation))
+    };
+    let found = (0..blocks).find_map(try_next_block);
+    found.unwrap_or_else(|| panic!("no block of {size} ports is free in {range:?}"))
 }
 
 fn local(port: u16) -> SocketAddr {

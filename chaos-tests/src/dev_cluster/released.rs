@@ -8,19 +8,32 @@ use std::time::SystemTime;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
-use super::{DevCluster, Hsm, POLL, Ports, START_MAX, Wire, spawn};
+use super::{DevCluster, Hsm, POLL, Ports, START_MAX, spawn};
 use crate::program::run;
+use crate::requirements::tool;
 
-/// The released program, from `STRONGROOM_RELEASED`. If it is missing, prints that the story is
-/// skipped.
-pub fn released() -> Option<PathBuf> {
-    let program = std::env::var_os("STRONGROOM_RELEASED").map(PathBuf::from);
-    if program.is_none() {
-        println!(
-            "skipped: STRONGROOM_RELEASED names no released program (`cargo xtask test` does)"
-        );
+/// A released version. `xtask/src/released.rs` builds its program.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Release {
+    /// State formats 1 to 3.
+    V0_1,
+    /// State format 4.
+    V0_2,
+}
+
+impl Release {
+    pub const NEWEST: Self = Self::V0_2;
+
+    pub fn commit(self) -> &'static str {
+        match self {
+            Self::V0_1 => "cfb7c36",
+            Self::V0_2 => "0935000",
+        }
     }
-    program
+
+    pub fn program(self) -> PathBuf {
+        tool(&format!("STRONGROOM_RELEASE_{}", self.commit()))
+    }
 }
 
 /// A cluster of three nodes that are not of the program under test.
@@ -40,9 +53,9 @@ impl<'a> Start<'a> {
 
 /// The folder of a stopped `strongroom dev` cluster, as an archive in which [`ROOT`] stands for its
 /// path.
-#[derive(Clone, Copy, Debug)]
-pub struct Stored<'a> {
-    pub archive: &'a Path,
+#[derive(Clone, Debug)]
+pub struct Stored {
+    pub archive: PathBuf,
     pub nodes: usize,
     pub base_port: u16,
 }
@@ -50,13 +63,13 @@ pub struct Stored<'a> {
 /// Stands for the archive's path in all of its text files.
 pub const ROOT: &str = "@ROOT@";
 
-impl Stored<'_> {
+impl Stored {
     /// Unpacks it into `data` in this folder and replaces [`ROOT`] by the path.
     pub fn unpack(&self, folder: &Path) -> PathBuf {
         let data = folder.join("data");
         fs::create_dir(&data).expect("an empty folder");
         let mut tar = Command::new("tar");
-        tar.args(["--extract", "--strip-components=1", "--file"]).arg(self.archive);
+        tar.args(["--extract", "--strip-components=1", "--file"]).arg(&self.archive);
         run(tar.arg("--directory").arg(&data)).unwrap_or_else(|why| panic!("{why}"));
         let root = data.display().to_string();
         let inside = fs::read_dir(&data).expect("it was unpacked").flatten();
@@ -78,8 +91,9 @@ impl DevCluster {
     /// Starts three nodes of this program instead of the one under test.
     pub async fn start_of(Start { program, hsm, base_port }: &Start<'_>) -> Self {
         let folder = TempDir::with_prefix("strongroom-chaos-").expect("a temporary folder");
-        let base_port = base_port.unwrap_or_else(|| Ports::free(3, Wire::Direct).base);
-        let mut cluster = Self::run(program, folder, 3, base_port, *hsm);
+        let ports = Ports::reserve();
+        let mut cluster = Self::run(program, folder, 3, base_port.unwrap_or(ports.base), *hsm);
+        cluster.ports = Some(ports);
         cluster.read_description(&cluster.data().join("cluster.json")).await;
         for node in 0..cluster.nodes.len() {
             cluster.await_serving(node).await;
@@ -89,7 +103,7 @@ impl DevCluster {
 
     /// Resumes a stored folder with the command that made it. The nodes in `without` do not start
     /// until [`DevCluster::bring_back`]: their configuration is moved away.
-    pub async fn reopen(program: &Path, stored: Stored<'_>, without: &[usize]) -> Self {
+    pub async fn reopen(program: &Path, stored: &Stored, without: &[usize]) -> Self {
         let folder = TempDir::with_prefix("strongroom-chaos-").expect("a temporary folder");
         let data = stored.unpack(folder.path());
         let of_node = |node: &usize| data.join(format!("n{}/config.toml", node + 1));
@@ -150,6 +164,7 @@ impl DevCluster {
             operator_key: PathBuf::new(),
             nodes: Vec::new(),
             wire: None,
+            ports: None,
             binary: program.to_path_buf(),
             dev,
             folder: Some(folder),

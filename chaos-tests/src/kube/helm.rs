@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 use super::controller::Revision;
 use super::world::NAMESPACE;
 use crate::program::{ProgramError, succeeded};
+use crate::requirements::tool;
 
 /// A chart with the program of its image. For an image of another project, the folder of its
 /// programs.
@@ -18,12 +19,6 @@ pub struct Chart {
 }
 
 pub const RELEASE: &str = "demo";
-
-/// A Python that has the packages of `helm/requirements.txt`; `cargo xtask test` names it.
-pub fn python() -> Result<PathBuf, &'static str> {
-    let python = std::env::var_os("STRONGROOM_PYTHON");
-    python.map(PathBuf::from).ok_or("STRONGROOM_PYTHON names no Python that can render charts")
-}
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Part {
@@ -46,7 +41,7 @@ pub(super) async fn render(
         path
     };
     let renderer = Path::new(env!("CARGO_MANIFEST_DIR")).join("../helm/render.py");
-    let mut command = tokio::process::Command::new(python().unwrap_or_else(|why| panic!("{why}")));
+    let mut command = tokio::process::Command::new(tool("STRONGROOM_PYTHON"));
     command.arg(renderer).args(["--name", RELEASE, "--namespace", NAMESPACE]);
     command.arg("--chart").arg(&chart.folder).arg("--values").arg(file("values.json", values));
     command.arg("--cluster").arg(file("cluster.json", &json!(there)));

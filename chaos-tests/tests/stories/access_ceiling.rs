@@ -6,7 +6,7 @@ use wire::Minting;
 
 use super::auditor::typed;
 use super::people::{CLUSTER, Person, one_node, statement, uid, within};
-use super::support::{figure, half_turn};
+use super::support::figure;
 
 /// Under which minting a call is let through.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -50,7 +50,6 @@ fn secret(machine: &str) -> (String, Value) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nobody_gives_his_own_person_what_he_does_not_hold() {
-    let _turn = half_turn().await;
     let (mut wrong, mut asked) = (Vec::new(), 0);
     for minting in [Minting::Within, Minting::Open] {
         let cluster = one_node(minting).await;
@@ -224,7 +223,6 @@ async fn without_a_role(table: &mut Table, root: &Person) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_child_may_no_more_than_its_parent_and_ends_with_it() {
-    let _turn = half_turn().await;
     let cluster = one_node(Minting::Within).await;
     let root = Person::first(&cluster);
     root.namespace("a").await;
@@ -253,7 +251,6 @@ async fn a_child_may_no_more_than_its_parent_and_ends_with_it() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn minting_changes_with_the_operators_signatures_only() {
-    let _turn = half_turn().await;
     let cluster = one_node(Minting::Within).await;
     let root = Person::first(&cluster);
     let operator = root.token(CLUSTER, &["operator"]).await;

@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 use wire::Minting;
 
 use super::people::{CLUSTER, Person, each, one_node, statement, text};
-use super::support::half_turn;
 
 const ANN: &str = "user:corp/ann";
 const BOB: &str = "user:corp/bob";
@@ -22,7 +21,6 @@ struct Office {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn decisions_are_explained_to_auditors_and_not_to_callers() {
-    let _turn = half_turn().await;
     let cluster = one_node(Minting::Within).await;
     let (root, signer) = (Person::first(&cluster), Signer::es256("https://corp.test"));
     root.trust("corp", &signer.issuer()).await.ok();

@@ -8,13 +8,12 @@ use serde_json::json;
 use wire::{AuthMethod, PutIssuer, SubjectSource};
 
 use super::access_issuers::{Realm, Shown, typed};
-use super::support::{figure, half_turn};
+use super::support::figure;
 
 const WORKLOAD: &str = "spiffe://corp.test/ns/payments/api";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_certificate_names_its_holder_under_its_own_authority_only() {
-    let _turn = half_turn().await;
     let realm = Realm::start().await;
     let names = [Uri("urn:app:1"), Dns("app.corp.test"), Email("alice@corp.test"), Common("app")];
     let mut refused = 0;

@@ -8,13 +8,12 @@ use serde_json::{Value, json};
 use wire::{JwtAlgorithm, PutIssuer};
 
 use super::access_issuers::{Realm, Shown, by_jwt};
-use super::support::{figure, half_turn};
+use super::support::figure;
 
 type Cases = Vec<(String, String)>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_jwt_is_good_for_what_its_issuer_signed_and_for_nothing_else() {
-    let _turn = half_turn().await;
     let realm = Realm::start().await;
     one_flaw_gets_the_one_refusal_from_every_node(&realm).await;
     groups_and_a_second_factor_count_for_their_own_issuer_only(&realm).await;

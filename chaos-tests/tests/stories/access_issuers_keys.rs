@@ -10,14 +10,13 @@ use tokio::time::{Instant, sleep};
 use wire::{Issuer, PutIssuer, Span};
 
 use super::access_issuers::{Realm, Shown, by_jwt, who_am_i};
-use super::support::{figure, half_turn, size};
+use super::support::{figure, size};
 
 /// Fewer than an address may fail.
 const KIDS_PER_ADDRESS: usize = 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fetched_keys_follow_their_issuer_within_bounds() {
-    let _turn = half_turn().await;
     let mut realm = Realm::start().await;
     // Each has issuers of its own. That the slow ones hold up nobody else is part of the story.
     let ((provider, key), ..) = tokio::join!(

@@ -7,13 +7,11 @@ use serde_json::{Value, json};
 use wire::{IssuerKind, PutIssuer, Time};
 
 use super::access_issuers::{Realm, Shown, log_in};
-use super::support::half_turn;
 
 const ACCOUNT: &str = "system:serviceaccount:payments:api";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_pod_is_known_by_pasted_keys_or_by_a_review() {
-    let _turn = half_turn().await;
     let mut realm = Realm::start().await;
     by_pasted_keys(&realm).await;
 

@@ -11,13 +11,12 @@ use tokio::time::{Instant, sleep};
 use wire::{AuthMethod, Bytes64, Machine, Session, Time};
 
 use super::access_issuers::{Realm, Shown, log_in, typed, who_am_i};
-use super::support::{figure, half_turn, size};
+use super::support::{figure, size};
 
 const CALLERS: usize = 32;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_secret_is_good_for_its_uses_its_time_and_its_networks() {
-    let _turn = half_turn().await;
     let realm = Realm::start().await;
     let app = machine(&realm, json!({"name": "app", "session_ttl": "10m"})).await;
     realm.bind_user("machine:app").await;

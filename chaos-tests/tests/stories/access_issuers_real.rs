@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use chaos_tests::issuer::{AUDIENCE, blank};
 use chaos_tests::newcomer::{run, said};
-use chaos_tests::tours::tool;
+use chaos_tests::requirements::tool;
 use client::Web;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader, Lines};
@@ -18,15 +18,14 @@ use tokio::time::timeout;
 use wire::{Caller, IssuerKind, PutIssuer};
 
 use super::access_issuers::{Realm, typed};
-use super::support::{figure, half_turn};
+use super::support::figure;
 
 const CLIENT: &str = "strongroom-cli";
 const PATIENCE: Duration = Duration::from_mins(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn people_log_in_at_the_identity_providers_of_others() {
-    let Some(modules) = tool("STRONGROOM_IDP_MODULES") else { return };
-    let _turn = half_turn().await;
+    let modules = tool("STRONGROOM_IDP_MODULES");
     let realm = Realm::start().await;
     let scripts = copy_scripts(&realm, &modules);
     let (mock, certified) = tokio::join!(

@@ -12,11 +12,9 @@ use wire::{
 };
 
 use super::access_issuers::{Realm, Shown, by_jwt, log_in, who_am_i};
-use super::support::half_turn;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_session_ends_with_what_vouched_for_it() {
-    let _turn = half_turn().await;
     let realm = Realm::start().await;
     let key = Signer::es256(&realm.url("corp"));
     realm.put_issuer("corp", &key.issuer()).await;

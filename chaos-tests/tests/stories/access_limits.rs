@@ -10,14 +10,13 @@ use wire::Minting;
 
 use super::auditor::{each_entry, eventually};
 use super::people::{Person, one_node};
-use super::support::{figure, half_turn, size, turn};
+use super::support::{figure, size};
 
 const FAILURES: u64 = 20;
 const DENIALS_A_SECOND: u64 = 100;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_address_that_fails_must_wait_and_its_good_credentials_pass() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan::default()).await;
     let (root, signer) = (Person::first(&cluster), Signer::es256("https://corp.test"));
     root.trust("corp", &signer.issuer()).await.ok();
@@ -75,7 +74,6 @@ async fn exhaust(wrong: &Person) -> u64 {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_flood_of_denials_stays_403_and_is_counted() {
-    let _turn = turn().await;
     let cluster = one_node(Minting::Within).await;
     let root = Person::first(&cluster);
     root.namespace("default").await;

@@ -14,11 +14,10 @@ use wire::Minting;
 use self::lines::{Line, Needs, Place};
 use self::world::{Tenant, World};
 use super::people::{Answer, Person, ROLES, one_node, request, text};
-use super::support::{figure, half_turn};
+use super::support::figure;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_operation_answers_every_caller_as_the_matrix_says() {
-    let _turn = half_turn().await;
     let mut cluster = one_node(Minting::Open).await;
     cluster.lift_failure_limit(0).await;
     let (document, mut lines) = (document(&cluster).await, lines::all());

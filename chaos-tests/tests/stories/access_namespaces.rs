@@ -7,13 +7,11 @@ use wire::Minting;
 use super::auditor::eventually;
 use super::keyring::HELLO;
 use super::people::{Answer, CLUSTER, Person, each, one_node, request, statement, text, within};
-use super::support::half_turn;
 
 const TENANT: [&str; 4] = ["officer", "user", "auditor", "admin"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn names_repeat_and_nothing_crosses() {
-    let _turn = half_turn().await;
     let cluster = one_node(Minting::Within).await;
     let root = Person::first(&cluster);
     let mut tenants = Vec::new();
@@ -119,7 +117,6 @@ async fn nothing_passes(
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_quota_ends_at_its_number() {
-    let _turn = half_turn().await;
     let cluster = one_node(Minting::Within).await;
     let root = Person::first(&cluster);
     let quotas = json!({"keys": 3, "versions_per_key": 4, "tokens": 3, "machines": 3, "policies": 3, "bindings": 3});
@@ -222,7 +219,6 @@ async fn rates_hold(root: &Person) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_namespace_is_frozen_thawed_and_deleted_when_empty() {
-    let _turn = half_turn().await;
     let cluster = one_node(Minting::Within).await;
     let root = Person::first(&cluster);
     root.namespace("a").await;
@@ -277,7 +273,6 @@ async fn a_namespace_is_frozen_thawed_and_deleted_when_empty() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tenant_does_not_lock_out_the_clusters_admin() {
-    let _turn = half_turn().await;
     let cluster = one_node(Minting::Within).await;
     let root = Person::first(&cluster);
     root.namespace("a").await;

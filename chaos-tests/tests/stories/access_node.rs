@@ -19,8 +19,6 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use wire::{Code, CreateKey, CreateNamespace, Decrypt, Encrypt, KeyState, Minting, PutPolicy};
 
-use super::support::half_turn;
-
 const SOON: Duration = Duration::from_secs(30);
 const TRUSTED: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 const OTHER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 3);
@@ -57,7 +55,6 @@ impl Balancer {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
-    let _turn = half_turn().await;
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let leader = cluster.leader().await;
     let (by_header, by_protocol) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -133,7 +130,6 @@ async fn recorded_source(auditor: &Client, request_id: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn two_operators_found_within_recover_access_and_restore_two_namespaces() {
-    let _turn = half_turn().await;
     let folder = tempfile::tempdir().expect("a folder");
     let home = Home::make(folder.path(), "n1", Hsm::Embedded);
     let config = fs::read_to_string(&home.config).expect("it was made");

@@ -7,7 +7,6 @@ use wire::{Bytes64, Minting};
 
 use super::keyring::{HELLO, now_ms};
 use super::people::{CLUSTER, Person, each, one_node, statement, text, within};
-use super::support::half_turn;
 
 /// A cluster with the key `k`, and Ann, who has no role.
 struct Scene {
@@ -41,7 +40,6 @@ fn with_aad(aad: impl Into<Vec<u8>>) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn conditions_see_the_key_the_call_and_the_caller() {
-    let _turn = half_turn().await;
     let scene = Scene::set().await;
     labels(&scene).await;
     associated_data(&scene).await;
@@ -191,7 +189,6 @@ async fn what_may_be_made(Scene { root, signer, ann, .. }: &Scene) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_key_of_a_call_needs_its_own_right() {
-    let _turn = half_turn().await;
     let scene = Scene::set().await;
     let Scene { root, ann, .. } = &scene;
     let on = async |key: &str, action: &str| {
@@ -268,7 +265,6 @@ async fn policy_only(scene @ Scene { root, ann, .. }: &Scene) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_policy_is_checked_when_it_is_put_and_fails_closed() {
-    let _turn = half_turn().await;
     let scene = Scene::set().await;
     let Scene { root, ann, .. } = &scene;
     let head = r#"forbid(principal, action == Action::"encrypt", resource)"#;

@@ -10,8 +10,6 @@ use chaos_tests::newcomer::{run, said};
 use serde_json::json;
 use tokio::process::Command;
 
-use super::support::turn;
-
 const PAGE: &str = include_str!("../../../docs/access.md");
 const DEVELOPERS: &str = include_str!("../../../docs/developers.md");
 const KUBERNETES: &str = "https://kubernetes.default.svc";
@@ -76,7 +74,6 @@ fn shows(said: &str, expected: &[&str]) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn each_recipe_permits_its_purpose_and_no_more() {
-    let _turn = turn().await;
     let (desk, provider) = (Desk::new().await, Provider::start().await);
     let (corp, kubernetes) = (Signer::es256(&provider.url), Signer::es256(KUBERNETES));
     provider.publish(&[&corp]);
@@ -143,7 +140,6 @@ async fn each_recipe_permits_its_purpose_and_no_more() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_commands_about_access_say_what_they_did() {
-    let _turn = turn().await;
     let desk = Desk::new().await;
     a_session_is_kept_and_ends(&desk).await;
     a_tenant_works_in_its_namespace(&desk).await;
@@ -243,7 +239,6 @@ async fn a_tenant_works_in_its_namespace(desk: &Desk) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_newcomer_is_told_what_to_try() {
-    let _turn = turn().await;
     let desk = Desk::new().await;
     let setup = "strongroom namespace create shop; strongroom key create k --namespace shop
         strongroom token create t --namespace shop --role officer,user,admin --ttl 1h -o name > t";

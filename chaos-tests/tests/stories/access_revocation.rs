@@ -13,7 +13,7 @@ use wire::{SubjectSource, Time};
 
 use super::auditor::{await_copies, each_entry};
 use super::people::{CLUSTER, Person, statement, text, within};
-use super::support::{clients, figure, size, turn, until};
+use super::support::{clients, figure, size, until};
 
 const LIMIT: Duration = Duration::from_mins(1);
 
@@ -48,7 +48,6 @@ const WAYS: [Way; 11] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_is_released_behind_a_revocation_of_access() {
-    let _turn = turn().await;
     let cluster = DevCluster::start(&Plan::default()).await;
     let (rounds, mut revoked) = (size("CHAOS_ROUNDS", 2 * WAYS.len()), BTreeMap::new());
     let (mut after, mut pauses) = (0, 0);

@@ -5,11 +5,9 @@ use serde_json::json;
 use wire::Minting;
 
 use super::people::{CLUSTER, Person, each, one_node, statement, text};
-use super::support::half_turn;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_tenant_neither_sees_nor_hinders_the_others() {
-    let _turn = half_turn().await;
     let cluster = one_node(Minting::Within).await;
     let root = Person::first(&cluster);
     for name in ["default", "a", "b"] {

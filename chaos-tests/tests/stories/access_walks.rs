@@ -12,7 +12,7 @@ use wire::Minting;
 
 use super::keyring::HELLO;
 use super::people::{Answer, CLUSTER, Person, ROLES, each, one_node, text, uid, within};
-use super::support::{figure, half_turn, size};
+use super::support::{figure, size};
 
 const NAMESPACES: [&str; 2] = ["default", "tenant"];
 const SCOPES: [&str; 3] = ["default", "tenant", CLUSTER];
@@ -44,7 +44,6 @@ const STEPS: [Step; 15] = {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_walk_of_one_person_climbs() {
-    let _turn = half_turn().await;
     let (seed, walks) = (Random::seed(), size("CHAOS_WALKS", 10));
     let mut ground = Ground::make(Minting::Within, seed).await;
     let kinds = BTreeSet::from(STEPS).len();
@@ -63,7 +62,6 @@ async fn no_walk_of_one_person_climbs() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_walk_finds_a_climb_where_minting_is_open() {
-    let _turn = half_turn().await;
     let mut ground = Ground::make(Minting::Open, Random::seed()).await;
     ground.cluster.permit_export(&ground.cluster.token).await;
     let all: BTreeSet<_> = (0..probes().len()).collect();

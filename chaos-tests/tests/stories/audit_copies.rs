@@ -14,11 +14,10 @@ use tokio::net::TcpListener;
 use super::auditor::{await_copies, eventually, small_segments, typed, uses, with_uses, within};
 use super::faulty_member::FaultyMember;
 use super::join::admit;
-use super::support::{figure, half_turn, metric, size, turn, until_status};
+use super::support::{figure, metric, size, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
-    let _turn = turn().await;
     let (count, segment_leaves) = (size("CHAOS_USES", 3_000), size("CHAOS_SEGMENT", 256));
     let mut cluster = with_uses(&Plan { nodes: 1, segment_leaves, ..Plan::default() }, 0).await;
     typed(&cluster, "key create seldom", 0);
@@ -115,7 +114,6 @@ impl Service for Liar {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_changed_leaf_or_root_from_a_member_is_refused() {
-    let _turn = half_turn().await;
     let mut cluster = with_uses(&Plan { hsm: Hsm::Embedded, ..small_segments() }, 600).await;
     await_copies(&cluster).await;
     let liar =
@@ -156,7 +154,6 @@ async fn a_changed_leaf_or_root_from_a_member_is_refused() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
-    let _turn = half_turn().await;
     let mut cluster = with_uses(&Plan { nodes: 1, ..small_segments() }, 600).await;
     let (client, folder) = (cluster.client(), cluster.folder().to_owned());
     let earlier = client.cosigned_checkpoint().await.unwrap();

@@ -4,23 +4,19 @@ use std::fs;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::released::{Start, released};
+use chaos_tests::dev_cluster::released::{Release, Start};
 use chaos_tests::dev_cluster::{DevCluster, binary};
-use chaos_tests::ext4::{self, Ext4};
+use chaos_tests::ext4::Ext4;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 use serde_json::Value;
 use wire::{Code, CreateKey};
 
 use super::auditor::{await_copies, encrypt, eventually, small_segments, typed, uses, with_uses};
-use super::support::{figure, size, turn, until_status};
+use super::support::{figure, size, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_full_audit_disk_stops_uses_and_neither_revocations_nor_nodes() {
-    let _turn = turn().await;
-    if let Some(why) = ext4::impossible() {
-        return println!("skipped: {why}");
-    }
     let mut cluster = with_uses(&small_segments(), 0).await;
     typed(&cluster, "cluster settings --audit-retention forever", 0);
     typed(&cluster, "key create other", 0);
@@ -89,11 +85,7 @@ async fn a_full_audit_disk_stops_uses_and_neither_revocations_nor_nodes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn volumes_that_the_release_has_filled_with_keys_serve_on() {
-    let _turn = turn().await;
-    if let Some(why) = ext4::impossible() {
-        return println!("skipped: {why}");
-    }
-    let Some(program) = released() else { return };
+    let program = Release::V0_1.program();
     let (mut cluster, mut disks) = (DevCluster::start_of(&Start::of(&program)).await, Vec::new());
     typed(&cluster, "key create k", 0);
     for node in 0..3 {

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use wire::AuditEntry;
 
 use super::auditor::{await_copies, change, each_entry, encrypt};
-use super::support::{clients, figure, size, turn, until};
+use super::support::{clients, figure, size, until};
 
 #[derive(Default)]
 struct Seen {
@@ -116,7 +116,6 @@ impl Callers {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_acknowledged_use_has_one_leaf_through_leader_kills() {
-    let _turn = turn().await;
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let callers = Callers::start(&cluster).await;
     for _ in 0..size("CHAOS_KILLS", 3) {
@@ -131,7 +130,6 @@ async fn every_acknowledged_use_has_one_leaf_through_leader_kills() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transfer_leaves_nothing_unknown_and_a_lone_leader_releases_nothing() {
-    let _turn = turn().await;
     let cluster = DevCluster::start(&Plan::default()).await;
     let callers = Callers::start(&cluster).await;
     for transfer in 1..=size("CHAOS_TRANSFERS", 3) {
@@ -165,7 +163,6 @@ async fn a_transfer_leaves_nothing_unknown_and_a_lone_leader_releases_nothing() 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_released_leaf_stands_behind_a_revocation() {
-    let _turn = turn().await;
     let cluster = DevCluster::start(&Plan::default()).await;
     let callers = Callers::start(&cluster).await;
     let (mut closed, mut revoked, mut late) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
@@ -230,7 +227,6 @@ async fn no_released_leaf_stands_behind_a_revocation() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_attempt_that_outlives_its_link_is_not_released_twice() {
-    let _turn = turn().await;
     let mut cluster =
         DevCluster::start(&Plan { hsm: Hsm::SoftHsm, wire: Wire::Proxied, ..Plan::default() })
             .await;

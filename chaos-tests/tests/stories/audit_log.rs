@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::process::Command;
 
 use chaos_tests::dev_cluster::{Node, Plan};
+use chaos_tests::requirements::tool;
 use client::Request;
 use http::Method;
 use serde_json::{Value, json};
@@ -12,7 +13,6 @@ use serde_json::{Value, json};
 use super::auditor::{
     change, encrypt, eventually, first_warning, small_segments, typed, with_uses,
 };
-use super::support::{half_turn, turn};
 
 const FIRST_FILE: &str = "0000000000000000.leaves";
 
@@ -36,7 +36,6 @@ pub(crate) async fn is_continued(client: &client::Client, cause: &str) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn refusals_have_records_and_strangers_are_counted() {
-    let _turn = half_turn().await;
     let cluster = with_uses(&Plan::default(), 1).await;
     let client = cluster.direct((cluster.leader().await + 1) % 3);
     let (token, _) =
@@ -121,7 +120,6 @@ async fn refusals_have_records_and_strangers_are_counted() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
-    let _turn = half_turn().await;
     let cluster = with_uses(&Plan::default(), 600).await;
     let write = |name: &str, text: &str| fs::write(cluster.folder().join(name), text).unwrap();
     let earlier = cluster.client().cosigned_checkpoint().await.unwrap();
@@ -157,13 +155,10 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     let sheet = fs::read_to_string(cluster.folder().join("sheet")).unwrap();
     assert!(sheet.contains(",\"'=1+1\",") && sheet.contains(",\"default\","));
     assert!(typed(&cluster, "audit verify tiles/export.json", 1).contains("give the directory"));
-    let mut other = Command::new(
-        std::env::var("STRONGROOM_TLOG_PYTHON").expect("`cargo xtask test` installs it"),
-    );
+    let mut other = Command::new(tool("STRONGROOM_TLOG_PYTHON"));
     other.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tlog/check.py")).current_dir(cluster.folder());
     assert!(other.status().unwrap().success());
-    let mut third =
-        Command::new(std::env::var("STRONGROOM_TLOG_TILES").expect("`cargo xtask test` builds it"));
+    let mut third = Command::new(tool("STRONGROOM_TLOG_TILES"));
     assert!(third.current_dir(cluster.folder()).status().unwrap().success());
     for tile in ["tile/0/001", "tile/1/000.p/2"] {
         let path = cluster.folder().join("tiles").join(tile);
@@ -222,7 +217,6 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
-    let _turn = turn().await;
     let segment_leaves = super::support::size("CHAOS_SEGMENT", 4_096);
     let mut cluster =
         with_uses(&Plan { segment_leaves, ..Plan::default() }, 2 * segment_leaves).await;
@@ -282,7 +276,6 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damage_that_nobody_can_repair_hides_no_other_leaf() {
-    let _turn = half_turn().await;
     let cluster = with_uses(&Plan { nodes: 1, ..small_segments() }, 600).await;
     let client = cluster.client();
     let file = |ending: &str| {

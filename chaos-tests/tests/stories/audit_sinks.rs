@@ -11,11 +11,10 @@ use serde_json::{Value, json};
 
 use super::auditor::{change, each_entry, eventually, small_segments, typed, uses, with_uses};
 use super::outside::{Receivers, SECRET, leaves, records};
-use super::support::{figure, half_turn, metric, size};
+use super::support::{figure, metric, size};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_kind_of_sink_gets_every_leaf() {
-    let _turn = half_turn().await;
     let mut cluster = with_uses(&Plan::default(), 20).await;
     let (client, folder) = (cluster.client(), cluster.folder().to_owned());
     let (Receivers { http, https, syslog, syslog_tls, .. }, _running) =
@@ -114,7 +113,6 @@ async fn every_kind_of_sink_gets_every_leaf() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_sink_goes_only_where_the_configuration_allows() {
-    let _turn = half_turn().await;
     let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let own = listener.local_addr().unwrap();
@@ -173,7 +171,6 @@ async fn a_sink_goes_only_where_the_configuration_allows() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_sends_leaves_that_it_has_no_room_to_keep() {
-    let _turn = half_turn().await;
     let mut cluster = with_uses(&small_segments(), 1_000).await;
     cluster.reconfigure(0, |it| it.replace("2GiB", "1KiB")).await;
     // A snapshot has the leaves written.

@@ -4,11 +4,10 @@ use std::fs;
 
 use super::auditor::{await_copies, eventually, small_segments, typed, uses, with_uses};
 use super::outside::{Receivers, Witness, leaves, records};
-use super::support::{figure, half_turn};
+use super::support::figure;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_witness_and_a_sink_go_on_after_an_outage_that_outlasts_their_leaves() {
-    let _turn = half_turn().await;
     let mut cluster = with_uses(&small_segments(), 300).await;
     let (client, folder) = (cluster.client(), cluster.folder().to_owned());
     client.cosigned_checkpoint().await.unwrap();
@@ -89,7 +88,6 @@ async fn a_witness_and_a_sink_go_on_after_an_outage_that_outlasts_their_leaves()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn young_leaves_go_only_when_operators_and_members_have_signed() {
-    let _turn = half_turn().await;
     let cluster = with_uses(&small_segments(), 900).await;
     let (client, key) = (cluster.client(), cluster.operator_key.display());
     await_copies(&cluster).await;

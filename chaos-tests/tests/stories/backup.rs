@@ -16,7 +16,7 @@ use serde_json::Value;
 use tokio::task::JoinSet;
 use wire::{CreateKey, TombstoneState};
 
-use super::support::{clients, figure, size, turn, until, until_status};
+use super::support::{clients, figure, size, until, until_status};
 
 /// One run of the command line, with the cluster and its token in the environment.
 fn strongroom(cluster: &DevCluster, node: usize, arguments: &[&str]) -> Output {
@@ -89,7 +89,6 @@ impl Load {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_backup_under_load_is_whole_and_nothing_else_passes() {
-    let _turn = turn().await;
     let (keys, flips) = (size("CHAOS_KEYS", 300), size("CHAOS_FLIPS", 16));
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let scratch = tempfile::tempdir().expect("a folder");

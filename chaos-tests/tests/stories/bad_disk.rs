@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 use wire::{Code, Snapshot};
 
 use super::auditor::judge_receipts;
-use super::support::{clients, figure, judge, lost, size, turn, until};
+use super::support::{clients, figure, judge, lost, size, until};
 
 /// What happens to whose disk, and what comes of it.
 struct Row {
@@ -75,7 +75,6 @@ const CHANGES: usize = 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_bad_disk_stops_its_node_and_nothing_else() {
-    let _turn = turn().await;
     let seed = Random::seed();
     let mut random = Random::new(seed);
     let rows = &ROWS[..size("CHAOS_FAULTS", 4).min(ROWS.len())];

@@ -8,8 +8,6 @@ use http::{HeaderName, HeaderValue, Method};
 use serde_json::{Value, json};
 use wire::{ListKeys, PROBLEM_JSON};
 
-use super::support::turn;
-
 /// What is sent, and the codes that answer it; several where API.md leaves the choice.
 struct Row {
     says: &'static str,
@@ -21,7 +19,6 @@ struct Row {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bad_input_is_told_apart_and_changes_nothing() {
-    let _turn = turn().await;
     let cluster = DevCluster::start(&Plan::default()).await;
     let client = cluster.client();
     for key in ["mine", "theirs"] {

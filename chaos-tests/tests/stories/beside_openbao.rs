@@ -12,7 +12,7 @@ use serde_json::json;
 use tokio::time::Instant;
 
 use super::deploy;
-use super::support::{figure, turn};
+use super::support::figure;
 
 /// As its manual has it ("Highly Available OpenBao cluster with Integrated Storage"), with the shares
 /// that `init` makes by itself: five, of which three open a node.
@@ -46,7 +46,6 @@ again() { until "$@" 2>said; do sleep 0.2; done; }
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs OpenBao and its chart"]
 async fn ours_takes_fewer_lines_and_less_time() {
-    let _turn = turn().await;
     let named = |name| std::env::var_os(name).map(PathBuf::from).expect(name);
     let chart = Chart { folder: named("OPENBAO_CHART"), program: named("OPENBAO") };
     let kube = Kubernetes::start(Version::default());

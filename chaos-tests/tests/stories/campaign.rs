@@ -8,8 +8,6 @@ use chaos_tests::newcomer::{run, said};
 use serde_json::{Value, json};
 use wire::{Bytes64, Decrypt, Encrypt};
 
-use super::support::half_turn;
-
 /// More than one batch.
 const ROWS: u32 = 1_200;
 
@@ -23,7 +21,6 @@ async fn typed(cluster: &DevCluster, folder: &Path, words: &str, code: i32) -> V
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_campaign_leaves_nothing_under_a_compromised_version() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let folder = tempfile::tempdir().expect("a folder");
     let folder = folder.path();

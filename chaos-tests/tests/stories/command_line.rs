@@ -13,11 +13,10 @@ use chaos_tests::newcomer::{run, said};
 use chaos_tests::terminal::{answered, printed};
 use serde_json::Value;
 
-use super::support::{turn, until, until_status};
+use super::support::{until, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_command_line_helps_a_person() {
-    let _turn = turn().await;
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let survives = |status: &wire::ClusterStatus| status.survives.nodes == 1;
     until_status(&cluster, "a node may be lost", Duration::from_mins(1), survives).await;

@@ -5,18 +5,17 @@ use std::fs;
 use std::time::Duration;
 
 use chaos_tests::containers::{Checkout, Containers, docker, enter, run, said, toolchain};
-use chaos_tests::dev_cluster::released::released;
+use chaos_tests::dev_cluster::released::Release;
 use chaos_tests::random::Random;
 use chaos_tests::workload::{Amount, Load};
 use tokio::time::Instant;
 
-use super::support::{clients, figure, judge, lost, size, turn, until};
+use super::support::{clients, figure, judge, lost, size, until};
 
 const FOUNDED_MAX: Duration = Duration::from_mins(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
-    let _turn = turn().await;
     if !enter(module_path!(), "a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes") {
         return;
     }
@@ -110,11 +109,10 @@ fn commands(told: &str) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn volumes_of_the_release_come_up_as_the_same_cluster() {
-    let _turn = turn().await;
     if !enter(module_path!(), "volumes_of_the_release_come_up_as_the_same_cluster") {
         return;
     }
-    let Some(program) = released() else { return };
+    let program = Release::V0_1.program();
     let checkout = Checkout::fresh();
     checkout.as_released(&program);
     let said = checkout.type_in(include_str!("containers/found_by_hand.sh"));
@@ -135,7 +133,6 @@ async fn volumes_of_the_release_come_up_as_the_same_cluster() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_lean_image_has_no_shell() {
-    let _turn = turn().await;
     if !enter(module_path!(), "the_lean_image_has_no_shell") {
         return;
     }
@@ -152,7 +149,6 @@ async fn the_lean_image_has_no_shell() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn softhsm_tokens_found_a_cluster_of_their_own() {
-    let _turn = turn().await;
     if !enter(module_path!(), "softhsm_tokens_found_a_cluster_of_their_own") {
         return;
     }
@@ -171,7 +167,6 @@ async fn softhsm_tokens_found_a_cluster_of_their_own() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "compiles a release twice: `cargo xtask prove image`"]
 async fn the_image_compiles() {
-    let _turn = turn().await;
     if !enter(module_path!(), "the_image_compiles") {
         return;
     }

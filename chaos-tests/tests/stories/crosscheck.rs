@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use chaos_tests::dev_cluster::{DevCluster, Plan};
 use chaos_tests::newcomer::{run_within, said};
-use chaos_tests::tours::{address, tool};
+use chaos_tests::requirements::tool;
+use chaos_tests::tours::address;
 use tokio::process::Command;
 
-use super::support::{figure, half_turn};
+use super::support::figure;
 
 const CROSSCHECK_MAX: Duration = Duration::from_mins(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn other_implementations_agree_both_ways() {
-    let Some(python) = tool("STRONGROOM_CLIENT_PYTHON") else { return };
-    let _turn = half_turn().await;
+    let python = tool("STRONGROOM_CLIENT_PYTHON");
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     cluster.permit_export(&cluster.token).await;
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));

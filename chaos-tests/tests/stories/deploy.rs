@@ -13,14 +13,15 @@ use chaos_tests::dev_cluster::binary;
 use chaos_tests::kube::callers::{Access, Callers};
 use chaos_tests::kube::controller::Rules;
 use chaos_tests::kube::helm::Chart;
-use chaos_tests::kube::{self, Kubernetes, NAMESPACE, Version};
+use chaos_tests::kube::{Kubernetes, NAMESPACE, Version};
 use chaos_tests::random::Random;
+use chaos_tests::requirements::tool;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 use wire::{ClusterStatus, Role};
 
 use self::released::{install_released, released};
-use super::support::{clients, figure, half_turn, judge, size, turn};
+use super::support::{clients, figure, judge, size};
 
 /// The `StatefulSet` and the callers' Service, by the charts' rule for names.
 const NAME: &str = "demo-strongroom";
@@ -31,13 +32,7 @@ const ROLLOUT_MAX: Duration = Duration::from_mins(5);
 /// not start.
 #[test]
 fn the_program_reads_every_configuration_that_the_chart_writes() {
-    let python = match kube::helm::python() {
-        Ok(python) => python,
-        Err(why) => {
-            println!("skipped: {why}");
-            return;
-        }
-    };
+    let python = tool("STRONGROOM_PYTHON");
     let check = Path::new(env!("CARGO_MANIFEST_DIR")).join("../helm/check.py");
     let mut command = Command::new(python);
     command.arg(check).arg("--program").arg(binary());
@@ -47,8 +42,6 @@ fn the_program_reads_every_configuration_that_the_chart_writes() {
 /// Runs only `helm install`, then the commands of the notes, unchanged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_install_ends_in_a_cluster_that_encrypts() {
-    let _turn = turn().await;
-    let Some(()) = playable() else { return };
     let kube = Kubernetes::start(Version { zones: &["a", "b", "c"], ..Version::default() });
     let (chart, began) = (chart(), Instant::now());
     kube.helm(&chart, &json!({})).await.expect("it installs");
@@ -96,8 +89,7 @@ pub(super) async fn first_encryption() -> (Duration, usize) {
 /// By hand, as the released chart's notes say; then an upgrade to this one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_released_chart_is_upgraded_under_load() {
-    let _turn = turn().await;
-    let Some(released) = playable().and_then(|()| released()) else { return };
+    let released = released();
     let seed = Random::seed();
     let kube = Kubernetes::start(Version::default());
     let access = install_released(&kube, &released).await;
@@ -115,8 +107,6 @@ async fn the_released_chart_is_upgraded_under_load() {
 /// One installation is restarted, updated with a node down, and scaled up and down.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rollouts_and_scaling_fail_no_request() {
-    let _turn = turn().await;
-    let Some(()) = playable() else { return };
     let seed = Random::seed();
     for rules in [Rules::Before137, Rules::From137].into_iter().take(size("CHAOS_VERSIONS", 1)) {
         let kube = Kubernetes::start(Version { rules, ..Version::default() });
@@ -171,8 +161,6 @@ async fn update_with_one_down(kube: &Kubernetes, chart: &Chart, callers: &Caller
 /// cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_founding_outlives_kills_at_any_moment() {
-    let _turn = half_turn().await;
-    let Some(()) = playable() else { return };
     let seed = Random::seed();
     let (mut random, chart) = (Random::new(seed), chart());
     let rounds = size("CHAOS_ROUNDS", 2);
@@ -213,8 +201,6 @@ async fn a_founding_outlives_kills_at_any_moment() {
 /// give it up and found another.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_founding_that_lost_its_quorum_begins_again() {
-    let _turn = half_turn().await;
-    let Some(()) = playable() else { return };
     let kube = founded_by_two().await;
     kube.lose_with_volume(0);
     kube.cut(2, false).await;
@@ -245,8 +231,6 @@ async fn founded_by_two() -> Kubernetes {
 /// would found a second cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_majority_founds_no_second_cluster() {
-    let _turn = half_turn().await;
-    let Some(()) = playable() else { return };
     let seed = Random::seed();
     let (mut random, chart) = (Random::new(seed), chart());
     let rounds = size("CHAOS_LOSSES", 1);
@@ -306,15 +290,6 @@ async fn recover(kube: &Kubernetes, chart: &Chart, left: usize, lost: &[usize]) 
 fn chart() -> Chart {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../helm/strongroom");
     Chart { folder, program: binary() }
-}
-
-/// `None`, with a message, where the model can not run.
-fn playable() -> Option<()> {
-    let why = kube::impossible();
-    if let Some(why) = &why {
-        println!("skipped: {why}");
-    }
-    why.is_none().then_some(())
 }
 
 /// The commands in a text for people: what is indented.

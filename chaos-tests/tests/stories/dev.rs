@@ -1,7 +1,6 @@
 //! `strongroom dev` as people type it.
 
 use std::fs;
-use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::Output;
 use std::time::Duration;
@@ -14,7 +13,7 @@ use serde_json::Value;
 use tokio::process::Command;
 use wire::Time;
 
-use super::support::{half_turn, turn, until};
+use super::support::until;
 
 const START_MAX: Duration = Duration::from_mins(3);
 
@@ -33,23 +32,17 @@ source page.sh
 strongroom decrypt card.sealed
 ";
 
-/// The program is installed: nothing of the checkout is in its folder.
+/// As after `cargo dev`: the program is not on the `PATH` until `strongroom-dev/env` puts it there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_pages_are_typed_word_for_word() {
-    let _turn = half_turn().await;
     // The ports are those of the pages.
     if !isolated::enter(module_path!(), "the_pages_are_typed_word_for_word", Time::now()) {
         return;
     }
-    if Command::new("curl").arg("--version").output().await.is_err() {
-        println!("skipped: the pages use curl, which is not installed");
-        return;
-    }
     let home = tempfile::tempdir().expect("a folder");
-    fs::create_dir(home.path().join("bin")).expect("a folder");
-    symlink(binary(), home.path().join("bin/strongroom")).expect("a link");
     let log = fs::File::create(home.path().join("dev.log")).expect("a file");
-    let mut dev = shell(home.path(), "exec strongroom dev").stdout(log).spawn().expect("it runs");
+    let mut dev = shell(home.path(), "exec \"$PROGRAM\" dev");
+    let mut dev = dev.env("CARGO_PKG_NAME", "strongroom").stdout(log).spawn().expect("it runs");
     let described = home.path().join("strongroom-dev/cluster.json");
     until("a whole cluster", START_MAX, || described.exists()).await;
 
@@ -84,14 +77,14 @@ async fn the_pages_are_typed_word_for_word() {
     for port in [8443, 8453, 8463] {
         std::net::TcpListener::bind(("127.0.0.1", port)).expect("all nodes are stopped");
     }
-    let late = shell(home.path(), "strongroom dev restart n1").output().await.expect("it runs");
+    let late = shell(home.path(), "\"$PROGRAM\" dev restart n1").output().await.expect("it runs");
     refused(&late, "the cluster is stopped: `strongroom dev` starts");
 }
 
 fn shell(home: &Path, script: &str) -> Command {
     let mut shell = Command::new("bash");
     shell.args(["-c", script]).current_dir(home).kill_on_drop(true);
-    shell.env("PATH", format!("{}/bin:/usr/bin:/bin", home.display()));
+    shell.env("PATH", "/usr/bin:/bin").env("PROGRAM", binary());
     shell
 }
 
@@ -113,7 +106,6 @@ fn commands(page: &str, headings: &[&str]) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_node_is_killed_and_restarted() {
-    let _turn = turn().await;
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let data = cluster.folder().join("data");
     let type_in = async |words: &[&str]| {

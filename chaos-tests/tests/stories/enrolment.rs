@@ -11,7 +11,7 @@ use client::Client;
 use tokio::time::{Instant, sleep};
 
 use super::join::join_token;
-use super::support::{figure, half_turn};
+use super::support::figure;
 
 /// Runs an operator's command that must succeed, and answers what it printed.
 async fn told(cluster: &DevCluster, arguments: &[&str]) -> String {
@@ -35,7 +35,6 @@ fn text(path: &Path) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn operators_hand_over_and_two_of_three_admit() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let at = |name: &str| text(&cluster.folder().join(name));
     let old = text(&cluster.operator_key);
@@ -82,7 +81,6 @@ async fn operators_hand_over_and_two_of_three_admit() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn another_ca_fails_no_caller_with_the_bundle() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let trusting = |ca: &str| -> Client {
         let node = &cluster.nodes[0];

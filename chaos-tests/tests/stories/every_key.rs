@@ -8,7 +8,7 @@ use wire::{Algorithm, Code, TokenRole};
 
 use super::auditor::eventually;
 use super::keyring::{HELLO, bytes, create, get, import, kinds, patch, post, protect};
-use super::support::{figure, half_turn, turn, until_status};
+use super::support::{figure, until_status};
 
 async fn allow_all(client: &Client) {
     let settings = json!({"draft_algorithms": true, "min_destruction_after": "0s"});
@@ -17,7 +17,6 @@ async fn allow_all(client: &Client) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroyed() {
-    let _turn = turn().await;
     let cluster = DevCluster::start(&Plan { hsm: Hsm::SoftHsm, ..Plan::default() }).await;
     let other = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let (here, there) = (cluster.client(), other.client());
@@ -81,7 +80,6 @@ async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroy
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_use_in_every_state_is_answered_as_the_table_says() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let (client, mut answers) = (cluster.client(), 0);
     allow_all(&client).await;
@@ -153,7 +151,6 @@ async fn every_use_in_every_state_is_answered_as_the_table_says() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn material_comes_once_and_leaves_only_as_its_key_allows() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let client = cluster.client();
     cluster.permit_export(&cluster.token).await;

@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::auditor::judge_receipts;
-use super::support::{clients, figure, judge, lost, size, turn, until};
+use super::support::{clients, figure, judge, lost, size, until};
 
 /// Kills from which the median is judged: as many as a proof makes.
 const MEDIAN_OF: usize = 20;
@@ -20,7 +20,6 @@ const WORST_MAX: Duration = Duration::from_millis(2500);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_is_killed_under_load() {
-    let _turn = turn().await;
     let seed = Random::seed();
     let kills = size("CHAOS_KILLS", 3);
     let amount = Amount { keys: size("CHAOS_KEYS", 40), values: size("CHAOS_VALUES", 400) };

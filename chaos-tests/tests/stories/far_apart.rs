@@ -7,14 +7,13 @@ use chaos_tests::proxy::Link;
 use tokio::time::{Instant, sleep};
 use wire::CreateKey;
 
-use super::support::{figure, size, turn};
+use super::support::{figure, size};
 
 /// A change takes one round trip to a majority, and its caller a few between the nodes.
 const AT_ONCE: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_far_apart_serve_after_a_rest() {
-    let _turn = turn().await;
     let rest = Duration::from_secs(size("CHAOS_REST_S", 1) as u64);
     let cluster = DevCluster::start(&Plan { wire: Wire::Proxied, ..Plan::default() }).await;
     let wire = cluster.wire.as_ref().expect("a proxied wire");

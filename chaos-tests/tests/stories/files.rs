@@ -7,8 +7,6 @@ use chaos_tests::dev_cluster::{DevCluster, Plan};
 use chaos_tests::newcomer::{run, said};
 use tokio::process::Command;
 
-use super::support::half_turn;
-
 /// Runs lines for bash in `folder`, as somebody who uses the cluster; `strongroom` is the program under test.
 async fn shell(cluster: &DevCluster, folder: &Path, lines: &str) -> String {
     let output = run(&mut typed(cluster, folder, &["bash"], lines)).await;
@@ -28,20 +26,21 @@ fn typed(cluster: &DevCluster, folder: &Path, bash: &[&str], lines: &str) -> Com
     command
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn output_goes_where_it_is_told_and_a_reader_of_one_s_own_opens_it() {
-    let _turn = half_turn().await;
+/// Writes `plain` and its ciphertext `sealed` into the folder, and returns the content of `plain`.
+async fn cluster_with_encrypted_file(folder: &Path) -> (DevCluster, Vec<u8>) {
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
-    let folder = tempfile::tempdir().expect("a folder");
-    let folder = folder.path();
     let plain: Vec<u8> = (0..200_000_u32).map(|at| (at % 251) as u8).collect();
     fs::write(folder.join("plain"), &plain).expect("written");
-    shell(
-        &cluster,
-        folder,
-        "strongroom key create k; strongroom encrypt -k k --aad x plain --out sealed",
-    )
-    .await;
+    let encrypt = "strongroom key create k; strongroom encrypt -k k --aad x plain --out sealed";
+    shell(&cluster, folder, encrypt).await;
+    (cluster, plain)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn output_goes_where_it_is_told_and_a_reader_of_one_s_own_opens_it() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let folder = folder.path();
+    let (cluster, plain) = cluster_with_encrypted_file(folder).await;
 
     // An open descriptor, by each of its names; a file behind it goes on where it was.
     for out in ["-", "/dev/stdout", "/dev/fd/1", "/dev/fd/7"] {
@@ -60,7 +59,6 @@ async fn output_goes_where_it_is_told_and_a_reader_of_one_s_own_opens_it() {
     assert!(shell(&cluster, folder, closed).await.contains("/dev/fd/9: no such descriptor"));
 
     read_in_python(&cluster, folder, &plain).await;
-    replace_a_mount(&cluster, folder).await;
 }
 
 /// The program in docs/file-format.md.
@@ -89,7 +87,11 @@ async fn read_in_python(cluster: &DevCluster, folder: &Path, plain: &[u8]) {
 }
 
 /// As a container has its secrets: a file that is mounted singly can not be replaced.
-async fn replace_a_mount(cluster: &DevCluster, folder: &Path) {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_mounted_file_is_overwritten_in_place() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let folder = folder.path();
+    let (cluster, _) = &cluster_with_encrypted_file(folder).await;
     fs::write(folder.join("mounted"), "a longer text than what comes".repeat(9000))
         .expect("written");
     fs::write(folder.join("behind"), "").expect("written");
@@ -97,10 +99,6 @@ async fn replace_a_mount(cluster: &DevCluster, folder: &Path) {
                  strongroom decrypt --aad x sealed --force --out mounted; cmp mounted plain; ls -A > names";
     let isolated = ["unshare", "--mount", "--map-root-user", "bash"];
     let output = run(&mut typed(cluster, folder, &isolated, lines)).await;
-    if !output.status.success() && said(&output).contains("unshare") {
-        println!("skipped: this machine allows no mount namespaces");
-        return;
-    }
     assert!(output.status.success(), "{}", said(&output));
     assert_eq!(
         fs::read(folder.join("behind")).expect("it is there"),

@@ -13,7 +13,7 @@ use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 use wire::{ClusterStatus, Phase};
 
-use super::support::{figure, half_turn};
+use super::support::figure;
 
 /// From nothing to a cluster of three voters.
 const FOUNDED: Duration = Duration::from_mins(1);
@@ -112,7 +112,6 @@ async fn first_token(path: &Path) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
-    let _turn = half_turn().await;
     let mut installation = Installation::make("");
     let begun = Instant::now();
     for node in 0..3 {
@@ -160,7 +159,6 @@ async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn whom_a_person_removes_stays_out_until_operators_say_otherwise() {
-    let _turn = half_turn().await;
     let more = "operators_file = 'FOLDER/signed/operators'\ngrant_file = 'FOLDER/signed/grant'\n\
                 token_file = 'FOLDER/first-token'\n";
     let mut installation = Installation::make(more);

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use chaos_tests::dev_cluster::{DevCluster, Plan};
-use chaos_tests::ext4;
 use chaos_tests::history::{Action, Outcome};
 use chaos_tests::random::Random;
 use chaos_tests::workload::{Caller, Load};
@@ -11,7 +10,7 @@ use tokio::time::{Instant, sleep};
 use wire::StorageState;
 
 use super::power::on_disks_of_their_own;
-use super::support::{clients, figure, judge, lost, size, turn, until};
+use super::support::{clients, figure, judge, lost, size, until};
 
 /// Between the reserve, 512 MiB, and half of it.
 const LOW_MIB: u64 = 400;
@@ -21,11 +20,6 @@ const REFUSED_WITHIN: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn full_disks_refuse_in_time_and_heal() {
-    let _turn = turn().await;
-    if let Some(why) = ext4::impossible() {
-        println!("skipped: {why}");
-        return;
-    }
     let seed = Random::seed();
     let rounds = size("CHAOS_ROUNDS", 1);
     let mut cluster = DevCluster::start(&Plan::default()).await;

@@ -1,24 +1,22 @@
 //! A node in the hands of its host: signals, logs that nobody reads, addresses that change, exit codes.
 
 use std::fs;
-use std::net::{Ipv4Addr, TcpListener};
 use std::path::Path;
 use std::process::{Output, Stdio};
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, Signal, binary};
+use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan, Signal, binary, reserve_address};
 use chaos_tests::newcomer::{Home, run, said};
 use serde_json::Value;
 use tokio::process::Command;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::support::{turn, until, until_status};
+use super::support::{until, until_status};
 
 const SOON: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_signal_but_those_that_say_so_ends_a_node() {
-    let _turn = turn().await;
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let leader = cluster.leader().await;
     let signals =
@@ -83,7 +81,6 @@ async fn a_node_whose_stderr_is_lost_goes_on() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_change_is_one_line_in_the_log_and_a_lost_log_stops_no_rotation() {
-    let _turn = turn().await;
     let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     for _ in 0..5 {
         std::net::TcpStream::connect(&cluster.nodes[0].peer_address).unwrap();
@@ -190,7 +187,6 @@ async fn an_init_system_is_told_what_a_restart_can_not_mend() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_removed_node_says_so() {
-    let _turn = turn().await;
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let leader = cluster.leader().await;
     let removed = (leader + 1) % 3;
@@ -221,12 +217,8 @@ async fn a_removed_node_says_so() {
 /// Nobody could tell the others: no quorum is at the old addresses.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_members_move_at_once() {
-    let _turn = turn().await;
     let mut cluster = DevCluster::start(&Plan::default()).await;
-    let held: Vec<_> =
-        (0..3).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap()).collect();
-    let moved: Vec<_> = held.iter().map(|held| held.local_addr().unwrap().to_string()).collect();
-    drop(held);
+    let moved: Vec<_> = (0..3).map(|_| reserve_address().to_string()).collect();
     let names = cluster.nodes.iter().map(|node| node.name.clone());
     let places: Vec<_> = names.zip(&moved).map(|(name, to)| format!("'{name}={to}'")).collect();
     for node in 0..3 {

@@ -14,13 +14,12 @@ use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 use wire::NodeId;
 
-use super::support::{clients, figure, half_turn, judge, size, until, until_status};
+use super::support::{clients, figure, judge, size, until, until_status};
 
 const REFUSED: &str = "the join token is unknown, expired, used up or not for this node";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_join_under_load_and_lead() {
-    let _turn = half_turn().await;
     let seed = Random::seed();
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let amount = Amount { keys: 20, values: size("CHAOS_VALUES", 100) };
@@ -58,7 +57,6 @@ async fn nodes_join_under_load_and_lead() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_token_that_does_not_fit_lets_nobody_ask() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let (newcomer, other) = (cluster.newcomer("n2").await, cluster.newcomer("n3").await);
     let fitting = join_token(&cluster, &["--name", "n2"]).await;
@@ -99,7 +97,6 @@ async fn a_token_that_does_not_fit_lets_nobody_ask() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_is_done_when_it_has_caught_up_and_an_unreached_node_says_so() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let learner = cluster.newcomer("n2").await;
     let token = join_token(&cluster, &["--name", "n2", "--role", "learner"]).await;

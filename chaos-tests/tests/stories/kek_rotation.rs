@@ -14,7 +14,7 @@ use wire::{
     ClusterStatus, CreateKey, Decrypt, Encrypt, KekState, OutgoingEpoch, Patch, SettingsPatch,
 };
 
-use super::support::{clients, figure, judge, lost, size, turn};
+use super::support::{clients, figure, judge, lost, size};
 
 const POLL: Duration = Duration::from_millis(5);
 /// With 100,000 keys at the default rate a rotation takes two minutes.
@@ -24,7 +24,6 @@ const USED: usize = 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rotation_under_load_fails_no_request() {
-    let _turn = turn().await;
     let keys = size("CHAOS_KEYS", 400);
     let rotations = size("CHAOS_ROTATIONS", 1);
     let cluster = DevCluster::start(&Plan::default()).await;
@@ -82,7 +81,6 @@ const MOMENTS: [Moment; 5] = [
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rotation_outlives_its_leader_at_every_moment() {
-    let _turn = turn().await;
     let seed = Random::seed();
     let mut random = Random::new(seed);
     let keys = size("CHAOS_KEYS", 100);

@@ -7,8 +7,6 @@ use chaos_tests::newcomer::{run, said};
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::support::half_turn;
-
 /// A cluster, and a folder with a `small` file and a `large` one.
 struct Desk {
     cluster: DevCluster,
@@ -39,7 +37,6 @@ impl Desk {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_of_every_kind_are_brought_used_and_retired_by_commands() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     cluster.permit_export(&cluster.token).await;
     let desk = Desk { cluster, folder: tempfile::tempdir().expect("a folder") };

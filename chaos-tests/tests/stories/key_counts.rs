@@ -12,12 +12,11 @@ use wire::Code;
 
 use super::auditor::{await_copies, each_entry, encrypt, eventually, typed};
 use super::keyring::{HELLO, create, get, now_ms, patch, post};
-use super::support::{clients, figure, half_turn, size, turn};
+use super::support::{clients, figure, size};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn counts_are_the_released_leaves_and_rotations_come_once_through_leader_kills() {
     const PERIOD_MS: u64 = 1_000;
-    let _turn = turn().await;
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let (client, stop) = (cluster.client(), AtomicBool::new(false));
     create(&client, json!({"name": "k", "rotation": {"period": "1s"}})).await;
@@ -76,7 +75,6 @@ async fn counts_are_the_released_leaves_and_rotations_come_once_through_leader_k
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_limit_ends_at_exactly_its_number() {
-    let _turn = turn().await;
     let cluster = DevCluster::start(&Plan::default()).await;
     let (client, limit, served) = (cluster.client(), size("CHAOS_USES", 500), AtomicUsize::new(0));
     create(&client, json!({"name": "k", "limits": {"uses": limit}})).await;
@@ -125,7 +123,6 @@ async fn a_limit_ends_at_exactly_its_number() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_use_is_released_beyond_a_date() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let (client, now) = (cluster.client(), now_ms());
     let [from, to, end] = [1_000, 4_000, 4_500].map(|ahead| wire::Time(now + ahead));
@@ -168,7 +165,6 @@ async fn names(client: &Client, query: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn lists_are_filtered_and_ordered_among_many_keys() {
-    let _turn = turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let (client, count) = (cluster.client(), size("CHAOS_KEYS", 2_100));
     // Without idempotency keys, of which a principal has only so many.

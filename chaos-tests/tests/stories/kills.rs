@@ -8,7 +8,7 @@ use chaos_tests::workload::Load;
 use tokio::time::{Instant, sleep};
 
 use super::auditor::judge_receipts;
-use super::support::{clients, figure, judge, lost, size, turn, until};
+use super::support::{clients, figure, judge, lost, size, until};
 
 /// What counts as the first moments of a start, or of its recovery.
 const EARLY_MS: u64 = 60;
@@ -20,7 +20,6 @@ const LOOK_EACH: usize = 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nodes_are_killed_again_and_again() {
-    let _turn = turn().await;
     let seed = Random::seed();
     let mut random = Random::new(seed);
     let kills = size("CHAOS_KILLS", 6);

@@ -7,11 +7,10 @@ use std::os::unix::fs::PermissionsExt;
 use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
 use chaos_tests::newcomer::said;
 
-use super::support::{figure, half_turn};
+use super::support::figure;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_kit_is_made_drilled_and_dropped() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, hsm: Hsm::SoftHsm, ..Plan::default() }).await;
     let out = cluster.folder().join("kit");
     let (out_dir, operator) = (text(&out), text(&cluster.operator_key));

@@ -16,14 +16,13 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use wire::{Bytes64, CreateKey, Decrypt, Encrypt};
 
-use super::support::{clients, figure, size, turn, until, until_status};
+use super::support::{clients, figure, size, until, until_status};
 
 /// Longer than anything that is not waited for takes, and far shorter than a day.
 const SOON: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_rolling_restart_fails_no_request() {
-    let _turn = turn().await;
     let rounds = size("CHAOS_ROUNDS", 1);
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let balancer = Balancer::start(&cluster);
@@ -58,7 +57,6 @@ async fn a_rolling_restart_fails_no_request() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_goes_at_a_time_and_none_that_is_needed() {
-    let _turn = turn().await;
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let leader = cluster.leader().await;
     let (down, told) = ((leader + 1) % 3, (leader + 2) % 3);

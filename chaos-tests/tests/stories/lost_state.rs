@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use wire::{NodeRecovery, RecoveryPath};
 
 use super::auditor::judge_receipts;
-use super::support::{clients, figure, judge, lost, metric, size, turn, until};
+use super::support::{clients, figure, judge, lost, metric, size, until};
 
 const LIMIT: Duration = Duration::from_mins(1);
 /// The message in docs/troubleshooting.md.
@@ -22,7 +22,6 @@ const WENT_BACK: &str = "this node has lost what it promised";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_a_disk_lost_is_built_anew_or_refused() {
-    let _turn = turn().await;
     let seed = Random::seed();
     let rounds = size("CHAOS_ROUNDS", 1);
     let plan = Plan { wire: Wire::Proxied, ..Plan::default() };

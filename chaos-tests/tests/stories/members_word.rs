@@ -15,14 +15,13 @@ use wire::{Code, CreateKey};
 
 use super::faulty_member::{FaultyMember, forwarded, introduction};
 use super::join::join_token;
-use super::support::{figure, size, turn, until, until_status};
+use super::support::{figure, size, until, until_status};
 
 const LIMIT: Duration = Duration::from_secs(30);
 const FAULTY: usize = 2;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_member_stops_no_cluster() {
-    let _turn = turn().await;
     let mut cluster = DevCluster::start(&Plan { hsm: Hsm::Embedded, ..Plan::default() }).await;
     let faulty = FaultyMember::of(&cluster, FAULTY).await;
     cluster.lead(0).await;

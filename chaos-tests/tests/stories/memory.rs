@@ -12,14 +12,13 @@ use tokio::time::{Instant, sleep};
 use wire::{Algorithm, CreateKey, KeyState, ScheduleDestruction};
 
 use super::secrets::{learn, use_key};
-use super::support::{figure, size, turn};
+use super::support::{figure, size};
 
 /// What a node does as soon as it can, it has done by then.
 const SOON: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn keys_leave_the_memory() {
-    let _turn = turn().await;
     let count = size("CHAOS_KEYS", 12);
     let plan = Plan { hsm: Hsm::SoftHsm, ..Plan::default() };
     let mut cluster = DevCluster::start(&plan).await;

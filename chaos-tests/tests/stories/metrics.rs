@@ -7,7 +7,7 @@ use std::time::{Duration, SystemTime};
 use chaos_tests::dev_cluster::{DevCluster, Plan};
 use tokio::time::{Instant, sleep};
 
-use super::support::{metric, metrics, turn};
+use super::support::{metric, metrics};
 
 const SHOWN_MAX: Duration = Duration::from_mins(1);
 
@@ -26,7 +26,6 @@ type About = (String, BTreeSet<String>, String);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_serves_what_the_manual_describes() {
-    let _turn = turn().await;
     let cluster = DevCluster::start(&Plan::default()).await;
     let leader = cluster.leader().await;
     shows(&cluster, leader, "strongroom_survives_nodes", Some(1)).await;
@@ -51,7 +50,6 @@ async fn a_node_serves_what_the_manual_describes() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_shows_a_lost_node_and_its_return() {
-    let _turn = turn().await;
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let leader = cluster.leader().await;
     let lost = (leader + 1) % cluster.nodes.len();

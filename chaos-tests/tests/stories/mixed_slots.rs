@@ -1,5 +1,4 @@
-//! A cluster whose slots are of different makes: an embedded token, SoftHSM 2, and Kryoptic where
-//! `KRYOPTIC_MODULE` names it.
+//! A cluster whose slots are of different makes: an embedded token, SoftHSM 2, and Kryoptic.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,6 +7,7 @@ use std::time::Duration;
 
 use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
 use chaos_tests::newcomer::{Home, said};
+use chaos_tests::requirements::tool;
 use client::Client;
 use cryptoki::context::{CInitializeArgs, CInitializeFlags, Pkcs11};
 use cryptoki::session::UserType;
@@ -15,18 +15,23 @@ use cryptoki::types::AuthPin;
 use wire::{CreateKey, Decrypt, Encrypt, Role};
 
 use super::join::admit;
-use super::support::{figure, half_turn, size, until_status};
+use super::support::{figure, size, until_status};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn embedded_and_softhsm_slots_open_what_the_other_wrapped() {
+    each_slot_leads(None).await;
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_kind_of_slot_leads_and_opens_what_the_others_wrapped() {
-    let _turn = half_turn().await;
+    each_slot_leads(Some(tool("KRYOPTIC_MODULE"))).await;
+}
+
+async fn each_slot_leads(kryoptic_module: Option<PathBuf>) {
     let plan = Plan { nodes: 1, hsm: Hsm::Embedded, ..Plan::default() };
     let mut cluster = DevCluster::start(&plan).await;
     let mut homes = vec![Home::make(&folder(&cluster, "soft"), "soft", Hsm::SoftHsm)];
-    match std::env::var_os("KRYOPTIC_MODULE").map(PathBuf::from) {
-        Some(module) => homes.push(kryoptic(&folder(&cluster, "kryoptic"), &module)),
-        None => eprintln!("*** NOT TESTED with Kryoptic: KRYOPTIC_MODULE is not set ***"),
-    }
+    homes.extend(kryoptic_module.map(|module| kryoptic(&folder(&cluster, "kryoptic"), &module)));
     for home in homes {
         let newcomer = home.serve().await;
         let id = admit(&cluster, &newcomer).await;

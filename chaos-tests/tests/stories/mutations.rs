@@ -15,13 +15,12 @@ use wire::CreateKey;
 
 use super::faulty_member::{FaultyMember, forwarded, introduction, message};
 use super::flood::connector;
-use super::support::{figure, half_turn, metric, size, until_status};
+use super::support::{figure, metric, size, until_status};
 
 const LIMIT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_mutation_harms_a_node() {
-    let _turn = half_turn().await;
     let seed = Random::seed();
     let mut cluster = DevCluster::start(&Plan { hsm: Hsm::Embedded, ..Plan::default() }).await;
     let faulty = FaultyMember::of(&cluster, 2).await;

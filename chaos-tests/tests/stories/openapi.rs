@@ -6,18 +6,18 @@ use std::os::unix::fs::symlink;
 use chaos_tests::dev_cluster::{DevCluster, Plan};
 use chaos_tests::isolated::enter;
 use chaos_tests::newcomer::said;
-use chaos_tests::tours::{Tour, address, document, tool};
+use chaos_tests::requirements::tool;
+use chaos_tests::tours::{Tour, address, document};
 use client::{Repeat, Request};
 use serde_json::Value;
 use wire::{Code, CreateToken, Time, TokenRole};
 
 use super::join::{approve, join_token};
-use super::support::{figure, half_turn, size};
+use super::support::{figure, size};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_generated_python_client_makes_the_tour() {
-    let _turn = half_turn().await;
-    let Some(python) = tool("STRONGROOM_PYTHON") else { return };
+    let python = tool("STRONGROOM_PYTHON");
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let tour = Tour::of(&cluster, "python").await;
     let generate = ["-m", "openapi_python_client", "generate", "--path", "openapi.json"];
@@ -31,9 +31,7 @@ async fn a_generated_python_client_makes_the_tour() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn generated_clients_for_typescript_and_go_make_the_tour() {
-    let _turn = half_turn().await;
-    let tools = ("TOURS_TYPESCRIPT", "TOURS_GENERATOR");
-    let (Some(modules), Some(generator)) = (tool(tools.0), tool(tools.1)) else { return };
+    let (modules, generator) = (tool("TOURS_TYPESCRIPT"), tool("TOURS_GENERATOR"));
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
 
     let tour = Tour::of(&cluster, "typescript").await;
@@ -59,8 +57,7 @@ async fn generated_clients_for_typescript_and_go_make_the_tour() {
 /// In a network without a way out, with a token of its own, and without a way to the quorum.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn schemathesis_finds_the_document_true() {
-    let _turn = half_turn().await;
-    let Some(tools) = tool("TOURS_SCHEMATHESIS") else { return };
+    let tools = tool("TOURS_SCHEMATHESIS");
     let test = "schemathesis_finds_the_document_true";
     if !enter(module_path!(), test, Time::now()) {
         return;
@@ -164,7 +161,6 @@ async fn token(cluster: &DevCluster, roles: &[TokenRole]) -> String {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_example_of_the_document_is_refused_for_its_form() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     cluster.permit_export(&cluster.token).await;
     let (client, examples) = (cluster.direct(0), examples(&document(&cluster).await));

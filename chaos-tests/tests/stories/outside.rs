@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fs;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use chaos_tests::dev_cluster::reserve_address;
+use chaos_tests::requirements::tool;
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -14,9 +15,7 @@ use tokio::process::{Child, Command};
 pub(crate) const SECRET: &str = "Bearer 7f3c9a1e-only-the-receivers-know";
 
 fn program(name: &str, folder: &Path) -> Command {
-    let python = PathBuf::from(
-        std::env::var("STRONGROOM_TLOG_PYTHON").expect("`cargo xtask test` installs it"),
-    );
+    let python = tool("STRONGROOM_TLOG_PYTHON");
     let mut command = Command::new(python.with_file_name(name));
     command.current_dir(folder).kill_on_drop(true);
     command
@@ -64,7 +63,7 @@ pub(crate) struct Witness {
 
 impl Witness {
     pub(crate) async fn of(log: &wire::AuditStatus, folder: &Path) -> Self {
-        let address = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().to_string();
+        let address = reserve_address().to_string();
         let mut witness = Self { address, vkey: String::new(), folder: folder.to_owned() };
         let made = witness
             .command(&["init", "--name", "aics.example", "--listen", &witness.address])

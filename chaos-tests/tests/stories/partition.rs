@@ -11,11 +11,10 @@ use tokio::time::Instant;
 
 use super::auditor::judge_receipts;
 use super::revocation::{refused_everywhere, revocable, revoke};
-use super::support::{clients, figure, judge, size, turn};
+use super::support::{clients, figure, judge, size};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_cut_off_from_its_peers_serves_nothing() {
-    let _turn = turn().await;
     let seed = Random::seed();
     let partitions = size("CHAOS_PARTITIONS", 3);
     let cluster = DevCluster::start(&Plan { wire: Wire::Proxied, ..Plan::default() }).await;
@@ -62,7 +61,6 @@ async fn a_leader_cut_off_from_its_peers_serves_nothing() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_link_slows_nobody_else() {
-    let _turn = turn().await;
     let cluster = DevCluster::start(&Plan { wire: Wire::Proxied, ..Plan::default() }).await;
     let wire = cluster.wire.as_ref().expect("a proxied wire");
     let load = Load::storm(&cluster, 0, 1, 0);

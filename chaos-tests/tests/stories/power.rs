@@ -3,14 +3,14 @@
 use std::time::Duration;
 
 use chaos_tests::dev_cluster::{DevCluster, Plan};
-use chaos_tests::ext4::{self, Ext4};
+use chaos_tests::ext4::Ext4;
 use chaos_tests::history::Outcome;
 use chaos_tests::random::Random;
 use chaos_tests::workload::Load;
 use tokio::time::{Instant, sleep};
 
 use super::auditor::judge_receipts;
-use super::support::{clients, figure, judge, lost, size, turn, until};
+use super::support::{clients, figure, judge, lost, size, until};
 
 /// Of a node's file system: the image is sparse.
 const DISK_MIB: u64 = 4 << 10;
@@ -22,11 +22,6 @@ const LATEST: usize = 100;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_power_fails_for_all_nodes_at_once() {
-    let _turn = turn().await;
-    if let Some(why) = ext4::impossible() {
-        println!("skipped: {why}");
-        return;
-    }
     let seed = Random::seed();
     let mut random = Random::new(seed);
     let rounds = size("CHAOS_ROUNDS", 2);

@@ -5,16 +5,11 @@ use std::process::Command;
 
 use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
 use chaos_tests::newcomer::said;
-
-use super::support::half_turn;
+use chaos_tests::requirements::tool;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_python_client_passes_its_tests() {
-    let Some(python) = std::env::var_os("STRONGROOM_CLIENT_PYTHON") else {
-        println!("skipped: STRONGROOM_CLIENT_PYTHON names no Python (`cargo xtask test` does)");
-        return;
-    };
-    let _turn = half_turn().await;
+    let python = tool("STRONGROOM_CLIENT_PYTHON");
     let cluster = DevCluster::start(&Plan::default()).await;
     let mut tests = Command::new(python);
     tests.args(["-B", "-m", "pytest", "-p", "no:cacheprovider", "-rs"]);

@@ -16,11 +16,10 @@ use tokio::time::{Instant, sleep};
 use wire::{ClusterStatus, NodeId};
 
 use super::join::admit;
-use super::support::{clients, figure, size, turn, until};
+use super::support::{clients, figure, size, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_survivor_makes_a_new_cluster() {
-    let _turn = turn().await;
     let amount = Amount { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 60) };
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let mut load = Load::values(&cluster, clients(4), amount, Random::seed());

@@ -13,7 +13,7 @@ use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 use wire::{CreateKey, HsmState, Phase};
 
-use super::support::{figure, half_turn, size};
+use super::support::{figure, size};
 
 const WRONG: &str = "0000000000";
 const AWAITING_PIN: &str = "awaiting_pin";
@@ -21,7 +21,6 @@ const PATIENCE: Duration = Duration::from_mins(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
-    let _turn = half_turn().await;
     let mut cluster = DevCluster::start(&Plan { hsm: Hsm::SoftHsm, ..Plan::default() }).await;
     let nodes = 0..cluster.nodes.len();
     let mut random = Random::new(Random::seed());
@@ -91,7 +90,6 @@ async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_node_waits_for_the_right_pin_of_each_kind_of_token() {
-    let _turn = half_turn().await;
     for hsm in [Hsm::Embedded, Hsm::SoftHsm] {
         let folder = tempfile::tempdir().expect("a folder");
         let home = Home::make(folder.path(), "n1", hsm);

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::released::{Stored, released};
+use chaos_tests::dev_cluster::released::{Release, Stored};
 use chaos_tests::dev_cluster::{DevCluster, Hsm, binary};
 use chaos_tests::isolated;
 use chaos_tests::newcomer::{Home, run, said};
@@ -23,72 +23,140 @@ use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 use wire::{Binding, Caller, KeyState, Time};
 
-use self::kept::{Kept, holds, open_all, opened, stored};
-use super::auditor::eventually;
+use self::kept::{Kept, assert_probes, holds, open_all, opened, stored};
+use super::auditor::{eventually, typed};
 use super::people::Person;
-use super::support::{half_turn, until_status};
+use super::support::until_status;
 
-const EMBEDDED: u16 = 26400;
-const OTHERS: u16 = 26500;
+/// The expectations and archives of one cluster that a release made.
+#[derive(Clone, Copy)]
+struct Fixture {
+    release: Release,
+    name: &'static str,
+    base_port: u16,
+}
 
-fn archive(path: &Path, base_port: u16) -> Stored<'_> {
-    Stored { archive: path, nodes: 3, base_port }
+const EMBEDDED_0_1: Fixture =
+    Fixture { release: Release::V0_1, name: "embedded", base_port: 26400 };
+const SOFTHSM_0_1: Fixture = Fixture { release: Release::V0_1, name: "softhsm", base_port: 26500 };
+const UNCOMMITTED_0_1: Fixture = Fixture { name: "uncommitted", ..SOFTHSM_0_1 };
+const EMBEDDED_0_2: Fixture = Fixture { release: Release::V0_2, ..EMBEDDED_0_1 };
+
+impl Fixture {
+    fn kept(self) -> Kept {
+        Kept::read(self.release, &format!("{}.json", self.name))
+    }
+
+    fn archive(self, suffix: &str) -> Stored {
+        let archive = stored(self.release, &format!("{}{suffix}.tar.xz", self.name));
+        Stored { archive, nodes: 3, base_port: self.base_port }
+    }
+}
+
+/// The program with which the node that is behind replays its log.
+#[derive(Clone, Copy, PartialEq)]
+enum Replay {
+    Current,
+    /// Both programs must reach the same state.
+    Released,
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopped_cluster_opens() {
-    let _turn = half_turn().await;
-    let kept = Kept::read("embedded.json");
-    if isolated::enter(module_path!(), "a_stopped_cluster_opens", kept.at) {
-        opens(&kept, &archive(&stored("embedded-clean.tar.xz"), EMBEDDED)).await;
-    }
+    opens("a_stopped_cluster_opens", EMBEDDED_0_1).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stopped_cluster_on_softhsm_opens() {
-    let _turn = half_turn().await;
-    let kept = Kept::read("softhsm.json");
-    if isolated::enter(module_path!(), "a_stopped_cluster_on_softhsm_opens", kept.at) {
-        opens(&kept, &archive(&stored("softhsm-clean.tar.xz"), OTHERS)).await;
-    }
+    opens("a_stopped_cluster_on_softhsm_opens", SOFTHSM_0_1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stopped_cluster_of_0_2_opens() {
+    opens("a_stopped_cluster_of_0_2_opens", EMBEDDED_0_2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_opens() {
-    let _turn = half_turn().await;
-    let kept = Kept::read("embedded.json");
-    if isolated::enter(module_path!(), "a_killed_cluster_opens", kept.at) {
-        opens_mixed(&kept, &archive(&stored("embedded-killed.tar.xz"), EMBEDDED)).await;
-    }
+    opens_killed("a_killed_cluster_opens", EMBEDDED_0_1, Replay::Current).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_cluster_on_softhsm_opens() {
-    let _turn = half_turn().await;
-    let kept = Kept::read("softhsm.json");
-    if isolated::enter(module_path!(), "a_killed_cluster_on_softhsm_opens", kept.at) {
-        opens_mixed(&kept, &archive(&stored("softhsm-killed.tar.xz"), OTHERS)).await;
-    }
+    opens_killed("a_killed_cluster_on_softhsm_opens", SOFTHSM_0_1, Replay::Current).await;
 }
 
-async fn opens(kept: &Kept, stored: &Stored<'_>) {
-    let cluster = DevCluster::reopen(&binary(), *stored, &[]).await;
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_of_0_2_opens() {
+    opens_killed("a_killed_cluster_of_0_2_opens", EMBEDDED_0_2, Replay::Current).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_opens_with_an_old_node() {
+    opens_killed("a_killed_cluster_opens_with_an_old_node", EMBEDDED_0_1, Replay::Released).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_on_softhsm_opens_with_an_old_node() {
+    opens_killed(
+        "a_killed_cluster_on_softhsm_opens_with_an_old_node",
+        SOFTHSM_0_1,
+        Replay::Released,
+    )
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_killed_cluster_of_0_2_opens_with_an_old_node() {
+    opens_killed("a_killed_cluster_of_0_2_opens_with_an_old_node", EMBEDDED_0_2, Replay::Released)
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_opens_after_a_year() {
+    opens_after_a_year("a_cluster_opens_after_a_year", EMBEDDED_0_1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_0_2_opens_after_a_year() {
+    opens_after_a_year("a_cluster_of_0_2_opens_after_a_year", EMBEDDED_0_2).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_released_backup_restores() {
+    backup_restores("a_released_backup_restores", EMBEDDED_0_1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_of_0_2_restores() {
+    backup_restores("a_backup_of_0_2_restores", EMBEDDED_0_2).await;
+}
+
+async fn opens(test: &str, fixture: Fixture) {
+    let kept = &fixture.kept();
+    if !isolated::enter(module_path!(), test, kept.at) {
+        return;
+    }
+    let cluster = DevCluster::reopen(&binary(), &fixture.archive("-clean"), &[]).await;
     holds(&cluster, kept).await;
+    assert_probes(&cluster, kept, 0).await;
     agree(&cluster).await;
     kit_opens(&cluster).await;
     a_node_joins(&cluster, "n4", &kept.join_token, true).await;
     if let Some(granted) = &kept.granted {
         a_node_joins(&cluster, "n5", granted, false).await;
     }
-    newest_format(&cluster).await;
-    old_tokens_keep_their_reach(&cluster, &kept.tokens.operator, &kept.tokens.user).await;
+    works_in_the_newest_format(&cluster, fixture.release, kept).await;
 }
 
-/// One node replays its log with the released program first: both must come to the same state.
-async fn opens_mixed(kept: &Kept, stored: &Stored<'_>) {
-    let mut cluster = DevCluster::reopen(&binary(), *stored, &[2]).await;
-    if let Some(released) = released() {
-        cluster.set_program(&released);
+async fn opens_killed(test: &str, fixture: Fixture, replay: Replay) {
+    let kept = &fixture.kept();
+    if !isolated::enter(module_path!(), test, kept.at) {
+        return;
+    }
+    let mut cluster = DevCluster::reopen(&binary(), &fixture.archive("-killed"), &[2]).await;
+    if replay == Replay::Released {
+        cluster.set_program(&fixture.release.program());
         cluster.bring_back(2).await;
         cluster.await_caught_up().await;
         agree(&cluster).await;
@@ -100,25 +168,51 @@ async fn opens_mixed(kept: &Kept, stored: &Stored<'_>) {
     }
     cluster.await_caught_up().await;
     holds(&cluster, kept).await;
+    assert_probes(&cluster, kept, 2).await;
     assert!(!kept.late.is_empty(), "nothing was made late");
     assert_eq!(opened(&cluster, kept, &kept.late).await, kept.late.len());
-    newest_format(&cluster).await;
-    old_tokens_keep_their_reach(&cluster, &kept.tokens.operator, &kept.tokens.user).await;
+    works_in_the_newest_format(&cluster, fixture.release, kept).await;
     agree(&cluster).await;
+}
+
+async fn works_in_the_newest_format(cluster: &DevCluster, release: Release, kept: &Kept) {
+    newest_format(cluster).await;
+    match release {
+        Release::V0_1 => {
+            old_tokens_keep_their_reach(cluster, &kept.tokens.operator, &kept.tokens.user).await;
+        }
+        Release::V0_2 => {
+            key_backup_opens(cluster, kept.key_backup.as_ref().expect("it has one")).await;
+            audit_log_continues(cluster);
+        }
+    }
+}
+
+async fn key_backup_opens(cluster: &DevCluster, backup: &str) {
+    let answer =
+        Person::first(cluster).ask("POST /v1/keys/restore", json!({"backup": backup})).await;
+    println!("KEYBACKUP {}", answer.body);
+}
+
+/// The release's exports verify, and the running cluster's log extends them.
+fn audit_log_continues(cluster: &DevCluster) {
+    for export in ["audit.jsonl", "audit-tiles"] {
+        typed(cluster, &format!("audit verify data/beside/{export} --whole"), 0);
+    }
+    typed(cluster, "audit export --tiles now", 0);
+    typed(cluster, "audit verify now --whole --checkpoint data/beside/audit-tiles/checkpoint", 0);
 }
 
 /// The log of a leader that was cut off ends with changes that no other node has. It leads again, since its log
 /// is the longest, and this program commits them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_only_the_leader_had_is_committed() {
-    let _turn = half_turn().await;
-    let kept = Kept::read("uncommitted.json");
+    let kept = UNCOMMITTED_0_1.kept();
     if !isolated::enter(module_path!(), "what_only_the_leader_had_is_committed", kept.at) {
         return;
     }
-    let path = stored("uncommitted.tar.xz");
     let away = (kept.leader + 1) % 3;
-    let mut cluster = DevCluster::reopen(&binary(), archive(&path, OTHERS), &[away]).await;
+    let mut cluster = DevCluster::reopen(&binary(), &UNCOMMITTED_0_1.archive(""), &[away]).await;
     assert!(!kept.uncommitted.is_empty(), "nothing was left uncommitted");
     for key in &kept.uncommitted {
         let found = cluster.client().key(key).await;
@@ -131,16 +225,13 @@ async fn what_only_the_leader_had_is_committed() {
 }
 
 /// Everything that is due by then is destroyed, and nothing else is lost.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_opens_after_a_year() {
-    let _turn = half_turn().await;
-    let kept = Kept::read("embedded.json");
+async fn opens_after_a_year(test: &str, fixture: Fixture) {
+    let kept = fixture.kept();
     let later = Time(kept.at.0 + 370 * 24 * 3_600_000);
-    if !isolated::enter(module_path!(), "a_cluster_opens_after_a_year", later) {
+    if !isolated::enter(module_path!(), test, later) {
         return;
     }
-    let path = stored("embedded-clean.tar.xz");
-    let cluster = DevCluster::reopen(&binary(), archive(&path, EMBEDDED), &[]).await;
+    let cluster = DevCluster::reopen(&binary(), &fixture.archive("-clean"), &[]).await;
     let is_due = |key: &&Value| {
         let destroyed = key["destroy_at"].as_str().map(str::parse::<Time>);
         destroyed.is_some_and(|at| at.expect("a time") <= later)
@@ -160,16 +251,13 @@ async fn a_cluster_opens_after_a_year() {
 }
 
 /// An envelope file, a backup with its tombstones, and the shares of a recovery kit.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_released_backup_restores() {
-    let _turn = half_turn().await;
-    let kept = Kept::read("embedded.json");
-    if !isolated::enter(module_path!(), "a_released_backup_restores", kept.at) {
+async fn backup_restores(test: &str, fixture: Fixture) {
+    let kept = fixture.kept();
+    if !isolated::enter(module_path!(), test, kept.at) {
         return;
     }
-    let path = stored("embedded-clean.tar.xz");
     let scratch = tempfile::tempdir().expect("a folder");
-    let data = archive(&path, EMBEDDED).unpack(scratch.path());
+    let data = fixture.archive("-clean").unpack(scratch.path());
     let beside = data.join("beside");
     let backup = beside.join("whole.backup");
     let identity = beside.join("second.key");

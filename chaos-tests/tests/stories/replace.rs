@@ -12,13 +12,12 @@ use tokio::time::{Instant, sleep};
 use wire::{HsmState, NodeId};
 
 use super::join::{await_whole, join_token};
-use super::support::{clients, figure, judge, lost, size, turn, until, until_status};
+use super::support::{clients, figure, judge, lost, size, until, until_status};
 
 /// The leader's HSM is destroyed for good, and another one, empty, is put in its place. One command
 /// on the same node: it is a member again, under its name, and every key still decrypts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_destroyed_hsm_is_replaced_by_one_command() {
-    let _turn = turn().await;
     let seed = Random::seed();
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let amount = Amount { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 100) };
@@ -75,7 +74,6 @@ async fn a_destroyed_hsm_is_replaced_by_one_command() {
 /// as a new node that retires the old one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_volume_joins_anew_without_an_operator() {
-    let _turn = turn().await;
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let token = admitting_token(&cluster, 2).await;
     for node in [2, 2] {

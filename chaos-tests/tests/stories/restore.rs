@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use wire::{Bytes64, CreateKey, Decrypt, Encrypt, KeyState, ScheduleDestruction, Settings};
 
-use super::support::{clients, figure, size, turn, until};
+use super::support::{clients, figure, size, until};
 
 /// Callers that make a key and a value under it, again and again.
 struct Work {
@@ -94,7 +94,6 @@ const LONG_MAX: Duration = Duration::from_mins(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn everything_is_lost_but_a_backup_and_the_kit() {
-    let _turn = turn().await;
     let (keys, flips) = (size("CHAOS_KEYS", 300), size("CHAOS_FLIPS", 200));
     let scratch = tempfile::tempdir().expect("a folder");
     let place = |name: &str| scratch.path().join(name);

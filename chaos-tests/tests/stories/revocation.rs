@@ -12,11 +12,10 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
 use super::auditor::judge_receipts;
-use super::support::{clients, figure, judge, size, turn};
+use super::support::{clients, figure, judge, size};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_paused_leader_honours_what_was_revoked_meanwhile() {
-    let _turn = turn().await;
     let seed = Random::seed();
     let pauses = size("CHAOS_PAUSES", 3);
     let cluster = DevCluster::start(&Plan::default()).await;

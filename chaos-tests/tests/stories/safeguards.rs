@@ -12,13 +12,12 @@ use tokio::time::{Instant, sleep};
 use wire::{Code, CreateToken, TokenRole};
 
 use super::flood::connector;
-use super::support::{half_turn, until_status};
+use super::support::until_status;
 
 const LIMIT: Duration = Duration::from_secs(30);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_operators_decide() {
-    let _turn = half_turn().await;
     let mut cluster = DevCluster::start(&Plan::default()).await;
     a_short_wait_needs_signatures(&cluster).await;
     a_revoked_token_is_refused_by_every_node(&cluster).await;

@@ -23,7 +23,7 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep};
 use wire::{Algorithm, Bytes64, CreateKey, DataKeyRequest, Decrypt, Encrypt};
 
-use super::support::{figure, half_turn};
+use super::support::figure;
 use super::tokens::{ask_token, log_in};
 
 /// What `dev` writes for its user on purpose.
@@ -31,7 +31,6 @@ const MEANT_TO_HOLD_SECRETS: [&str; 4] = ["env", "token", "cluster.json", "pin"]
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_secret_is_written_down() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan::default()).await;
     let client = cluster.client();
     let name = "canary";
@@ -67,7 +66,6 @@ async fn no_secret_is_written_down() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_key_is_written_down_or_sent() {
-    let _turn = half_turn().await;
     let plan = Plan { hsm: Hsm::SoftHsm, wire: Wire::Taped, ..Plan::default() };
     let mut cluster = DevCluster::start(&plan).await;
     let (api, client, addresses) = taped_api(&cluster).await;
@@ -143,9 +141,8 @@ pub(super) async fn use_key(client: &Client, name: &str, plaintext: &[u8]) {
 
 /// Callers reach the nodes through listeners that keep every byte.
 async fn taped_api(cluster: &DevCluster) -> (PeerWire, Client, Vec<String>) {
-    let free = || std::net::TcpListener::bind("127.0.0.1:0").and_then(|it| it.local_addr());
     let route = |node: &chaos_tests::dev_cluster::Node| Route {
-        advertised: free().expect("a port"),
+        advertised: chaos_tests::dev_cluster::reserve_address(),
         listening: node.address.parse().expect("an address"),
     };
     let routes: Vec<_> = cluster.nodes.iter().map(route).collect();

@@ -5,8 +5,6 @@ use chaos_tests::newcomer::{run, said};
 use serde_json::Value;
 use wire::{CreateKey, CreateToken, Decrypt, Encrypt, Span, TokenRole};
 
-use super::support::half_turn;
-
 /// Runs a command that has to succeed, and reads its answer.
 async fn answer(cluster: &DevCluster, arguments: &[&str]) -> Value {
     let output = cluster.operator(&[&["-o", "json"], arguments].concat()).await;
@@ -16,7 +14,6 @@ async fn answer(cluster: &DevCluster, arguments: &[&str]) -> Value {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let client = cluster.client();
     for name in ["old", "new"] {
@@ -76,7 +73,6 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tokens_are_revoked_by_name_and_by_themselves() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let says = async |arguments: &[&str]| said(&cluster.operator(arguments).await);
 

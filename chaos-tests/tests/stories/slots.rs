@@ -11,7 +11,7 @@ use cryptoki::types::AuthPin;
 use tokio::time::{Instant, sleep};
 use wire::{Code, CreateKey, Encrypt, HsmState, Role};
 
-use super::support::{figure, metric, size, turn};
+use super::support::{figure, metric, size};
 use super::tokens::{ask_token, log_in};
 
 const LOOK: Duration = Duration::from_millis(20);
@@ -23,7 +23,6 @@ const PATIENCE: Duration = Duration::from_secs(40);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn slots_fail_and_heal() {
-    let _turn = turn().await;
     let mut story = Story::begin().await;
     for round in 0..size("CHAOS_ROUNDS", 1) {
         println!("round {round}");

@@ -10,8 +10,6 @@ use chaos_tests::newcomer::{Home, said};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::support::turn;
-
 /// Long enough for a slow machine; a server that is good goes on for ever.
 const START_MAX: Duration = Duration::from_secs(30);
 
@@ -138,7 +136,6 @@ const ROWS: &[Row] = &[
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_can_not_start_says_why() {
-    let _turn = turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let mut wrong = Vec::new();
     for Row { says, hsm, change, names } in ROWS {

@@ -15,13 +15,12 @@ use wire::{Bytes64, CreateKey, Encrypt};
 
 use super::flood::{Flood, Manner};
 use super::join::{admit, await_whole};
-use super::support::{clients, figure, judge, lost, metrics, size, turn, until};
+use super::support::{clients, figure, judge, lost, metrics, size, until};
 
 const LIMIT: Duration = Duration::from_mins(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn idle_connections_stop_nothing() {
-    let _turn = turn().await;
     let seed = Random::seed();
     let mut cluster = DevCluster::start(&Plan::default()).await;
     for node in 0..3 {
@@ -66,16 +65,12 @@ async fn idle_connections_stop_nothing() {
     judge("idle-connections", seed, &load.recorder.history());
 }
 
+/// Needs root, because a process that cannot be dumped shows its descriptors to root only.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_looks_after_its_descriptors() {
-    let _turn = turn().await;
+async fn accepted_sockets_leave_the_low_descriptors_free() {
     let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
-    cluster.nodes[0].open_files = Some((100, 100));
-    cluster.terminate(0);
-    cluster.start_again(0).await;
-    assert!(cluster.await_own_end(0, LIMIT).await.contains("100 files, fewer than 256"));
-
     cluster.nodes[0].open_files = Some((100, 4096));
+    cluster.terminate(0);
     cluster.restart(0).await;
     let (node, mut open) = (&cluster.nodes[0], Vec::new());
     for address in [&node.address, &node.peer_address, &node.admin_address].repeat(10) {
@@ -85,12 +80,20 @@ async fn a_node_looks_after_its_descriptors() {
         let all = fs::read_dir(format!("/proc/{}/fd", node.process_id)).unwrap().flatten();
         all.filter(|it| it.file_name().to_string_lossy().parse::<u32>().unwrap() >= 1024).count()
     };
-    // A process that can not be dumped shows its descriptors to root only.
-    if rustix::process::geteuid().is_root() {
-        until("accepted sockets lie above those for `select`", LIMIT, || high() >= open.len())
-            .await;
-    }
+    until("accepted sockets lie above those for `select`", LIMIT, || high() >= open.len()).await;
+}
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_looks_after_its_descriptors() {
+    let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
+    cluster.nodes[0].open_files = Some((100, 100));
+    cluster.terminate(0);
+    cluster.start_again(0).await;
+    assert!(cluster.await_own_end(0, LIMIT).await.contains("100 files, fewer than 256"));
+
+    cluster.nodes[0].open_files = Some((100, 4096));
+    cluster.restart(0).await;
+    let node = &cluster.nodes[0];
     let client = cluster.client_with(LIMIT).with_deadline(LIMIT);
     client.create_key(&CreateKey { name: "a".into(), ..CreateKey::default() }).await.unwrap();
     let process = Pid::from_raw(node.process_id.try_into().unwrap());
@@ -112,7 +115,6 @@ async fn a_node_looks_after_its_descriptors() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn streams_of_unknown_callers_take_little() {
-    let _turn = turn().await;
     let connections = size("CHAOS_CONNECTIONS", 100);
     let time = Duration::from_secs(size("CHAOS_FLOOD_S", 1) as u64);
     for (name, padding, body_never_comes) in [

@@ -11,23 +11,9 @@ use chaos_tests::workload::{Called, Load};
 use chaos_tests::{checker, revocation};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use wire::ClusterStatus;
-
-/// Two stories at a time, or one that has the machine for itself.
-static TURN: Semaphore = Semaphore::const_new(2);
-
-/// Stories take turns: two clusters on two cores would measure one another.
-pub(crate) async fn turn() -> SemaphorePermit<'static> {
-    TURN.acquire_many(2).await.expect("it is never closed")
-}
-
-/// For a story whose callers measure nothing: another such may run beside it.
-pub(crate) async fn half_turn() -> SemaphorePermit<'static> {
-    TURN.acquire().await.expect("it is never closed")
-}
 
 /// A size from the environment, or its default here.
 pub(crate) fn size(name: &str, small: usize) -> usize {

@@ -10,7 +10,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use chaos_tests::dev_cluster::released::{Start, released};
+use chaos_tests::dev_cluster::released::{Release, Start};
 use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
 use chaos_tests::newcomer::said;
 use chaos_tests::surface::{self, List};
@@ -18,7 +18,7 @@ use client::Request;
 use serde_json::Value;
 use wire::{Bytes64, Code, CreateKey, Encrypt};
 
-use super::support::{self, figure, half_turn};
+use super::support::{self, figure};
 
 fn folder() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/surface")
@@ -33,7 +33,6 @@ type Surface = BTreeMap<&'static str, List>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_released_is_gone() {
-    let _turn = half_turn().await;
     let cluster = DevCluster::start(&Plan::default()).await;
     let mut current = shown(&cluster, &binary()).await;
     let values = Path::new(env!("CARGO_MANIFEST_DIR")).join("../helm/strongroom/values.yaml");
@@ -45,6 +44,9 @@ async fn nothing_released_is_gone() {
     let mut missed = Vec::new();
     let mut lines = 0;
     for (name, current) in &current {
+        if std::env::var("CHAOS_SURFACE").is_ok_and(|mode| mode == "extend") {
+            extend(name, current);
+        }
         let released = list(name);
         assert!(!released.is_empty(), "{name} is empty");
         lines += released.values().map(|lines| lines.len() + 1).sum::<usize>();
@@ -59,45 +61,33 @@ async fn nothing_released_is_gone() {
     assert!(missed.is_empty(), "callers of released programs miss:\n  {}", missed.join("\n  "));
 }
 
-/// The released program itself says what must be in the lists. With `CHAOS_SURFACE=extend` they get what
-/// they lack.
+/// Adds what the list lacks, and keeps its opening comment.
+fn extend(name: &str, current: &List) {
+    let path = folder().join(name);
+    let text = fs::read_to_string(&path).unwrap_or_default();
+    let remarks = text.lines().take_while(|line| line.starts_with('#'));
+    let remarks: String = remarks.flat_map(|line| [line, "\n"]).collect();
+    let all = surface::joined(&list(name), current);
+    fs::write(path, remarks + &surface::print(&all)).expect("written");
+}
+
+/// The lists must contain everything that the program of the newest release shows.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_lists_hold_all_that_was_released() {
-    let _turn = half_turn().await;
-    let Some(program) = released() else { return };
+    let program = Release::NEWEST.program();
     let cluster = DevCluster::start_of(&Start::of(&program)).await;
-    let extend = std::env::var("CHAOS_SURFACE").is_ok_and(|mode| mode == "extend");
     for (name, shown) in shown(&cluster, &program).await {
-        let known = list(name);
-        if extend {
-            let path = folder().join(name);
-            let text = fs::read_to_string(&path).unwrap_or_default();
-            let remarks = text.lines().take_while(|line| line.starts_with('#'));
-            let remarks: String = remarks.flat_map(|line| [line, "\n"]).collect();
-            let all = surface::joined(&known, &shown);
-            fs::write(path, remarks + &surface::print(&all)).expect("written");
-        } else {
-            let lacks = surface::missed(&shown, &known).join("\n  ");
-            assert!(lacks.is_empty(), "{name} does not hold what was released:\n  {lacks}");
-        }
+        let lacks = surface::missed(&shown, &list(name)).join("\n  ");
+        assert!(lacks.is_empty(), "{name} does not hold what was released:\n  {lacks}");
     }
     let wrong = [exit_codes(&cluster, &program), configuration(&program)].concat();
     assert!(wrong.is_empty(), "the released program does otherwise:\n  {}", wrong.join("\n  "));
 }
 
-/// The released document says 204 of them, and the released program answers 200.
-const SAID_WRONG: [&str; 3] = ["GET /v1/openapi.json", "GET /v1/sys/live", "GET /v1/sys/ready"];
-
 async fn shown(cluster: &DevCluster, program: &Path) -> Surface {
     let request = Request::get("/v1/openapi.json");
     let document = cluster.client().call::<Value>(request).await.expect("it answers").value;
-    let (mut routes, schemas) = surface::http(&document);
-    for path in SAID_WRONG {
-        let lines = routes.get_mut(path).expect("it is served");
-        if lines.remove("status 204") {
-            lines.insert("status 200".to_owned());
-        }
-    }
+    let (routes, schemas) = surface::http(&document);
     let mut surface = Surface::from([
         ("routes.txt", routes),
         ("schemas.txt", schemas),
@@ -152,9 +142,11 @@ fn words() -> List {
         };
     }
     all! {
-        Algorithm Consistency FormatWaitReason HsmKind HsmState KekState KeyState MemberRole Phase
-        Protection Purpose RecoveryPath Role StorageState SuccessionCause TokenRole TombstoneState
-        VersionState
+        Algorithm AuditReads AuthMethod Consistency Encoding Export FormatWaitReason HashAlgorithm
+        HsmKind HsmState IssuerKind JwtAlgorithm KekState KeyFormat KeyOrder KeyState LoginMethod
+        MemberRole Minting NamespaceState Origin Phase Protection Purpose RecoveryPath Role Scheme
+        SinkKind StorageState SubjectSource SubjectType SuccessionCause TokenKind TokenParent
+        TokenRole TombstoneState VersionState
     }
 }
 

@@ -5,22 +5,17 @@ use std::fs;
 use std::time::Duration;
 
 use chaos_tests::dev_cluster::binary;
-use chaos_tests::hosts::{self, Hosts};
+use chaos_tests::hosts::Hosts;
 use tokio::time::{Instant, sleep};
 
 use super::deploy::finished;
-use super::support::{figure, half_turn};
+use super::support::figure;
 
 const NAMES: [&str; 3] = ["kms-1.example", "kms-2.example", "kms-3.example"];
 const SOON: Duration = Duration::from_mins(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_manual_is_typed_on_three_hosts() {
-    let _turn = half_turn().await;
-    if let Some(why) = hosts::impossible() {
-        println!("skipped: {why}");
-        return;
-    }
     let mut manual = Manual::read(include_str!("../../../docs/deploy.md"), "Three hosts");
     let hosts = Hosts::start(&NAMES, &binary()).await;
 

@@ -15,11 +15,10 @@ use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHan
 use cryptoki::session::{Session, UserType};
 use cryptoki::types::AuthPin;
 
-use super::support::{figure, half_turn};
+use super::support::figure;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_kek_is_locked_into_every_token() {
-    let _turn = half_turn().await;
     let plan = Plan { hsm: Hsm::SoftHsm, ..Plan::default() };
     let cluster = DevCluster::start(&plan).await;
     for node in &cluster.nodes {

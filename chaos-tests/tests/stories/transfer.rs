@@ -8,11 +8,10 @@ use chaos_tests::random::Random;
 use chaos_tests::workload::{Amount, Load};
 use tokio::time::{Instant, sleep};
 
-use super::support::{clients, figure, judge, size, turn, until};
+use super::support::{clients, figure, judge, size, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_planned_transfer_fails_no_request() {
-    let _turn = turn().await;
     let seed = Random::seed();
     let transfers = size("CHAOS_TRANSFERS", 3);
     let cluster = DevCluster::start(&Plan::default()).await;
@@ -47,7 +46,6 @@ async fn a_planned_transfer_fails_no_request() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_node_decrypts_as_leader() {
-    let _turn = turn().await;
     let cluster = DevCluster::start(&Plan { nodes: 5, ..Plan::default() }).await;
     let load = Load::values(&cluster, 0, Amount { keys: 0, values: 0 }, 0);
     let mut caller = load.caller(&cluster, 0);

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use chaos_tests::dev_cluster::released::{Start, released};
+use chaos_tests::dev_cluster::released::{Release, Start};
 use chaos_tests::dev_cluster::{DevCluster, binary};
 use chaos_tests::history::{Action, Outcome};
 use chaos_tests::random::Random;
@@ -13,14 +13,23 @@ use serde_json::json;
 use tokio::task::JoinSet;
 use wire::{Code, CreateKey, CreateToken, TokenRole};
 
+use super::auditor::typed;
 use super::people::Person;
 use super::released::{agree, newest_format, old_tokens_keep_their_reach};
-use super::support::{clients, figure, judge, size, turn, until_status};
+use super::support::{clients, figure, judge, size, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_released_cluster_is_upgraded_and_back() {
-    let _turn = turn().await;
-    let Some(released) = released() else { return };
+async fn a_cluster_of_0_1_is_upgraded_and_back() {
+    upgrade_and_back(Release::V0_1).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_the_newest_release_is_upgraded_and_back() {
+    upgrade_and_back(Release::NEWEST).await;
+}
+
+async fn upgrade_and_back(release: Release) {
+    let released = release.program();
     let seed = Random::seed();
     let rounds = size("CHAOS_ROUNDS", 1);
     let mut cluster = DevCluster::start_of(&Start::of(&released)).await;
@@ -39,15 +48,9 @@ async fn a_released_cluster_is_upgraded_and_back() {
         for (node, program) in [(0, &new), (1, &new), (1, &released), (0, &released)] {
             exchange(&mut cluster, node, program, &work).await;
             exchanged += 1;
-            for code in capitals(&cluster).await {
-                let refused = matches!(code, Some(Code::InvalidArgument | Code::WrongState));
-                assert!(refused, "the old nodes do not know such names: {code:?}");
-            }
-            for node in 0..cluster.nodes.len() {
-                let tenant = json!({"name": "early"});
-                let made =
-                    Person::first(&cluster).at(node).ask("POST /v1/namespaces", tenant).await;
-                assert_ne!(made.word(), "ok", "the old nodes do not know namespaces");
+            match release {
+                Release::V0_1 => format_4_is_rejected(&cluster).await,
+                Release::V0_2 => format_4_works_through_every_node(&cluster, exchanged).await,
             }
             agree(&cluster).await;
             let now = cluster.status().await.format;
@@ -63,7 +66,17 @@ async fn a_released_cluster_is_upgraded_and_back() {
     assert_eq!(capitals(&cluster).await, [None, taken, taken], "the first makes it");
     let took = began.elapsed();
     let done = work.stop().await;
-    old_tokens_keep_their_reach(&cluster, &tokens[0], &tokens[1]).await;
+    match release {
+        Release::V0_1 => old_tokens_keep_their_reach(&cluster, &tokens[0], &tokens[1]).await,
+        Release::V0_2 => {
+            let root = Person::first(&cluster);
+            root.with_token(&tokens[0]).call("GET /v1/cluster").await.ok();
+            root.with_token(&tokens[1]).encrypt("default", "Payments").await.ok();
+            root.with_token(&tokens[1]).call("GET /v1/cluster/policies").await.is("forbidden");
+        }
+    }
+    typed(&cluster, "audit export --tiles log", 0);
+    typed(&cluster, "audit verify log --whole", 0);
     cluster.await_caught_up().await;
     agree(&cluster).await;
 
@@ -95,6 +108,35 @@ async fn exchange(cluster: &mut DevCluster, node: usize, program: &std::path::Pa
     work.away.store(usize::MAX, Ordering::Relaxed);
     let limit = Duration::from_mins(1);
     until_status(cluster, "a node may be lost", limit, |status| status.survives.nodes == 1).await;
+}
+
+async fn format_4_is_rejected(cluster: &DevCluster) {
+    for code in capitals(cluster).await {
+        let refused = matches!(code, Some(Code::InvalidArgument | Code::WrongState));
+        assert!(refused, "the old nodes do not know such names: {code:?}");
+    }
+    for node in 0..cluster.nodes.len() {
+        let tenant = json!({"name": "early"});
+        let made = Person::first(cluster).at(node).ask("POST /v1/namespaces", tenant).await;
+        assert_ne!(made.word(), "ok", "the old nodes do not know namespaces");
+    }
+}
+
+/// Each node leads in turn, so that requests, responses and errors cross between the versions in both directions.
+async fn format_4_works_through_every_node(cluster: &DevCluster, step: usize) {
+    for leader in 0..cluster.nodes.len() {
+        cluster.lead(leader).await;
+        for node in 0..cluster.nodes.len() {
+            let (root, tenant) =
+                (Person::first(cluster).at(node), format!("t{step}-{leader}-{node}"));
+            root.namespace(&tenant).await;
+            root.key(&tenant, json!({"name": "k"})).await;
+            root.encrypt(&tenant, "k").await.ok();
+            root.encrypt(&tenant, "missing").await.is("not_found");
+            root.ask("POST /v1/namespaces", json!({"name": tenant})).await.is("already_exists");
+            root.call("GET /v1/audit/entries/0").await.ok();
+        }
+    }
 }
 
 /// What each node says to who makes a key whose name has capitals; nothing where it is made.

@@ -12,11 +12,10 @@ use wire::{NodeStatus, Role};
 
 use super::join::admit;
 use super::kek_rotation::settled;
-use super::support::{clients, figure, judge, size, turn, until, until_status};
+use super::support::{clients, figure, judge, size, until, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rotation_join_and_evict_work_and_it_catches_up() {
-    let _turn = turn().await;
     let seed = Random::seed();
     let mut cluster = DevCluster::start(&Plan::default()).await;
     let amount = Amount { keys: size("CHAOS_KEYS", 20), values: size("CHAOS_VALUES", 60) };

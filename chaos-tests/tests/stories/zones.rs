@@ -10,13 +10,12 @@ use tokio::time::{Instant, sleep};
 
 use super::auditor::judge_receipts;
 use super::revocation::revocable;
-use super::support::{clients, figure, judge, size, turn, until};
+use super::support::{clients, figure, judge, size, until};
 
 const ZONES: &[&str] = &["a", "a", "b", "b", "c"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn any_one_zone_may_be_lost() {
-    let _turn = turn().await;
     let seed = Random::seed();
     let plan = Plan { nodes: 5, zones: ZONES, ..Plan::default() };
     let mut cluster = DevCluster::start(&plan).await;

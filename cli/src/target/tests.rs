@@ -115,10 +115,7 @@ fn a_device_is_written_and_stays() {
     // No driver can have this number, so there is nothing behind it.
     let number = makedev(4095, 7);
     let disk = mknodat(CWD, path("disk"), FileType::BlockDevice, Mode::from(0o600), number);
-    if null.and(disk).is_err() || OpenOptions::new().write(true).open(path("null")).is_err() {
-        println!("skipped: this process can make no devices");
-        return;
-    }
+    null.and(disk).expect("this test needs the right to create devices");
     for force in [false, true] {
         write(&path("null"), force, "gone").unwrap();
         assert!(fs::metadata(path("null")).unwrap().file_type().is_char_device());

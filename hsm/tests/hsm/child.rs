@@ -18,7 +18,7 @@ const LABELS: [&str; 2] = ["one", "two"];
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Module {
     SoftHsm,
-    /// `KRYOPTIC_MODULE`; `cargo xtask kryoptic` builds it.
+    /// `KRYOPTIC_MODULE`; `cargo xtask test --full` builds it.
     Kryoptic,
     /// SoftHSM behind the module `quirks.c`, which imitates other devices, with these quirks.
     Quirks(&'static str),
@@ -42,7 +42,7 @@ pub(crate) use on_every_module;
 
 /// Runs an ignored test of this binary in a child process with two new tokens, `one` and `two`.
 pub(crate) fn run(module: Module, test: &str) {
-    let Some(path) = found(module) else { return };
+    let path = library(module);
     let folder = tempfile::tempdir().unwrap();
     let tokens = folder.path().join("tokens");
     std::fs::create_dir(&tokens).unwrap();
@@ -82,19 +82,14 @@ fn pass(child: &mut Command) {
     }
 }
 
-fn found(module: Module) -> Option<PathBuf> {
-    let untested = |what: &str| {
-        eprintln!("\n*** NOT TESTED with {module:?}: {what} ***\n");
-        None
-    };
+fn library(module: Module) -> PathBuf {
+    assert!(Path::new(SOFTHSM).exists(), "this test needs SoftHSM 2 (Debian: softhsm2)");
     match module {
-        Module::Kryoptic => match std::env::var_os("KRYOPTIC_MODULE") {
-            Some(path) => Some(path.into()),
-            None => untested("KRYOPTIC_MODULE is not set; `cargo xtask kryoptic` builds it"),
-        },
-        _ if !Path::new(SOFTHSM).exists() => untested("SoftHSM 2 is not installed"),
-        Module::SoftHsm => Some(SOFTHSM.into()),
-        Module::Quirks(_) => Some(build_quirks()),
+        Module::Kryoptic => std::env::var_os("KRYOPTIC_MODULE")
+            .expect("this test needs KRYOPTIC_MODULE, which `cargo xtask test --full` sets")
+            .into(),
+        Module::SoftHsm => SOFTHSM.into(),
+        Module::Quirks(_) => build_quirks(),
     }
 }
 

@@ -1,9 +1,10 @@
-//! The chart of the released commit, installed with the commands of its notes.
+//! The chart of version 0.1, installed with the commands of its notes.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
 
+use chaos_tests::dev_cluster::released::Release;
 use chaos_tests::kube::callers::Access;
 use chaos_tests::kube::helm::Chart;
 use chaos_tests::kube::{Kubernetes, NAMESPACE};
@@ -13,31 +14,27 @@ use tokio::time::{Instant, sleep};
 
 use super::{INSTALL_MAX, NAME, commands, finished};
 
-/// The commit that counts as released.
-const RELEASED: &str = "cfb7c36";
-
 /// The chart and the program of the released commit.
 pub(super) struct Released {
     chart: Chart,
     _folder: TempDir,
 }
 
-pub(super) fn released() -> Option<Released> {
-    let Some(program) = std::env::var_os("STRONGROOM_RELEASED").map(PathBuf::from) else {
-        println!("skipped: STRONGROOM_RELEASED names no program of {RELEASED}");
-        return None;
-    };
+pub(super) fn released() -> Released {
+    let program = Release::V0_1.program();
     let folder = tempfile::tempdir().expect("a temporary folder");
     let archive = folder.path().join("chart.tar");
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let mut git = Command::new("git");
     git.arg("-C").arg(root).args(["archive", "--output"]).arg(&archive);
-    finished(&git.args([RELEASED, "helm/strongroom"]).output().expect("git is there"));
+    finished(
+        &git.args([Release::V0_1.commit(), "helm/strongroom"]).output().expect("git is there"),
+    );
     let mut tar = Command::new("tar");
     tar.arg("-xf").arg(archive).arg("-C").arg(folder.path());
     finished(&tar.output().expect("tar is there"));
     let chart = Chart { folder: folder.path().join("helm/strongroom"), program };
-    Some(Released { chart, _folder: folder })
+    Released { chart, _folder: folder }
 }
 
 /// Three nodes of the released chart, by hand: the PIN, `init`, and a `join` for each of the others.

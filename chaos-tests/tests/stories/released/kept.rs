@@ -8,6 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use chaos_tests::dev_cluster::DevCluster;
+use chaos_tests::dev_cluster::released::Release;
 use client::{Client, Error, Request};
 use serde::Deserialize;
 use serde_json::Value;
@@ -15,6 +16,7 @@ use sha2::{Digest as _, Sha256};
 use tokio::task::JoinSet;
 use wire::{Code, Decrypt, ListKeys, Time};
 
+use super::super::people::{Answer, Person};
 use super::super::support::figure;
 
 /// What must be true of a folder. Fields that a later release adds to answers are ignored.
@@ -44,6 +46,11 @@ pub(super) struct Kept {
     pub(super) leader: usize,
     #[serde(default)]
     pub(super) uncommitted: Vec<String>,
+    /// Requests whose responses depend on stored state: signatures, MACs, policies, audit records.
+    #[serde(default)]
+    pub(super) probes: Vec<Probe>,
+    /// The backup of one key, in base64.
+    pub(super) key_backup: Option<String>,
 }
 
 /// One token for each duty.
@@ -55,13 +62,18 @@ pub(super) struct Tokens {
     pub(super) operator: String,
 }
 
-pub(super) fn stored(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/stored").join(name)
+/// Method, path, body, token (`None` for the bootstrap token), and the expected status and response.
+#[derive(Debug, Deserialize)]
+pub(super) struct Probe(String, String, Value, Option<String>, u16, Value);
+
+pub(super) fn stored(release: Release, name: &str) -> PathBuf {
+    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/stored");
+    folder.join(release.commit()).join(name)
 }
 
 impl Kept {
-    pub(super) fn read(name: &str) -> Self {
-        let text = fs::read_to_string(stored(name)).expect("it is part of the checkout");
+    pub(super) fn read(release: Release, name: &str) -> Self {
+        let text = fs::read_to_string(stored(release, name)).expect("it is part of the checkout");
         serde_json::from_str(&text).expect("it says what must be true")
     }
 }
@@ -82,7 +94,11 @@ pub(super) async fn holds(cluster: &DevCluster, kept: &Kept) {
         let (mut key, now) = (key.clone(), shown(&format!("/v1/keys/{name}")).await);
         // Format 4 may be in force by now, and then such a key is rotated once, and no more.
         let next = key["primary_version"].as_u64().map(|primary| primary + 1);
-        if now["algorithm"] == "aes-128-gcm" && now["primary_version"].as_u64() == next {
+        let is_before_format_4 = kept.cluster["format"].as_u64() < Some(4);
+        if is_before_format_4
+            && now["algorithm"] == "aes-128-gcm"
+            && now["primary_version"].as_u64() == next
+        {
             assert!(shown("/v1/cluster").await["format"].as_u64() >= Some(4), "{name} was rotated");
             let moved = ["primary_version", "updated_at", "revision"];
             key.as_object_mut().expect("an object").retain(|field, _| !moved.contains(&&**field));
@@ -100,6 +116,32 @@ pub(super) async fn holds(cluster: &DevCluster, kept: &Kept) {
     assert_eq!(opened(cluster, kept, &kept.values).await, kept.values.len());
     figure("released values judged", kept.values.len());
     duties_hold(cluster, kept).await;
+}
+
+/// Sends every probe through this node.
+pub(super) async fn assert_probes(cluster: &DevCluster, kept: &Kept, node: usize) {
+    for Probe(method, path, body, token, status, expected) in &kept.probes {
+        let token = token.as_ref().unwrap_or(&cluster.token);
+        let caller = Person::nobody(cluster).with_token(token).at(node);
+        let Answer { call, response, body } =
+            caller.ask(&format!("{method} {path}"), body.clone()).await;
+        assert_eq!(response.status, *status, "{call}: {body}");
+        assert!(contains(&body, expected), "{call}: {body} lacks {expected}");
+    }
+}
+
+/// Whether `actual` equals `expected`, apart from additional fields in objects at any depth.
+fn contains(actual: &Value, expected: &Value) -> bool {
+    match (actual, expected) {
+        (Value::Object(actual), Value::Object(expected)) => expected
+            .iter()
+            .all(|(name, expected)| actual.get(name).is_some_and(|it| contains(it, expected))),
+        (Value::Array(actual), Value::Array(expected)) => {
+            actual.len() == expected.len()
+                && actual.iter().zip(expected).all(|(actual, expected)| contains(actual, expected))
+        }
+        _ => actual == expected,
+    }
 }
 
 /// Asserts that each token permits its duty and nothing else.

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::released::{ROOT, Start, Stored, released};
+use chaos_tests::dev_cluster::released::{ROOT, Release, Start, Stored};
 use chaos_tests::dev_cluster::{DevCluster, Hsm};
 use chaos_tests::isolated;
 use client::{Client, Request};
@@ -32,7 +32,7 @@ async fn make_the_folders() {
     if !isolated::enter(module_path!(), "make_the_folders", Time::now()) {
         return;
     }
-    let program = released().expect("the released program makes them");
+    let program = Release::NEWEST.program();
     let mut start = Start { program: &program, hsm: Hsm::SoftHsm, base_port: Some(26500) };
 
     let mut cluster = DevCluster::start_of(&start).await;
@@ -46,8 +46,8 @@ async fn make_the_folders() {
 
     // The same one is led on: a node stops early, then all are killed.
     let archive = out.join("softhsm-clean.tar.xz");
-    let stored = Stored { archive: &archive, nodes: 3, base_port: 26500 };
-    let mut cluster = DevCluster::reopen(&program, stored, &[]).await;
+    let stored = Stored { archive, nodes: 3, base_port: 26500 };
+    let mut cluster = DevCluster::reopen(&program, &stored, &[]).await;
     let early = (cluster.leader().await + 1) % 3;
     cluster.kill(early);
     let mut late = Vec::new();

@@ -1,4 +1,4 @@
-//! The tools of the proof `openapi`: generators of clients, each pinned, and schemathesis.
+//! The tools that test the `OpenAPI` document: generators of clients, each pinned, and schemathesis.
 //!
 //! They come from the registries of their languages into the cache folder. What they need besides is on the path:
 //! Node.js with npm, Java with Maven, and Go.
@@ -11,7 +11,7 @@ use crate::tools::{cache, node_modules, venv_of};
 const GENERATOR_VERSION: &str = "7.27.0";
 
 /// By the variables that name them to the tests.
-pub(super) fn tools() -> Outcome<[(&'static str, PathBuf); 3]> {
+pub(crate) fn tools() -> Outcome<[(&'static str, PathBuf); 3]> {
     let missing: Vec<_> =
         ["node", "npm", "java", "mvn", "go"].into_iter().filter(|name| !on_path(name)).collect();
     if !missing.is_empty() {

@@ -1,0 +1,19 @@
+//! Programs from outside that tests need.
+//!
+//! A test fails when something that it needs is missing; it never returns early. `cargo xtask test` installs
+//! these programs, and reports a test as skipped instead of running it if the machine cannot provide them.
+
+use std::env;
+use std::path::PathBuf;
+
+/// The path in this environment variable.
+#[track_caller]
+pub fn tool(variable: &str) -> PathBuf {
+    let Some(path) = env::var_os(variable) else {
+        panic!(
+            "this test needs the program in {variable}, which is not set. Run the test with \
+             `cargo xtask test --full NAME`, which installs the program"
+        );
+    };
+    path.into()
+}

@@ -1,0 +1,125 @@
+//! What tests need from the machine, and which of them run only with `--full`.
+//!
+//! A test that is missing here fails when its requirement is not met, so a mistake cannot turn into a pass.
+
+use std::ffi::OsString;
+
+use crate::engine::Engine;
+use crate::released::{self, V0_1, V0_2};
+use crate::shell::{Failure, Outcome, is_root, program};
+use crate::{openapi, tools};
+
+/// Environment variables that tell the tests where a program is.
+pub(super) type Variables = Vec<(String, OsString)>;
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Tier {
+    Default,
+    Full,
+}
+
+pub(super) struct Requirement {
+    pub(super) tier: Tier,
+    /// The tests that need it, in nextest's filter language.
+    pub(super) tests: &'static str,
+    /// Installs or checks it. The error tells the user what is missing.
+    pub(super) provide: fn(&mut Option<Engine>) -> Outcome<Variables>,
+}
+
+/// The full tier comes first, so that the default tier installs nothing for the tests that it leaves out.
+pub(super) const REQUIREMENTS: [Requirement; 12] = [
+    // Loop devices, device files, and the namespaces of simulated hosts and of the Kubernetes model.
+    Requirement {
+        tier: Tier::Full,
+        tests: "test(/^stories::(audit_disks|full_disk|power|three_hosts|deploy)::/) \
+                - test(the_program_reads_every_configuration) \
+                + test(accepted_sockets_leave_the_low_descriptors_free) \
+                + test(a_device_is_written_and_stays)",
+        provide: |_| {
+            if is_root() { Ok(Vec::new()) } else { Err(Failure("it needs root".into())) }
+        },
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: "test(/^stories::containers::/)",
+        provide: |engine| Ok(variables(engine.insert(Engine::start()?).environment())),
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: "test(/^stories::released::.*_with_an_old_node$/) - test(of_0_2) \
+                + test(a_cluster_of_0_1_is_upgraded) + test(the_released_chart_is_upgraded) \
+                + test(/::volumes_(of|that)_the_release_/)",
+        provide: |_| Ok(variables([released::build(V0_1)?])),
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: "test(of_0_2_opens_with_an_old_node) + test(a_cluster_of_the_newest_release) \
+                + test(the_lists_hold_all_that_was_released)",
+        provide: |_| Ok(variables([released::build(V0_2)?])),
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: "package(hsm) & test(kryoptic) + test(every_kind_of_slot_leads)",
+        provide: |_| Ok(variables([("KRYOPTIC_MODULE", tools::kryoptic()?)])),
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: "test(generated_clients_for_typescript_and_go) + test(schemathesis)",
+        provide: |_| Ok(variables(openapi::tools()?)),
+    },
+    Requirement {
+        tier: Tier::Default,
+        tests: "test(/^stories::released::/) + test(the_pages_are_typed_word_for_word) \
+                + test(schemathesis)",
+        provide: |_| {
+            let user: &[&str] = if is_root() { &[] } else { &["--map-root-user"] };
+            unshare(&[user, &["--net", "ip", "link", "set", "lo", "up"]].concat())
+        },
+    },
+    Requirement {
+        tier: Tier::Default,
+        tests: "test(a_mounted_file_is_overwritten_in_place)",
+        provide: |_| unshare(&["--mount", "--map-root-user", "true"]),
+    },
+    Requirement {
+        tier: Tier::Default,
+        tests: "test(/^stories::access_issuers_real::/)",
+        provide: |_| Ok(variables([tools::identity_providers()?])),
+    },
+    Requirement {
+        tier: Tier::Default,
+        tests: "test(/^stories::(deploy|files)::/) + test(a_generated_python_client)",
+        provide: |_| Ok(variables([("STRONGROOM_PYTHON", tools::python()?)])),
+    },
+    Requirement {
+        tier: Tier::Default,
+        tests: "test(/^stories::(python_client|crosscheck)::/)",
+        provide: |_| Ok(variables([("STRONGROOM_CLIENT_PYTHON", tools::client_python()?)])),
+    },
+    Requirement {
+        tier: Tier::Default,
+        tests: "test(/^stories::audit_(sinks|witnesses)::/) + test(an_export_verifies_elsewhere)",
+        provide: |_| Ok(variables(tools::audit_readers()?)),
+    },
+];
+
+fn variables(
+    pairs: impl IntoIterator<Item = (impl Into<String>, impl Into<OsString>)>,
+) -> Variables {
+    pairs.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
+}
+
+/// Only trying shows whether the kernel, or the container around us, allows a namespace.
+fn unshare(arguments: &[&str]) -> Outcome<Variables> {
+    let output = program("unshare", arguments).output();
+    let why = match output {
+        Ok(output) if output.status.success() => return Ok(Vec::new()),
+        Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+        Err(error) => error.to_string(),
+    };
+    Err(Failure(format!(
+        "it needs a namespace, but `unshare {}` failed: {why}. Allow unprivileged user \
+         namespaces, or run the tests as root",
+        arguments.join(" ")
+    )))
+}
