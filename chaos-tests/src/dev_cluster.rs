@@ -9,6 +9,8 @@ mod node;
 mod plan;
 mod ports;
 mod process;
+mod stored;
+mod template;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -32,6 +34,7 @@ pub use self::process::binary;
 use self::process::show_end;
 pub(crate) use self::process::signal;
 pub(crate) use self::process::spawn;
+pub use self::stored::{Stored, pack};
 use crate::proxy::PeerWire;
 pub use rustix::process::Signal;
 
@@ -61,10 +64,20 @@ const START_MAX: Duration = Duration::from_mins(3);
 const SERVE_MAX: Duration = Duration::from_mins(1);
 
 impl DevCluster {
+    /// Starts a cluster without keys, which may be a copy of one that another test has bootstrapped.
     pub async fn start(plan: &Plan) -> Self {
+        let ports = Ports::reserve();
+        if let Some(archive) = template::archive_for(plan, &ports) {
+            return template::start(plan, ports, archive).await;
+        }
+        let mut cluster = Self::bootstrap_on(plan, &ports).await;
+        cluster.ports = Some(ports);
+        cluster
+    }
+
+    async fn bootstrap_on(plan: &Plan, ports: &Ports) -> Self {
         let binary = binary();
         let folder = TempDir::with_prefix("strongroom-chaos-").expect("a temporary folder");
-        let ports = Ports::reserve();
         let routes = ports.proxy_routes(plan.nodes);
         let wire = match plan.wire {
             Wire::Direct => None,
@@ -95,7 +108,7 @@ impl DevCluster {
             operator_key: PathBuf::new(),
             nodes: Vec::new(),
             wire,
-            ports: Some(ports),
+            ports: None,
             binary,
             dev,
             folder: Some(folder),
@@ -343,16 +356,24 @@ impl DevCluster {
         self.folder.as_ref().expect("kept until the end").path()
     }
 
+    /// Kills the nodes first, because a graceful stop takes seconds and no test looks at its result.
     fn stop(&mut self) {
         for node in &mut self.nodes {
-            if node.alive {
-                node.signal(Signal::CONT);
-            }
             if let Some(child) = &mut node.child {
                 let _ = child.kill();
                 let _ = child.wait();
-                node.alive = false;
+            // Process ids are reused, so this verifies that it is the same process.
+            } else if node.alive && node.is_that_process() {
+                node.signal(Signal::KILL);
             }
+            node.alive = false;
+        }
+        self.stop_gracefully();
+    }
+
+    fn stop_gracefully(&mut self) {
+        if matches!(self.dev.try_wait(), Ok(Some(_))) {
+            return;
         }
         // `dev` stops the nodes it started.
         signal(self.dev.id(), Signal::TERM);
@@ -365,12 +386,6 @@ impl DevCluster {
         }
         let _ = self.dev.kill();
         let _ = self.dev.wait();
-        for node in &self.nodes {
-            // Process ids are reused, so this verifies that it is the same process.
-            if node.alive && node.is_that_process() {
-                node.signal(Signal::KILL);
-            }
-        }
     }
 }
 

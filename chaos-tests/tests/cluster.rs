@@ -36,6 +36,7 @@ mod stories {
     mod bad_input;
     mod beside_openbao;
     mod campaign;
+    mod chart;
     mod command_line;
     mod containers;
     mod crosscheck;

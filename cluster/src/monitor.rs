@@ -4,10 +4,11 @@
 //! was true before.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use decision::Lane;
 use domain::Survives;
+
+use terms::LongWait;
 
 use crate::metrics::{
     MEMBER_LAG, MEMBER_ROUND_TRIP, MEMBER_UP, SURVIVES_NODES, SURVIVES_ZONES, VOTERS,
@@ -16,7 +17,7 @@ use crate::round_trips::RoundTrips;
 use crate::surveyor::{NodeView, Survey, Surveyor};
 
 /// Each look is a message to every member. Who waits for a new one to be reached reads the log.
-const LOOK: Duration = Duration::from_secs(5);
+const LOOK: LongWait = LongWait::from_secs(5);
 
 /// Who was shown, and whether they answered.
 type Shown = BTreeMap<String, bool>;
@@ -44,7 +45,7 @@ impl Monitor {
             }
             tokio::select! {
                 Ok(()) = leader.changed() => {}
-                () = tokio::time::sleep(LOOK) => {}
+                () = tokio::time::sleep(LOOK.duration()) => {}
             }
         }
     }

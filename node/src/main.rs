@@ -21,6 +21,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser};
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
+use terms::LongWait;
 
 use commands::Command;
 
@@ -42,6 +43,11 @@ struct Arguments {
 fn main() -> ExitCode {
     // Commands hold tokens, operators' keys and those of recovery kits. `server` says where this fails.
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
+    if cfg!(debug_assertions)
+        && let Ok(Ok(divisor)) = std::env::var(LongWait::DIVISOR_VARIABLE).map(|it| it.parse())
+    {
+        LongWait::set_divisor(divisor);
+    }
     let parsed = program().try_get_matches().and_then(|mut matches| {
         Arguments::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut program()))
     });

@@ -101,6 +101,7 @@ fn copy(bugs: &BTreeMap<String, Bug>) -> Outcome<PathBuf> {
 fn build(source: &Path) -> Outcome<(PathBuf, BTreeMap<PathBuf, PathBuf>)> {
     let (target, mut tests) = (target_directory()?, BTreeMap::new());
     let mut build = cargo(&["build", "--workspace", "--bin", "strongroom", "--tests", "--locked"]);
+    build.args(["--profile", "test"]);
     build.arg("--message-format=json-render-diagnostics").current_dir(source);
     build.env("CARGO_TARGET_DIR", &target).env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "3");
     run_quietly_seeing(&mut build, |line| {

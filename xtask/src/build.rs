@@ -9,8 +9,8 @@ pub(crate) fn build_server(profile: &str) -> Outcome<PathBuf> {
     let mut build = cargo(&["build", "--workspace", "--bin", "strongroom", "--profile", profile]);
     // With the tests, so that libraries have the features of `cargo test --workspace` and are built once.
     // Those only add modules for tests. Proofs run the program as it is shipped.
-    run(build.args((profile == "dev").then_some("--tests")))?;
-    let folder = if profile == "dev" { "debug" } else { profile };
+    run(build.args((profile == "test").then_some("--tests")))?;
+    let folder = if profile == "test" { "debug" } else { profile };
     Ok(target_directory()?.join(folder).join("strongroom"))
 }
 

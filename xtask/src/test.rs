@@ -5,7 +5,6 @@ mod requirements;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::PathBuf;
 use std::process::Command;
 use std::time::Instant;
 
@@ -14,8 +13,12 @@ use serde_json::Value;
 pub(crate) use self::report::Counts;
 use self::requirements::{REQUIREMENTS, Requirement, Tier, Variables};
 use crate::build::{build_server, target_directory};
-use crate::shell::{Failure, Outcome, cargo, program, read, run, run_seeing};
+use crate::engine::Engine;
+use crate::shell::{Failure, Outcome, cargo, program, read, run_seeing};
 use crate::tools;
+
+/// Shortens the server's long waits: `ground/terms/src/long_wait.rs`.
+const WAIT_DIVISOR: &str = "3";
 
 #[derive(clap::Args)]
 pub(crate) struct Options {
@@ -32,11 +35,10 @@ pub(crate) struct Options {
 pub(crate) fn test(options: &Options) -> Outcome {
     let start = Instant::now();
     tools::system_packages(&tools::TEST_PACKAGES)?;
-    let nextest = Nextest { program: tools::cargo_nextest()?, filters: &options.filters };
-    build_server("dev")?;
-    let plan = plan(&nextest, options.full)?;
+    build_server("test")?;
+    let plan = Plan::provide(list(&options.filters)?, options.full);
     // Building a released program replaces ours in the target directory. This puts it back.
-    let server = build_server("dev")?;
+    let server = build_server("test")?;
     let prepared = start.elapsed();
 
     let folder = target_directory()?.join("test-run");
@@ -44,13 +46,15 @@ pub(crate) fn test(options: &Options) -> Outcome {
         fs::remove_dir_all(&folder)?;
     }
     fs::create_dir_all(&folder)?;
-    let mut command = nextest.command("run", &plan.filterset);
+    let mut command = nextest("run", &options.filters)?;
+    command.args(["--filterset", &plan.filterset()]);
     // Most tests of clusters wait for much of their time.
     let threads = 2 * std::thread::available_parallelism().map_or(1, usize::from);
     command.env("NEXTEST_TEST_THREADS", threads.to_string()).args(&options.nextest_options);
     command.envs(plan.variables).env("STRONGROOM_BIN", server);
     command.env("TEST_TIMES", folder.join("times")).env("CHAOS_TEMPLATES", folder.join("clusters"));
-    let mut outcome = if plan.tests.is_empty() { Ok(()) } else { run(&mut command) };
+    command.env("CHAOS_WAIT_DIVISOR", WAIT_DIVISOR);
+    let mut outcome = if plan.tests.is_empty() { Ok(()) } else { run_nextest(&mut command) };
     let results = report::parse(&fs::read_to_string(folder.join("times")).unwrap_or_default());
     fs::write(folder.join("times.tsv"), report::table(&results))?;
     let mut counts = report::count(&plan.tests, &results);
@@ -65,8 +69,8 @@ pub(crate) fn test(options: &Options) -> Outcome {
     println!("\n{}", report::slowest(&results));
     println!("The times of all tests are in {}", folder.join("times.tsv").display());
     println!("{prepared:.0?} to install and build, {:.0?} in total", start.elapsed());
-    if plan.only_in_full > 0 {
-        println!("{} more tests run with `cargo xtask test --full`", plan.only_in_full);
+    if !plan.only_in_full.is_empty() {
+        println!("{} more tests run with `cargo xtask test --full`", plan.only_in_full.len());
     }
     let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
     let (text, passed) = report::conclude(counts, &plan.cannot_run, options.full || is_ci);
@@ -75,72 +79,75 @@ pub(crate) fn test(options: &Options) -> Outcome {
     if passed { Ok(()) } else { Err(Failure("tests failed, or none ran".into())) }
 }
 
-/// Which tests run, and with what.
+/// Which tests run, and with what. A test is named `binary test`.
 #[derive(Default)]
 struct Plan {
     tests: BTreeSet<String>,
-    /// The same tests in nextest's filter language.
-    filterset: String,
     variables: Variables,
     /// The reason for each test that this machine cannot run.
     cannot_run: BTreeMap<String, String>,
-    only_in_full: usize,
-    /// Kept because the tests need it running.
-    engine: Option<crate::engine::Engine>,
+    only_in_full: BTreeSet<String>,
+    /// It runs until the plan is dropped.
+    engine: Option<Engine>,
 }
 
-/// Installs only what the selected tests need.
-fn plan(nextest: &Nextest<'_>, full: bool) -> Outcome<Plan> {
-    let mut plan =
-        Plan { tests: nextest.list("all()")?, filterset: "all()".into(), ..Plan::default() };
-    for Requirement { tier, tests, provide } in REQUIREMENTS {
-        let affected: Vec<_> = nextest.list(tests)?.intersection(&plan.tests).cloned().collect();
-        if affected.is_empty() {
-            continue;
-        }
-        if tier == Tier::Full && !full {
-            plan.only_in_full += affected.len();
-        } else {
+impl Plan {
+    /// Installs only what these tests need.
+    fn provide(tests: BTreeSet<String>, full: bool) -> Self {
+        let mut plan = Self { tests, ..Self::default() };
+        for Requirement { tier, tests, provide } in REQUIREMENTS {
+            let needs_it = |test: &String| tests.iter().any(|part| test.contains(part));
+            if !plan.tests.iter().any(needs_it) {
+                continue;
+            }
+            if tier == Tier::Full && !full {
+                plan.only_in_full.extend(plan.tests.extract_if(.., needs_it));
+                continue;
+            }
             match provide(&mut plan.engine) {
-                Ok(variables) => {
-                    plan.variables.extend(variables);
-                    continue;
-                }
+                Ok(variables) => plan.variables.extend(variables),
                 Err(Failure(why)) => {
-                    plan.cannot_run.extend(affected.iter().map(|test| (test.clone(), why.clone())));
+                    let affected = plan.tests.extract_if(.., needs_it);
+                    plan.cannot_run.extend(affected.map(|test| (test, why.clone())));
                 }
             }
         }
-        plan.tests.retain(|test| !affected.contains(test));
-        plan.filterset = format!("{} - ({tests})", plan.filterset);
+        plan
     }
-    Ok(plan)
+
+    /// Excludes the tests that do not run, in nextest's filter language.
+    fn filterset(&self) -> String {
+        let excluded = self.only_in_full.iter().chain(self.cannot_run.keys());
+        excluded
+            .filter_map(|name| name.split_once(' '))
+            .fold("all()".to_owned(), |set, (binary, test)| {
+                format!("{set} - (binary_id(={binary}) & test(={test}))")
+            })
+    }
 }
 
-struct Nextest<'a> {
-    program: PathBuf,
-    filters: &'a [String],
+fn nextest(subcommand: &str, filters: &[String]) -> Outcome<Command> {
+    let mut command = program(tools::cargo_nextest()?, &["nextest", subcommand, "--workspace"]);
+    command.args(["--tests", "--cargo-quiet"]).args(filters);
+    Ok(command)
 }
 
-impl Nextest<'_> {
-    fn command(&self, subcommand: &str, filterset: &str) -> Command {
-        let mut command = program(&self.program, &["nextest", subcommand, "--workspace"]);
-        // Only these targets are built already.
-        command.args(["--tests", "--cargo-quiet", "--filterset", filterset]).args(self.filters);
-        command
-    }
+/// Does not print the command line, because its filterset is long.
+fn run_nextest(command: &mut Command) -> Outcome {
+    let status = command.status()?;
+    if status.success() { Ok(()) } else { Err(Failure(format!("cargo nextest failed: {status}"))) }
+}
 
-    /// The tests that both the filterset and the user's filters match, each as `binary test`.
-    fn list(&self, filterset: &str) -> Outcome<BTreeSet<String>> {
-        let listed = read(self.command("list", filterset).args(["--message-format", "json"]))?;
-        let listed: Value = serde_json::from_str(&listed)
-            .map_err(|error| Failure(format!("cargo nextest list: {error}")))?;
-        let mut tests = BTreeSet::new();
-        for (binary, suite) in listed["rust-suites"].as_object().into_iter().flatten() {
-            let cases = suite["testcases"].as_object().into_iter().flatten();
-            let matching = cases.filter(|(_, case)| case["filter-match"]["status"] == "matches");
-            tests.extend(matching.map(|(test, _)| format!("{binary} {test}")));
-        }
-        Ok(tests)
+/// The tests that match the filters and are not marked `#[ignore]`.
+fn list(filters: &[String]) -> Outcome<BTreeSet<String>> {
+    let listed = read(nextest("list", filters)?.args(["--message-format", "json"]))?;
+    let listed: Value = serde_json::from_str(&listed)
+        .map_err(|error| Failure(format!("cargo nextest list: {error}")))?;
+    let mut tests = BTreeSet::new();
+    for (binary, suite) in listed["rust-suites"].as_object().into_iter().flatten() {
+        let cases = suite["testcases"].as_object().into_iter().flatten();
+        let matching = cases.filter(|(_, case)| case["filter-match"]["status"] == "matches");
+        tests.extend(matching.map(|(test, _)| format!("{binary} {test}")));
     }
+    Ok(tests)
 }

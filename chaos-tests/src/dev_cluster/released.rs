@@ -1,4 +1,4 @@
-//! Clusters of the released program, and folders that it left.
+//! Clusters of a released program, and clusters that are resumed from an archive.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -8,8 +8,7 @@ use std::time::SystemTime;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
-use super::{DevCluster, Hsm, POLL, Ports, START_MAX, spawn};
-use crate::program::run;
+use super::{DevCluster, Hsm, POLL, Ports, START_MAX, Stored, spawn};
 use crate::requirements::tool;
 
 /// A released version. `xtask/src/released.rs` builds its program.
@@ -48,42 +47,6 @@ pub struct Start<'a> {
 impl<'a> Start<'a> {
     pub fn of(program: &'a Path) -> Self {
         Self { program, hsm: Hsm::Embedded, base_port: None }
-    }
-}
-
-/// The folder of a stopped `strongroom dev` cluster, as an archive in which [`ROOT`] stands for its
-/// path.
-#[derive(Clone, Debug)]
-pub struct Stored {
-    pub archive: PathBuf,
-    pub nodes: usize,
-    pub base_port: u16,
-}
-
-/// Stands for the archive's path in all of its text files.
-pub const ROOT: &str = "@ROOT@";
-
-impl Stored {
-    /// Unpacks it into `data` in this folder and replaces [`ROOT`] by the path.
-    pub fn unpack(&self, folder: &Path) -> PathBuf {
-        let data = folder.join("data");
-        fs::create_dir(&data).expect("an empty folder");
-        let mut tar = Command::new("tar");
-        tar.args(["--extract", "--strip-components=1", "--file"]).arg(&self.archive);
-        run(tar.arg("--directory").arg(&data)).unwrap_or_else(|why| panic!("{why}"));
-        let root = data.display().to_string();
-        let inside = fs::read_dir(&data).expect("it was unpacked").flatten();
-        let folders = inside.map(|entry| entry.path()).filter(|path| path.is_dir());
-        for folder in folders.chain([data.clone()]) {
-            for file in fs::read_dir(folder).expect("it reads").flatten() {
-                if let Ok(text) = fs::read_to_string(file.path())
-                    && text.contains(ROOT)
-                {
-                    fs::write(file.path(), text.replace(ROOT, &root)).expect("written");
-                }
-            }
-        }
-        data
     }
 }
 

@@ -6,7 +6,7 @@
 mod released;
 
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Output;
 use std::time::Duration;
 
 use chaos_tests::dev_cluster::binary;
@@ -15,7 +15,6 @@ use chaos_tests::kube::controller::Rules;
 use chaos_tests::kube::helm::Chart;
 use chaos_tests::kube::{Kubernetes, NAMESPACE, Version};
 use chaos_tests::random::Random;
-use chaos_tests::requirements::tool;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 use wire::{ClusterStatus, Role};
@@ -27,17 +26,6 @@ use super::support::{clients, figure, judge, size};
 const NAME: &str = "demo-strongroom";
 pub(super) const INSTALL_MAX: Duration = Duration::from_mins(1);
 const ROLLOUT_MAX: Duration = Duration::from_mins(5);
-
-/// Otherwise an unknown configuration key would show only after the install, when the server does
-/// not start.
-#[test]
-fn the_program_reads_every_configuration_that_the_chart_writes() {
-    let python = tool("STRONGROOM_PYTHON");
-    let check = Path::new(env!("CARGO_MANIFEST_DIR")).join("../helm/check.py");
-    let mut command = Command::new(python);
-    command.arg(check).arg("--program").arg(binary());
-    finished(&command.output().expect("Python runs"));
-}
 
 /// Runs only `helm install`, then the commands of the notes, unchanged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -15,7 +15,7 @@ use wire::{Code, CreateKey};
 
 use super::faulty_member::{FaultyMember, forwarded, introduction};
 use super::join::join_token;
-use super::support::{figure, size, until, until_status};
+use super::support::{figure, long_wait, size, until, until_status};
 
 const LIMIT: Duration = Duration::from_secs(30);
 const FAULTY: usize = 2;
@@ -165,7 +165,7 @@ async fn a_removed_member_stays_out(cluster: &mut DevCluster, faulty: &FaultyMem
         assert!(started.elapsed() < LIMIT * 2, "the removed node goes on");
         sleep(Duration::from_millis(10)).await;
     }
-    assert!(started.elapsed() > Duration::from_secs(10));
+    assert!(started.elapsed() > long_wait(10));
     assert_eq!(cluster.nodes[FAULTY].exit_code(), Some(69));
     assert!(cluster.await_own_end(FAULTY, LIMIT).await.contains("was removed from its cluster"));
     assert_eq!(cluster.status().await.term, term, "a leader was deposed");

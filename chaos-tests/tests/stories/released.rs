@@ -13,8 +13,8 @@ use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::released::{Release, Stored};
-use chaos_tests::dev_cluster::{DevCluster, Hsm, binary};
+use chaos_tests::dev_cluster::released::Release;
+use chaos_tests::dev_cluster::{DevCluster, Hsm, Stored, binary};
 use chaos_tests::isolated;
 use chaos_tests::newcomer::{Home, run, said};
 use client::Client;
@@ -181,17 +181,8 @@ async fn works_in_the_newest_format(cluster: &DevCluster, release: Release, kept
         Release::V0_1 => {
             old_tokens_keep_their_reach(cluster, &kept.tokens.operator, &kept.tokens.user).await;
         }
-        Release::V0_2 => {
-            key_backup_opens(cluster, kept.key_backup.as_ref().expect("it has one")).await;
-            audit_log_continues(cluster);
-        }
+        Release::V0_2 => audit_log_continues(cluster),
     }
-}
-
-async fn key_backup_opens(cluster: &DevCluster, backup: &str) {
-    let answer =
-        Person::first(cluster).ask("POST /v1/keys/restore", json!({"backup": backup})).await;
-    println!("KEYBACKUP {}", answer.body);
 }
 
 /// The release's exports verify, and the running cluster's log extends them.
@@ -265,7 +256,7 @@ async fn backup_restores(test: &str, fixture: Fixture) {
     verify.args(["-o", "json", "backup", "verify"]).arg(&backup).arg("--identity").arg(&identity);
     let shown: Value = serde_json::from_str(&succeeded(run(&mut verify).await)).expect("JSON");
     assert_eq!(shown["cluster_id"], kept.cluster["cluster_id"], "{shown}");
-    assert_eq!(shown["keys"], kept.keys.len(), "{shown}");
+    assert_eq!(shown["keys"], kept.keys.len() - kept.created_after_backup.len(), "{shown}");
 
     let home = Home::make(&scratch.path().join("r1"), "r1", Hsm::Embedded);
     let mut restore = Command::new(binary());
@@ -288,7 +279,17 @@ async fn backup_restores(test: &str, fixture: Fixture) {
         assert!(Instant::now() < give_up, "{error}");
         sleep(Duration::from_millis(50)).await;
     }
-    assert_eq!(open_all(&[client], &kept, &kept.values).await, kept.values.len());
+    let mut values = kept.values.clone();
+    values.retain(|[key, ..]| !kept.created_after_backup.contains(key));
+    assert_eq!(open_all(std::slice::from_ref(&client), &kept, &values).await, values.len());
+    if let Some(backup) = &kept.key_backup {
+        // The key was created after the cluster's backup, so its material can come only from its own.
+        let root = Person { client, principal: String::new() };
+        root.call("GET /v1/keys/ed25519").await.is("not_found");
+        root.ask("POST /v1/keys/restore", json!({"backup": backup})).await.ok();
+        let probe = kept.probes.iter().find(|probe| probe.path == "/v1/keys/ed25519/verify");
+        probe.expect("the release signed with the key").assert_holds(&root).await;
+    }
     drop(server);
 }
 

@@ -9,6 +9,7 @@ use chaos_tests::dev_cluster::DevCluster;
 use chaos_tests::history::{Action, History, Outcome};
 use chaos_tests::workload::{Called, Load};
 use chaos_tests::{checker, revocation};
+use terms::LongWait;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;
@@ -20,6 +21,12 @@ pub(crate) fn size(name: &str, small: usize) -> usize {
     std::env::var(name).map_or(small, |size| {
         size.parse().unwrap_or_else(|_| panic!("{name} is a number, got {size}"))
     })
+}
+
+/// How long a [`LongWait`] of this many seconds takes in the server under test.
+pub(crate) fn long_wait(seconds: u64) -> Duration {
+    let divisor = u32::try_from(size(LongWait::DIVISOR_VARIABLE, 1)).expect("a small number");
+    Duration::from_secs(seconds) / divisor
 }
 
 pub(crate) fn clients(small: usize) -> u32 {

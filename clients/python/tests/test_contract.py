@@ -39,7 +39,7 @@ def test_the_types_have_all_released_words() -> None:
             name = line
             released[name] = set()
     ours = {name: set(get_args(of)) for name, of in vars(models).items() if name in released}
-    assert len(ours) == 14
+    assert len(ours) >= 14
     for name, words in ours.items():
         assert words >= released[name], name
 

@@ -14,6 +14,7 @@ mod key;
 mod label;
 mod lifecycle;
 pub mod limits;
+mod long_wait;
 mod names;
 mod needs;
 mod network;
@@ -38,6 +39,7 @@ pub use ids::{
 pub use key::{Export, KeyOrder, Origin};
 pub use label::{Label, LabelError};
 pub use lifecycle::{KeyUse, Operation, Rule, State};
+pub use long_wait::LongWait;
 pub use names::{KeyName, KeyNameError, Name, NameError, Namespace, NodeName, NodeNameError};
 pub use network::{Network, NetworkError};
 pub use retention::Retention;

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use terms::LongWait;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
@@ -13,7 +14,7 @@ use crate::admin::{self, AdminClient, REPLACEABLE};
 use crate::logging::say;
 
 /// For a member that has caught up to become a voter.
-const PROMOTION: Duration = Duration::from_secs(30);
+const PROMOTION: LongWait = LongWait::from_secs(30);
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Join {
@@ -107,7 +108,7 @@ async fn follow(admin: &AdminClient, for_ever: bool) -> Result<(), String> {
         // It votes a moment after it has caught up, or never where the others are enough.
         let learns = node.phase == "joining" && node.node_id.is_some() && node.ready == Some(true);
         caught_up = learns.then(|| caught_up.unwrap_or_else(Instant::now));
-        if caught_up.is_some_and(|since| since.elapsed() > PROMOTION) {
+        if caught_up.is_some_and(|since| since.elapsed() > PROMOTION.duration()) {
             cli::print(&node.node_id.unwrap_or_default().to_string()).map_err(text)?;
             say(format_args!("{} has caught up, and does not vote yet", node.name));
             return Ok(());

@@ -1,10 +1,10 @@
 //! Callers are answered, and what a member does by itself runs.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use api::ServeOptions;
 use cluster::{CertificateOptions, Outcast, Schedule};
+use terms::LongWait;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
@@ -21,7 +21,7 @@ use crate::commands::Sysexits;
 use crate::config::Backup;
 
 /// For so long those who watch a node see that it was removed, before an init system is told.
-const SHOWN_REMOVED: Duration = Duration::from_secs(10);
+const SHOWN_REMOVED: LongWait = LongWait::from_secs(10);
 
 /// Why the server stopped, when nothing failed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -125,7 +125,7 @@ pub(super) async fn until_ended(
             Outcast::Removed => Stopped::Removed,
             Outcast::Stillborn => Stopped::Stillborn,
         },
-        why = cluster.condition.stays_removed(SHOWN_REMOVED), if sysexits => Stopped::ShutOut(why),
+        why = cluster.condition.stays_removed(SHOWN_REMOVED.duration()), if sysexits => Stopped::ShutOut(why),
         // It stops as a crash would.
         why = replica.fatal() => return Err(Failure::Fatal(why)),
     })

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cluster::{ClusterServices, Phase};
+use terms::LongWait;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -10,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use crate::admin::Stage;
 
 /// A joiner hears of the leader sooner than this, or does not hear of it at all.
-const SILENCE: Duration = Duration::from_secs(8);
+const SILENCE: LongWait = LongWait::from_secs(8);
 
 /// Keeps what the admin socket shows true.
 pub(super) async fn keep(
@@ -28,8 +29,9 @@ pub(super) async fn keep(
             Phase::Serving => "serving",
             Phase::Draining => "draining",
         };
-        let unreached =
-            health.phase == Phase::Joining && health.leader.is_none() && began.elapsed() > SILENCE;
+        let unreached = health.phase == Phase::Joining
+            && health.leader.is_none()
+            && began.elapsed() > SILENCE.duration();
         let note = cluster.condition.outside().map(str::to_owned);
         let note = note.or_else(|| cluster.condition.doubt()).or_else(|| {
             unreached.then(|| {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cluster::{Candidate, Installation, Step, Volume};
-use terms::Minting;
+use terms::{LongWait, Minting};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -20,7 +20,7 @@ use crate::admin::{Join, REPLACEABLE};
 /// Between two looks at the others.
 const LOOK: Duration = Duration::from_millis(500);
 /// After a founding that failed: each makes keys in the slot.
-const AGAIN: Duration = Duration::from_secs(10);
+const AGAIN: LongWait = LongWait::from_secs(10);
 /// How long one cluster is asked before the others are looked at again.
 const JOIN: Duration = Duration::from_secs(30);
 
@@ -71,7 +71,7 @@ async fn look_around(
                 Ok(begin) => break begin,
                 Err(why) => {
                     waits(node, why.to_string(), false);
-                    tokio::time::sleep(AGAIN).await;
+                    tokio::time::sleep(AGAIN.duration()).await;
                 }
             },
             Step::Join { token, addresses } => {

@@ -20,8 +20,8 @@ pub(super) enum Tier {
 
 pub(super) struct Requirement {
     pub(super) tier: Tier,
-    /// The tests that need it, in nextest's filter language.
-    pub(super) tests: &'static str,
+    /// Parts of the names of the tests that need it.
+    pub(super) tests: &'static [&'static str],
     /// Installs or checks it. The error tells the user what is missing.
     pub(super) provide: fn(&mut Option<Engine>) -> Outcome<Variables>,
 }
@@ -31,46 +31,62 @@ pub(super) const REQUIREMENTS: [Requirement; 12] = [
     // Loop devices, device files, and the namespaces of simulated hosts and of the Kubernetes model.
     Requirement {
         tier: Tier::Full,
-        tests: "test(/^stories::(audit_disks|full_disk|power|three_hosts|deploy)::/) \
-                - test(the_program_reads_every_configuration) \
-                + test(accepted_sockets_leave_the_low_descriptors_free) \
-                + test(a_device_is_written_and_stays)",
+        tests: &[
+            "stories::audit_disks::",
+            "stories::deploy::",
+            "stories::full_disk::",
+            "stories::power::",
+            "stories::three_hosts::",
+            "accepted_sockets_leave_the_low_descriptors_free",
+            "a_device_is_written_and_stays",
+        ],
         provide: |_| {
             if is_root() { Ok(Vec::new()) } else { Err(Failure("it needs root".into())) }
         },
     },
     Requirement {
         tier: Tier::Full,
-        tests: "test(/^stories::containers::/)",
+        tests: &["stories::containers::"],
         provide: |engine| Ok(variables(engine.insert(Engine::start()?).environment())),
     },
     Requirement {
         tier: Tier::Full,
-        tests: "test(/^stories::released::.*_with_an_old_node$/) - test(of_0_2) \
-                + test(a_cluster_of_0_1_is_upgraded) + test(the_released_chart_is_upgraded) \
-                + test(/::volumes_(of|that)_the_release_/)",
+        tests: &[
+            "a_killed_cluster_opens_with_an_old_node",
+            "a_killed_cluster_on_softhsm_opens_with_an_old_node",
+            "a_cluster_of_0_1_is_upgraded_and_back",
+            "the_released_chart_is_upgraded_under_load",
+            "volumes_of_the_release_come_up",
+            "volumes_that_the_release_has_filled",
+        ],
         provide: |_| Ok(variables([released::build(V0_1)?])),
     },
     Requirement {
         tier: Tier::Full,
-        tests: "test(of_0_2_opens_with_an_old_node) + test(a_cluster_of_the_newest_release) \
-                + test(the_lists_hold_all_that_was_released)",
+        tests: &[
+            "a_killed_cluster_of_0_2_opens_with_an_old_node",
+            "a_cluster_of_the_newest_release_is_upgraded_and_back",
+            "the_lists_hold_all_that_was_released",
+        ],
         provide: |_| Ok(variables([released::build(V0_2)?])),
     },
     Requirement {
         tier: Tier::Full,
-        tests: "package(hsm) & test(kryoptic) + test(every_kind_of_slot_leads)",
+        tests: &["kryoptic", "every_kind_of_slot_leads"],
         provide: |_| Ok(variables([("KRYOPTIC_MODULE", tools::kryoptic()?)])),
     },
     Requirement {
         tier: Tier::Full,
-        tests: "test(generated_clients_for_typescript_and_go) + test(schemathesis)",
+        tests: &["generated_clients_for_typescript_and_go", "schemathesis_finds_the_document_true"],
         provide: |_| Ok(variables(openapi::tools()?)),
     },
     Requirement {
         tier: Tier::Default,
-        tests: "test(/^stories::released::/) + test(the_pages_are_typed_word_for_word) \
-                + test(schemathesis)",
+        tests: &[
+            "stories::released::",
+            "the_pages_are_typed_word_for_word",
+            "schemathesis_finds_the_document_true",
+        ],
         provide: |_| {
             let user: &[&str] = if is_root() { &[] } else { &["--map-root-user"] };
             unshare(&[user, &["--net", "ip", "link", "set", "lo", "up"]].concat())
@@ -78,27 +94,36 @@ pub(super) const REQUIREMENTS: [Requirement; 12] = [
     },
     Requirement {
         tier: Tier::Default,
-        tests: "test(a_mounted_file_is_overwritten_in_place)",
+        tests: &["a_mounted_file_is_overwritten_in_place"],
         provide: |_| unshare(&["--mount", "--map-root-user", "true"]),
     },
     Requirement {
         tier: Tier::Default,
-        tests: "test(/^stories::access_issuers_real::/)",
+        tests: &["stories::access_issuers_real::"],
         provide: |_| Ok(variables([tools::identity_providers()?])),
     },
     Requirement {
         tier: Tier::Default,
-        tests: "test(/^stories::(deploy|files)::/) + test(a_generated_python_client)",
+        tests: &[
+            "stories::chart::",
+            "stories::deploy::",
+            "stories::files::",
+            "a_generated_python_client",
+        ],
         provide: |_| Ok(variables([("STRONGROOM_PYTHON", tools::python()?)])),
     },
     Requirement {
         tier: Tier::Default,
-        tests: "test(/^stories::(python_client|crosscheck)::/)",
+        tests: &["stories::crosscheck::", "stories::python_client::"],
         provide: |_| Ok(variables([("STRONGROOM_CLIENT_PYTHON", tools::client_python()?)])),
     },
     Requirement {
         tier: Tier::Default,
-        tests: "test(/^stories::audit_(sinks|witnesses)::/) + test(an_export_verifies_elsewhere)",
+        tests: &[
+            "stories::audit_sinks::",
+            "stories::audit_witnesses::",
+            "an_export_verifies_elsewhere",
+        ],
         provide: |_| Ok(variables(tools::audit_readers()?)),
     },
 ];

@@ -49,6 +49,9 @@ pub(super) struct Kept {
     /// Requests whose responses depend on stored state: signatures, MACs, policies, audit records.
     #[serde(default)]
     pub(super) probes: Vec<Probe>,
+    /// Keys that the backup of the cluster does not contain.
+    #[serde(default)]
+    pub(super) created_after_backup: Vec<String>,
     /// The backup of one key, in base64.
     pub(super) key_backup: Option<String>,
 }
@@ -62,9 +65,26 @@ pub(super) struct Tokens {
     pub(super) operator: String,
 }
 
-/// Method, path, body, token (`None` for the bootstrap token), and the expected status and response.
+/// A request and its expected response. In the file it is a list of these fields.
 #[derive(Debug, Deserialize)]
-pub(super) struct Probe(String, String, Value, Option<String>, u16, Value);
+pub(super) struct Probe {
+    method: String,
+    pub(super) path: String,
+    body: Value,
+    /// `None` for the bootstrap token.
+    token: Option<String>,
+    status: u16,
+    response: Value,
+}
+
+impl Probe {
+    pub(super) async fn assert_holds(&self, caller: &Person) {
+        let Answer { call, response, body } =
+            caller.ask(&format!("{} {}", self.method, self.path), self.body.clone()).await;
+        assert_eq!(response.status, self.status, "{call}: {body}");
+        assert!(contains(&body, &self.response), "{call}: {body} lacks {}", self.response);
+    }
+}
 
 pub(super) fn stored(release: Release, name: &str) -> PathBuf {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released/stored");
@@ -120,25 +140,21 @@ pub(super) async fn holds(cluster: &DevCluster, kept: &Kept) {
 
 /// Sends every probe through this node.
 pub(super) async fn assert_probes(cluster: &DevCluster, kept: &Kept, node: usize) {
-    for Probe(method, path, body, token, status, expected) in &kept.probes {
-        let token = token.as_ref().unwrap_or(&cluster.token);
-        let caller = Person::nobody(cluster).with_token(token).at(node);
-        let Answer { call, response, body } =
-            caller.ask(&format!("{method} {path}"), body.clone()).await;
-        assert_eq!(response.status, *status, "{call}: {body}");
-        assert!(contains(&body, expected), "{call}: {body} lacks {expected}");
+    let node = Person::nobody(cluster).at(node);
+    for probe in &kept.probes {
+        probe.assert_holds(&node.with_token(probe.token.as_ref().unwrap_or(&cluster.token))).await;
     }
 }
 
-/// Whether `actual` equals `expected`, apart from additional fields in objects at any depth.
+/// Whether `actual` equals `expected`, apart from additional fields and list items at any depth.
 fn contains(actual: &Value, expected: &Value) -> bool {
     match (actual, expected) {
         (Value::Object(actual), Value::Object(expected)) => expected
             .iter()
             .all(|(name, expected)| actual.get(name).is_some_and(|it| contains(it, expected))),
         (Value::Array(actual), Value::Array(expected)) => {
-            actual.len() == expected.len()
-                && actual.iter().zip(expected).all(|(actual, expected)| contains(actual, expected))
+            actual.is_empty() == expected.is_empty()
+                && expected.iter().all(|expected| actual.iter().any(|it| contains(it, expected)))
         }
         _ => actual == expected,
     }

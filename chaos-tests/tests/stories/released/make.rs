@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::released::{ROOT, Release, Start, Stored};
-use chaos_tests::dev_cluster::{DevCluster, Hsm};
+use chaos_tests::dev_cluster::released::{Release, Start};
+use chaos_tests::dev_cluster::{DevCluster, Hsm, Stored};
 use chaos_tests::isolated;
 use client::{Client, Request};
 use serde_json::{Value, json};
@@ -242,24 +242,7 @@ async fn fill(cluster: &DevCluster, program: &Path) -> Value {
 
 /// Only what a node needs; the servers have ended.
 fn pack(cluster: &DevCluster, out: &Path, name: &str) {
-    let data = cluster.data();
-    let root = data.display().to_string();
-    let inside = fs::read_dir(&data).expect("it reads").flatten().map(|entry| entry.path());
-    for folder in inside.filter(|path| path.is_dir()).chain([data.clone()]) {
-        for file in fs::read_dir(folder).expect("it reads").flatten() {
-            if let Ok(text) = fs::read_to_string(file.path())
-                && text.contains(&root)
-            {
-                fs::write(file.path(), text.replace(&root, ROOT)).expect("written");
-            }
-        }
-    }
-    let mut tar = Command::new("tar");
-    tar.args(["--create", "--xz", "--sparse", "--sort=name", "--owner=0", "--group=0"]);
-    tar.args(["--exclude=server.log", "--exclude=admin.sock", "--exclude=LOCK"]);
-    tar.args(["--transform", &format!("s,^data,{name},"), "--file"]);
-    tar.arg(out.join(format!("{name}.tar.xz"))).arg("-C").arg(cluster.folder()).arg("data");
-    succeeded(tar.env("XZ_OPT", "-9e").output().expect("tar is there"));
+    chaos_tests::dev_cluster::pack(&cluster.data(), &out.join(format!("{name}.tar.xz")));
 }
 
 /// With the moment at which the folder is to be opened. A line for each item of a list, so that a person can

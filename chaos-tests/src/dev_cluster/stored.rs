@@ -1,0 +1,57 @@
+//! The folder of a stopped `strongroom dev` cluster, as an archive that can be unpacked anywhere.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use crate::program::run;
+
+/// Replaces the folder's path in the text files of an archive.
+const ROOT: &str = "@ROOT@";
+
+/// An archive, and the options of `strongroom dev` that resume it. The ports are part of a cluster's state.
+#[derive(Clone, Debug)]
+pub struct Stored {
+    pub archive: PathBuf,
+    pub nodes: usize,
+    pub base_port: u16,
+}
+
+impl Stored {
+    /// Unpacks the archive into `data` in this folder.
+    pub fn unpack(&self, folder: &Path) -> PathBuf {
+        let data = folder.join("data");
+        fs::create_dir(&data).expect("an empty folder");
+        let mut tar = Command::new("tar");
+        tar.args(["--extract", "--strip-components=1", "--file"]).arg(&self.archive);
+        run(tar.arg("--directory").arg(&data)).unwrap_or_else(|why| panic!("{why}"));
+        replace_in_text_files(&data, ROOT, &data.display().to_string());
+        data
+    }
+}
+
+/// Packs the folder `data` of a stopped cluster, which cannot be resumed in place afterwards. The archive's
+/// suffix selects the compression.
+pub fn pack(data: &Path, archive: &Path) {
+    replace_in_text_files(data, &data.display().to_string(), ROOT);
+    let mut tar = Command::new("tar");
+    tar.args(["--create", "--auto-compress", "--sparse", "--sort=name", "--owner=0", "--group=0"]);
+    tar.args(["--exclude=server.log", "--exclude=admin.sock", "--exclude=LOCK", "--file"]);
+    tar.arg(archive).arg("--directory").arg(data.join("..")).arg("data");
+    run(tar.env("XZ_OPT", "-9e")).unwrap_or_else(|why| panic!("{why}"));
+}
+
+/// Only the files of `dev` and the nodes' configurations contain the path. They lie in the top two levels.
+fn replace_in_text_files(data: &Path, from: &str, to: &str) {
+    let inside = fs::read_dir(data).expect("the folder exists").flatten();
+    let folders = inside.map(|entry| entry.path()).filter(|path| path.is_dir());
+    for folder in folders.chain([data.to_owned()]) {
+        for file in fs::read_dir(folder).expect("the folder exists").flatten() {
+            if let Ok(text) = fs::read_to_string(file.path())
+                && text.contains(from)
+            {
+                fs::write(file.path(), text.replace(from, to)).expect("written");
+            }
+        }
+    }
+}

@@ -1,0 +1,37 @@
+//! Clusters that are bootstrapped once for a test run, and copied for each test.
+//!
+//! Bootstrapping generates an RSA key for each node and joins the nodes one by one, which costs twice the CPU
+//! time of resuming. `CHAOS_TEMPLATES` names the folder of the copies; without it, every cluster is bootstrapped.
+
+use std::fs;
+use std::path::PathBuf;
+
+use super::stored::pack;
+use super::{DevCluster, Hsm, Plan, Ports, Stored, Wire, binary};
+
+/// Returns where the template of this plan is kept. Rare shapes have none, because it would seldom be reused.
+pub(super) fn archive_for(plan: &Plan, ports: &Ports) -> Option<PathBuf> {
+    let folder = PathBuf::from(std::env::var_os("CHAOS_TEMPLATES")?);
+    let Plan { nodes, hsm, zones, wire, segment_leaves, minting } = plan;
+    let is_common = *hsm == Hsm::Embedded && zones.is_empty() && *wire == Wire::Direct;
+    is_common.then(|| folder.join(format!("{nodes}-{segment_leaves}-{minting}-{}.tar", ports.base)))
+}
+
+/// No other process writes this archive at the same time, because the caller has reserved its ports.
+pub(super) async fn start(plan: &Plan, ports: Ports, archive: PathBuf) -> DevCluster {
+    if !archive.exists() {
+        let mut original = DevCluster::bootstrap_on(plan, &ports).await;
+        original.await_caught_up().await;
+        original.stop_gracefully();
+        fs::create_dir_all(archive.parent().expect("it is in a folder")).expect("a folder");
+        let partial = archive.with_extension("partial");
+        pack(&original.data(), &partial);
+        fs::rename(partial, &archive).expect("renamed");
+    }
+    let stored = Stored { archive, nodes: plan.nodes, base_port: ports.base };
+    let mut cluster = DevCluster::reopen(&binary(), &stored, &[]).await;
+    cluster.ports = Some(ports);
+    // As in a new cluster.
+    cluster.lead(0).await;
+    cluster
+}

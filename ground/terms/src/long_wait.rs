@@ -1,0 +1,33 @@
+//! Fixed waits of many seconds, which tests shorten with one setting.
+//!
+//! Use this type only where no guarantee depends on the length of the wait.
+
+use std::num::NonZeroU32;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+
+static DIVISOR: AtomicU32 = AtomicU32::new(1);
+
+/// A wait that is divided by the process's divisor, which is 1 outside of tests.
+#[derive(Clone, Copy, Debug)]
+pub struct LongWait(Duration);
+
+impl LongWait {
+    /// The environment variable from which builds with debug assertions read the divisor.
+    pub const DIVISOR_VARIABLE: &str = "CHAOS_WAIT_DIVISOR";
+
+    /// A wait of this length in production.
+    pub const fn from_secs(seconds: u64) -> Self {
+        Self(Duration::from_secs(seconds))
+    }
+
+    /// The time to wait.
+    pub fn duration(self) -> Duration {
+        self.0 / DIVISOR.load(Ordering::Relaxed)
+    }
+
+    /// Shortens every long wait of this process.
+    pub fn set_divisor(divisor: NonZeroU32) {
+        DIVISOR.store(divisor.get(), Ordering::Relaxed);
+    }
+}
