@@ -1,7 +1,9 @@
-//! For tests of other crates: an embedded token that can be pulled out of its slot and put back.
+//! For tests of other crates: a token in memory, and an embedded token that can be pulled out and put back.
 //!
 //! A file beside the token says that it is out, so a test needs nothing but the token's path. While it is out,
 //! every call and every recovery fails as those of a missing device do.
+
+mod memory;
 
 use std::fs;
 use std::io;
@@ -11,6 +13,7 @@ use std::sync::Arc;
 use crypto::{Sealed, SecretBytes};
 use secrecy::SecretString;
 
+pub use self::memory::in_memory;
 use crate::config::Options;
 use crate::contract::{Hsm, RecoveryStep, Session};
 use crate::embedded;

@@ -1,0 +1,127 @@
+//! A token that exists only in memory, for tests that start a node each.
+//!
+//! The embedded token derives a key from its PIN and generates an RSA-3072 key, which takes longer than most
+//! tests. This one does neither: it has no enrolment key, and a share is the KEK in plaintext.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, Mutex};
+
+use aws_lc_rs::rand::SystemRandom;
+use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
+use crypto::{Sealed, SecretBytes};
+
+use crate::config::Options;
+use crate::contract::{Hsm, RecoveryStep, Session};
+use crate::error::HsmError;
+use crate::fault::Fault;
+use crate::info::Info;
+use crate::keys::{KekId, MadeEpoch, NodeKeys};
+use crate::lock::lock;
+use crate::memory_kek::{self, MemoryKek};
+use crate::slot::Slot;
+use crate::spki;
+
+/// Opens a slot with an empty in-memory token. It cannot exchange KEKs with other kinds of tokens.
+pub fn in_memory(options: Options) -> Slot {
+    let identity =
+        EcdsaKeyPair::generate(&ECDSA_P256_SHA256_ASN1_SIGNING).expect("the system has randomness");
+    Slot::of(Arc::new(MemoryToken { identity: Arc::new(identity), keks: Arc::default() }), options)
+}
+
+/// Each session is a clone, and clones share their keys.
+#[derive(Clone)]
+struct MemoryToken {
+    identity: Arc<EcdsaKeyPair>,
+    keks: Arc<Mutex<HashMap<KekId, Arc<MemoryKek>>>>,
+}
+
+impl MemoryToken {
+    fn kek(&self, kek: KekId) -> Result<Arc<MemoryKek>, Fault> {
+        lock(&self.keks).get(&kek).cloned().ok_or(Fault::Final(HsmError::NoSuchKek(kek)))
+    }
+}
+
+impl Hsm for MemoryToken {
+    fn info(&self) -> Info {
+        Info {
+            kind: "memory",
+            label: "test".to_owned(),
+            serial: String::new(),
+            model: "Strongroom test token".to_owned(),
+            profile: "software; AES-256-GCM".to_owned(),
+            accepted: BTreeSet::new(),
+        }
+    }
+
+    fn session(&self) -> Result<Box<dyn Session>, Fault> {
+        Ok(Box::new(self.clone()))
+    }
+
+    fn recover(&self, _step: RecoveryStep, _seen: u64) -> Result<(), Fault> {
+        Ok(())
+    }
+
+    fn generation(&self) -> u64 {
+        0
+    }
+
+    fn call_succeeded(&self) {}
+
+    fn close(&self) {}
+}
+
+impl Session for MemoryToken {
+    fn node_keys(&mut self, _name: &str) -> Result<NodeKeys, Fault> {
+        let identity_spki = spki::p256(self.identity.public_key().as_ref()).expect("it is P-256");
+        Ok(NodeKeys { enrolment_spki: b"no enrolment key".to_vec(), identity_spki })
+    }
+
+    fn sign(&mut self, _name: &str, message: &[u8]) -> Result<Vec<u8>, Fault> {
+        let signature = self.identity.sign(&SystemRandom::new(), message);
+        Ok(signature.expect("the system has randomness").as_ref().to_vec())
+    }
+
+    fn make_epoch(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<MadeEpoch, Fault> {
+        let key = self.random(32)?;
+        let shares = vec![key.expose(<[u8]>::to_vec); recipients.len()];
+        Ok(MadeEpoch { shares, ..memory_kek::make_epoch(kek, &key, &[])? })
+    }
+
+    fn accept_share(
+        &mut self,
+        _name: &str,
+        kek: KekId,
+        share: &[u8],
+        canary: &[u8],
+    ) -> Result<(), Fault> {
+        let accepted = MemoryKek::new(&SecretBytes::from_zeroizing(share.to_vec().into()))?;
+        accepted.check(kek, canary)?;
+        lock(&self.keks).insert(kek, Arc::new(accepted));
+        Ok(())
+    }
+
+    fn holds(&mut self, kek: KekId) -> Result<bool, Fault> {
+        Ok(self.kek(kek).is_ok())
+    }
+
+    fn forget(&mut self, kek: KekId) -> Result<(), Fault> {
+        lock(&self.keks).remove(&kek);
+        Ok(())
+    }
+
+    fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<Sealed, Fault> {
+        self.kek(kek)?.seal(key, aad)
+    }
+
+    fn unwrap(&mut self, kek: KekId, sealed: &Sealed, aad: &[u8]) -> Result<SecretBytes, Fault> {
+        self.kek(kek)?.open(sealed, aad)
+    }
+
+    fn random(&mut self, length: usize) -> Result<SecretBytes, Fault> {
+        Ok(SecretBytes::random(length).expect("the system has randomness"))
+    }
+
+    fn has_identity(&mut self, _name: &str) -> Result<bool, Fault> {
+        Ok(true)
+    }
+}
