@@ -1,0 +1,123 @@
+//! Role bindings: what they grant, where they apply, and how they are listed.
+
+use decision::{Page, Place};
+use edge::asks;
+use serde_json::json;
+use service_fixture::{Outcome, TestNode, first_page, for_each_seed};
+use terms::Span;
+use terms::TokenRole::{Auditor, Officer, Operator, User};
+
+use crate::issuer::Issuer;
+use crate::support::{AccessRequests, parse};
+
+#[test]
+fn a_caller_has_exactly_the_roles_of_its_own_and_its_groups_bindings() {
+    let node = TestNode::start();
+    let ann = Issuer::register(&node).user("ann", json!({"groups": ["ops"]}));
+    let root = node.root();
+    root.namespace_with_key("a");
+    root.namespace_with_key("b");
+    // `None` is the cluster.
+    let binder = |scope: Option<&str>| match scope {
+        Some(namespace) => (root.in_namespace(namespace), Place::Namespace),
+        None => (root.clone(), Place::Cluster),
+    };
+    for_each_seed(12, &|random| {
+        let mut bindings = Vec::new();
+        for subject in ["user:corp/ann", "group:corp/ops", "user:corp/bob", "group:corp/sales"] {
+            let scope = *random.pick(&[Some("a"), Some("b"), None]);
+            let role = *random.pick(&[User, Officer, Auditor]);
+            let (binder, place) = binder(scope);
+            bindings.push((scope, role, binder.bind(place, subject, role).unwrap()));
+        }
+        // The first two bindings are Ann's. Deleting from the front tests that a deletion applies at once.
+        for deleted in 0..bindings.len() {
+            for namespace in ["a", "b"] {
+                let expected = |wanted, success| {
+                    let has_role = bindings[deleted.min(2)..2].iter().any(|(scope, role, _)| {
+                        *role == wanted && scope.is_none_or(|scope| scope == namespace)
+                    });
+                    if has_role { success } else { "forbidden" }
+                };
+                let ann = ann.in_namespace(namespace).dry_run();
+                ann.encrypt("k").assert_code(expected(User, "dry_run"));
+                ann.rotate("k").assert_code(expected(Officer, "dry_run"));
+            }
+            let (scope, _, binding) = &bindings[deleted];
+            let (binder, place) = binder(*scope);
+            binder.unbind(place, binding).unwrap();
+        }
+    });
+}
+
+#[test]
+fn a_binding_needs_an_existing_subject_and_a_role_that_fits_the_scope() {
+    let node = TestNode::start();
+    let root = node.root().create_namespace("a");
+    let (token, revoked) = (root.create_token(&[]).unwrap(), root.create_token(&[]).unwrap());
+    root.revoke_token(&revoked).unwrap();
+    node.root().create_machine("elsewhere").unwrap();
+    for (subject, role, message) in [
+        ("ann", User, "`subject` is token:<id>"),
+        ("user:unknown/ann", User, "an issuer that does not exist"),
+        ("group:unknown/ops", User, "an issuer that does not exist"),
+        (&revoked.principal, User, "a token that does not exist"),
+        ("machine:elsewhere", User, "no machine of the namespace a"),
+        (&token.principal, Operator, "`operator` is a role of the cluster"),
+    ] {
+        root.bind(Place::Namespace, subject, role).assert_error("invalid_argument", message);
+    }
+    let machine = root.create_machine("m").unwrap();
+    assert_eq!(root.bind(Place::Namespace, "machine:m", User).unwrap().subject, machine.principal);
+}
+
+#[test]
+fn lists_are_filtered_by_subject_and_role_and_paged_by_id() {
+    let node = TestNode::start();
+    Issuer::register(&node);
+    let root = node.root().create_namespace("a");
+    node.root().bind(Place::Namespace, "user:corp/ann", User).unwrap();
+    let mut all = Vec::new();
+    for subject in ["user:corp/ann", "user:corp/bob", "group:corp/ops"] {
+        for role in [User, Officer] {
+            all.push((root.bind(Place::Namespace, subject, role).unwrap().id, subject, role));
+        }
+    }
+    all.sort();
+    let ann = Some("user:corp/ann");
+    for (subject, role) in [(None, None), (ann, None), (None, Some(User)), (ann, Some(User))] {
+        let (mut listed, mut page) = (Vec::new(), first_page(2));
+        loop {
+            let (place, subject) = (Place::Namespace, subject.map(String::from));
+            let (found, after) =
+                root.send(&asks::ListBindings { place, subject, role, page }).unwrap().value;
+            listed.extend(found.into_iter().map(|binding| binding.id));
+            if after.is_none() {
+                break;
+            }
+            page = Page { size: 2, after };
+        }
+        let expected = all.iter().filter(|(_, its_subject, its_role)| {
+            subject.is_none_or(|it| it == *its_subject) && role.is_none_or(|it| it == *its_role)
+        });
+        assert_eq!(listed, expected.map(|(id, ..)| id.clone()).collect::<Vec<_>>());
+    }
+}
+
+#[test]
+fn revoking_a_principal_rejects_earlier_jwts_and_keeps_its_bindings() {
+    let node = TestNode::start();
+    let (issuer, root) = (Issuer::register(&node), node.root().namespace_with_key("default"));
+    let (ann, bob) = (issuer.user("ann", json!({})), issuer.user("bob", json!({})));
+    root.bind(Place::Namespace, &ann.principal, User).unwrap();
+    ann.encrypt("k").unwrap();
+
+    node.advance(Span(5_000));
+    root.send(&asks::RevokePrincipal { asked: parse(json!({"principal": ann.principal})) })
+        .unwrap();
+    ann.encrypt("k").assert_code("unauthenticated");
+    bob.show_self().unwrap();
+
+    node.advance(Span(120_000));
+    issuer.user("ann", json!({})).encrypt("k").unwrap();
+}

@@ -1,0 +1,227 @@
+//! The privilege-escalation check: callers cannot grant themselves a permission that they do not have.
+
+use decision::{Error, Place};
+use serde_json::json;
+use service_fixture::{Caller, Options, Outcome, TestNode, for_each_seed};
+use terms::Minting;
+use terms::TokenRole::{self, Admin, Auditor, Officer, Operator, User};
+
+use self::Allowed::{Always, IfMintingIsOpen, Never};
+use crate::issuer::Issuer;
+use crate::support::{AccessRequests, forbid, on_key, permit};
+
+#[derive(Clone, Copy, PartialEq)]
+enum Allowed {
+    Always,
+    IfMintingIsOpen,
+    Never,
+}
+
+/// Ann is in the group `ops`, an admin of `a`, and a user of `b`. She and `root` call in `a`.
+struct Setup<'n> {
+    minting: Minting,
+    root: Caller<'n>,
+    ann: Caller<'n>,
+}
+
+fn for_each_minting(test: &dyn Fn(&Setup<'_>)) {
+    for minting in [Minting::Within, Minting::Open] {
+        let node = TestNode::start_with(Options { minting, ..Options::default() });
+        let ann = Issuer::register(&node).user("ann", json!({"groups": ["ops"]})).in_namespace("a");
+        let root = node.root().namespace_with_key("a");
+        root.bind(Place::Namespace, &ann.principal, Admin).unwrap();
+        root.create_namespace("b").bind(Place::Namespace, &ann.principal, User).unwrap();
+        test(&Setup { minting, root, ann });
+    }
+}
+
+impl Setup<'_> {
+    /// An allowed grant would change later cases, so only a denied one is also sent without `dry_run`.
+    #[track_caller]
+    fn check(
+        &self,
+        allowed: Allowed,
+        case: &str,
+        caller: &Caller<'_>,
+        grant: &dyn Fn(&Caller<'_>) -> Result<(), Error>,
+    ) {
+        let case = format!("{case}, minting {}", self.minting);
+        if allowed == Always || (allowed == IfMintingIsOpen && self.minting == Minting::Open) {
+            assert_eq!(grant(&caller.dry_run()), Err(Error::DryRun), "{case}");
+            return;
+        }
+        for result in [grant(&caller.dry_run()), grant(caller)] {
+            assert!(matches!(result, Err(Error::AboveCeiling(_))), "{case}: {result:?}");
+        }
+    }
+}
+
+#[test]
+fn a_new_token_gets_only_roles_that_its_creator_has_in_that_scope() {
+    for_each_minting(&|setup @ Setup { root, ann, .. }| {
+        let operator = root.cluster_token(&[Operator]);
+        for (allowed, case, caller, role, is_confined) in [
+            (Always, "own role", ann, Admin, true),
+            (IfMintingIsOpen, "role in another namespace", ann, User, true),
+            (IfMintingIsOpen, "role that she lacks", ann, Officer, true),
+            (Always, "operator creates operator", &operator, Operator, false),
+            (IfMintingIsOpen, "operator creates user", &operator, User, false),
+            (IfMintingIsOpen, "operator creates admin", &operator, Admin, false),
+        ] {
+            setup.check(allowed, case, caller, &|caller| {
+                caller.create_token_with(&[role], |it| it.is_confined = is_confined).map(drop)
+            });
+        }
+    });
+}
+
+#[test]
+fn grants_to_own_groups_tokens_and_machines_count_as_grants_to_the_caller() {
+    for_each_minting(&|setup @ Setup { root, ann, .. }| {
+        let own_token = ann.create_token(&[Admin]).unwrap();
+        let intermediate = own_token.create_token(&[Admin]).unwrap();
+        let descendant = intermediate.create_token(&[]).unwrap();
+        // The descendant must stay attributed to Ann when the token between them is gone.
+        ann.revoke_token(&intermediate).unwrap();
+        let own_machine = ann.create_machine("own").unwrap();
+        let shared_machine = root.create_machine("shared").unwrap();
+        ann.create_secret("shared", json!({})).unwrap();
+        for (allowed, subject) in [
+            (Always, "user:corp/bob"),
+            (Always, &root.create_token(&[]).unwrap().principal),
+            (Always, &root.create_machine("other").unwrap().principal),
+            (IfMintingIsOpen, &ann.principal),
+            (IfMintingIsOpen, "group:corp/ops"),
+            (IfMintingIsOpen, &own_token.principal),
+            (IfMintingIsOpen, &descendant.principal),
+            (IfMintingIsOpen, &own_machine.principal),
+            (IfMintingIsOpen, &shared_machine.principal),
+        ] {
+            for caller in [ann, &own_token] {
+                let case = format!("{} grants to {subject}", caller.principal);
+                setup.check(allowed, &case, caller, &|caller| {
+                    caller.bind(Place::Namespace, subject, User).map(drop)
+                });
+            }
+            setup.check(allowed, subject, ann, &|caller| {
+                caller.put_policy(on_key("k"), "p", &permit(subject, "decrypt")).map(drop)
+            });
+        }
+        // A token does not know the groups of its creator, so it counts as a member of all of them.
+        for (allowed, caller) in [(Always, ann), (IfMintingIsOpen, &own_token)] {
+            setup.check(allowed, "another group", caller, &|caller| {
+                caller.bind(Place::Namespace, "group:corp/sales", User).map(drop)
+            });
+        }
+    });
+}
+
+#[test]
+fn a_policy_that_could_match_the_caller_needs_the_permission_that_it_grants() {
+    for_each_minting(&|setup @ Setup { ann, .. }| {
+        let encrypt = r#"action == Action::"encrypt", resource"#;
+        for (allowed, text) in [
+            (IfMintingIsOpen, format!("permit(principal, {encrypt});")),
+            (IfMintingIsOpen, format!("permit(principal is User, {encrypt});")),
+            // She could create a token or a machine afterwards.
+            (IfMintingIsOpen, format!("permit(principal is Token, {encrypt});")),
+            (IfMintingIsOpen, format!("permit(principal is Service, {encrypt});")),
+            (IfMintingIsOpen, format!("permit(principal, {encrypt}) when {{ context.mfa }};")),
+            (IfMintingIsOpen, permit("user:corp/bob", "sign") + &permit(&ann.principal, "sign")),
+            (Always, permit("user:corp/bob", "export_keys")),
+            (Always, permit(&ann.principal, "list_policies")),
+            (Always, format!("forbid(principal, {encrypt});")),
+        ] {
+            setup.check(allowed, &text, ann, &|caller| {
+                caller.put_policy(Place::Namespace, "p", &text).map(drop)
+            });
+        }
+    });
+}
+
+#[test]
+fn a_machine_secret_needs_every_permission_of_the_machine() {
+    for_each_minting(&|setup @ Setup { root, ann, .. }| {
+        let other_admin = root.cluster_token(&[Admin]);
+        // Without a role, the machine gets a policy that permits exports.
+        for (allowed, machine, namespace, place, role) in [
+            (Always, "admin-of-a", "a", Place::Namespace, Some(Admin)),
+            (Always, "user-of-b", "b", Place::Namespace, Some(User)),
+            (IfMintingIsOpen, "user-of-a", "a", Place::Namespace, Some(User)),
+            (Never, "officer-of-b", "b", Place::Namespace, Some(Officer)),
+            (Never, "cluster-admin", "default", Place::Cluster, Some(Admin)),
+            (IfMintingIsOpen, "namespace-policy", "a", Place::Namespace, None),
+            (IfMintingIsOpen, "key-policy", "a", on_key("k"), None),
+            (Never, "cluster-policy", "default", Place::Cluster, None),
+        ] {
+            let subject = root.create_machine(machine).unwrap().principal;
+            let admin = other_admin.in_namespace(namespace);
+            match role {
+                Some(role) => admin.bind(place, &subject, role).map(drop),
+                None => {
+                    admin.put_policy(place, machine, &permit(&subject, "export_keys")).map(drop)
+                }
+            }
+            .unwrap();
+            setup.check(allowed, machine, ann, &|caller| {
+                caller.create_secret(machine, json!({})).map(drop)
+            });
+        }
+    });
+}
+
+#[test]
+fn open_minting_does_not_apply_to_a_caller_who_manages_access_by_policy() {
+    for_each_minting(&|setup @ Setup { root, .. }| {
+        let manager = root.create_token(&[]).unwrap();
+        root.put_policy(Place::Namespace, "m", &permit(&manager.principal, "manage_access"))
+            .unwrap();
+        setup.check(Never, "a token", &manager, &|it| it.create_token(&[User]).map(drop));
+        for (allowed, subject) in [(Never, &*manager.principal), (Always, "user:corp/bob")] {
+            setup.check(allowed, subject, &manager, &|caller| {
+                caller.bind(Place::Namespace, subject, Admin).map(drop)
+            });
+        }
+    });
+}
+
+#[test]
+fn a_new_token_cannot_be_used_to_escape_a_forbid() {
+    let node = TestNode::start();
+    let root = node.root().namespace_with_key("a");
+    let admin = root.create_token(&[Admin, User]).unwrap();
+    for place in [Place::Cluster, Place::Namespace, on_key("k")] {
+        root.put_policy(place.clone(), "stop", &forbid(&admin.principal, "encrypt")).unwrap();
+        admin.create_token(&[User]).assert_error("forbidden", "a forbid in");
+        admin.create_token(&[Admin]).unwrap();
+        admin.create_child(&[User]).unwrap().encrypt("k").assert_code("forbidden");
+        root.delete_policy(place, "stop").unwrap();
+        admin.create_token(&[User]).unwrap().encrypt("k").unwrap();
+    }
+}
+
+#[test]
+fn no_sequence_of_grants_among_own_tokens_adds_a_role() {
+    const ROLES: [TokenRole; 4] = [Admin, Auditor, Officer, User];
+    let node = TestNode::start();
+    let root = node.root().create_namespace("a");
+    for_each_seed(6, &|random| {
+        let initial = [Admin, *random.pick(&ROLES)];
+        let mut tokens = vec![root.create_token(&initial).unwrap()];
+        // Several admins, so that most requests get as far as the privilege-escalation check.
+        for roles in [&initial[..], &[Admin], &[Admin]] {
+            tokens.push(tokens.last().unwrap().create_token(roles).unwrap());
+        }
+        for _ in 0..30 {
+            let (caller, role) = (random.pick(&tokens).clone(), *random.pick(&ROLES));
+            let result = match random.below(3) {
+                0 => caller.create_token(&[role]).map(|token| tokens.push(token)),
+                1 => caller.create_child(&[role]).map(|token| tokens.push(token)),
+                _ => caller.bind(Place::Namespace, &random.pick(&tokens).principal, role).map(drop),
+            };
+            if !initial.contains(&role) {
+                result.assert_code("forbidden");
+            }
+        }
+    });
+}

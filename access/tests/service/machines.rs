@@ -1,0 +1,156 @@
+//! Machines, their secrets, and the sessions that a login creates.
+
+use decision::{Error, Place};
+use edge::{Shown, asks};
+use serde_json::json;
+use service_fixture::{Caller, Outcome, TestNode, name};
+use terms::Span;
+use terms::TokenRole::User;
+
+use crate::support::{AccessRequests, parse, text_of};
+
+const MINUTE: u64 = 60_000;
+
+fn log_in<'n>(caller: &Caller<'n>, secret: &str) -> Result<Caller<'n>, Error> {
+    log_in_with(caller, secret, None, None)
+}
+
+fn log_in_with<'n>(
+    caller: &Caller<'n>,
+    secret: &str,
+    machine: Option<&str>,
+    ttl: Option<Span>,
+) -> Result<Caller<'n>, Error> {
+    let (text, of) = (secret.to_owned().into(), machine.map(String::from));
+    let shown = Shown { method: wire::LoginMethod::Machine, text, of, ttl };
+    let (session, token) = caller.send(&asks::Login { shown, recipient: None })?.value;
+    Ok(caller.with_bearer(&text_of(&token), &session.principal))
+}
+
+#[test]
+fn a_session_has_the_roles_of_its_machine_until_it_logs_out() {
+    let node = TestNode::start();
+    let root = node.root().namespace_with_key("a");
+    let machine = root.create_machine("m").unwrap();
+    let (_, secret) = root.create_secret("m", json!({})).unwrap();
+    root.with_bearer(&secret, &machine.principal).show_self().assert_code("unauthenticated");
+    log_in_with(&root, &secret, Some("other"), None).assert_code("unauthenticated");
+
+    let session = log_in_with(&root, &secret, Some("m"), None).unwrap();
+    assert_eq!(session.show_self().unwrap().principal, machine.principal);
+    session.encrypt("k").assert_code("forbidden");
+    root.bind(Place::Namespace, &machine.principal, User).unwrap();
+    session.encrypt("k").unwrap();
+
+    session.send(&asks::Logout {}).unwrap();
+    session.encrypt("k").assert_code("unauthenticated");
+    root.send(&asks::Logout {}).assert_code("invalid_argument");
+}
+
+#[test]
+fn concurrent_logins_use_a_secret_exactly_as_often_as_it_allows() {
+    let node = TestNode::start();
+    let root = node.root();
+    root.create_machine("m").unwrap();
+    let (_, secret) = root.create_secret("m", json!({"uses": 3})).unwrap();
+    let mut codes = std::thread::scope(|scope| {
+        let logins = [(); 6].map(|()| scope.spawn(|| log_in(&root, &secret).code()));
+        logins.map(|login| login.join().unwrap())
+    });
+    codes.sort_unstable();
+    assert_eq!(codes[..3], ["ok"; 3]);
+    assert_eq!(codes[3..], ["unauthenticated"; 3]);
+    assert_eq!(root.send(&asks::ShowMachine { name: name("m") }).unwrap().value.secrets, []);
+}
+
+#[test]
+fn a_secret_expires_after_its_ttl_or_after_one_day() {
+    let node = TestNode::start();
+    let root = node.root();
+    root.create_machine("m").unwrap();
+    for (options, ttl) in [(json!({"ttl": "5m"}), 5 * MINUTE), (json!({}), 24 * 60 * MINUTE)] {
+        let (_, secret) = root.create_secret("m", options).unwrap();
+        node.advance(Span(ttl - 1));
+        log_in(&root, &secret).unwrap();
+        node.advance(Span(1));
+        log_in(&root, &secret).assert_code("unauthenticated");
+    }
+}
+
+#[test]
+fn a_session_lasts_as_requested_but_no_longer_than_its_machine_allows() {
+    let node = TestNode::start();
+    let root = node.root();
+    root.send(&asks::CreateMachine { new: parse(json!({"name": "m", "session_ttl": "10m"})) })
+        .unwrap();
+    let (_, secret) = root.create_secret("m", json!({})).unwrap();
+    for (requested, minutes) in [(None, 10), (Some(2), 2), (Some(30), 10)] {
+        let ttl = requested.map(|minutes| Span(minutes * MINUTE));
+        let session = log_in_with(&root, &secret, None, ttl).unwrap();
+        node.advance(Span(minutes * MINUTE - 1));
+        session.show_self().unwrap();
+        node.advance(Span(1));
+        session.show_self().assert_code("unauthenticated");
+    }
+}
+
+#[test]
+fn logins_and_sessions_need_a_source_that_machine_and_secret_both_allow() {
+    let node = TestNode::start();
+    let root = node.root();
+    let new = parse(json!({"name": "m", "source": ["192.0.2.0/24"]}));
+    root.send(&asks::CreateMachine { new }).unwrap();
+    let options = json!({"source": ["192.0.2.0/28", "198.51.100.0/24"]});
+    let (_, secret) = root.create_secret("m", options).unwrap();
+    let session = log_in(&root, &secret).unwrap();
+    for (address, expected) in [
+        ("192.0.2.15", "ok"),
+        ("192.0.2.16", "unauthenticated"),
+        ("198.51.100.1", "unauthenticated"),
+    ] {
+        assert_eq!(log_in(&root.with_source(address), &secret).code(), expected, "{address}");
+        assert_eq!(session.with_source(address).show_self().code(), expected, "{address}");
+    }
+}
+
+#[test]
+fn revoking_a_secret_or_a_machine_ends_its_sessions() {
+    let node = TestNode::start();
+    let root = node.root();
+    root.create_machine("m").unwrap();
+    let [(id, first), (_, second)] = [(); 2].map(|()| root.create_secret("m", json!({})).unwrap());
+    let logins = [first, second].map(|secret| (log_in(&root, &secret).unwrap(), secret));
+    let check = |expected: [&str; 2]| {
+        for ((session, secret), expected) in logins.iter().zip(expected) {
+            session.show_self().assert_code(expected);
+            log_in(&root, secret).assert_code(expected);
+        }
+    };
+    root.send(&asks::RevokeMachineSecret { name: name("m"), id }).unwrap();
+    check(["unauthenticated", "ok"]);
+    root.revoke_machine("m").unwrap();
+    check(["unauthenticated"; 2]);
+    // A new machine with the same name must not inherit the credentials of the old one.
+    root.create_machine("m").unwrap();
+    check(["unauthenticated"; 2]);
+}
+
+#[test]
+fn invalid_machines_and_secrets_are_rejected() {
+    let node = TestNode::start();
+    let root = node.root();
+    root.create_machine("m").unwrap();
+    root.create_machine("m").assert_code("already_exists");
+    root.create_machine("two words").assert_error("invalid_argument", "`name`");
+    root.send(&asks::CreateMachine { new: parse(json!({"name": "n", "session_ttl": "61m"})) })
+        .assert_error("invalid_argument", "`session_ttl`");
+    root.create_secret("absent", json!({})).assert_code("not_found");
+    for (options, field) in [
+        (json!({"uses": 0}), "`uses`"),
+        (json!({"ttl": "0s"}), "`ttl`"),
+        (json!({"ttl": "367d"}), "`ttl`"),
+        (json!({"source": ["nowhere"]}), "`source[0]`"),
+    ] {
+        root.create_secret("m", options).assert_error("invalid_argument", field);
+    }
+}

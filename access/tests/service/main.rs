@@ -1,0 +1,11 @@
+//! The access service on an in-process node: each test sends typed requests and checks the responses.
+
+mod bindings;
+mod escalation;
+mod explain;
+mod issuer;
+mod machines;
+mod namespaces;
+mod policies;
+mod support;
+mod tokens;

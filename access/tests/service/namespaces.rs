@@ -1,0 +1,198 @@
+//! Namespaces: isolation, quotas, freezing and deletion.
+
+use decision::{Error, Place};
+use edge::{ClusterSettingsPatch, DecryptItem, KeyFilter, asks};
+use serde_json::{Value, json};
+use service_fixture::{
+    Caller, Outcome, PLAINTEXT, TestNode, first_page, key_name, new_key, plaintext_of, single,
+};
+use terms::TokenRole::{self, Admin, Auditor, Officer, User};
+use terms::{Span, State};
+use trust::Loosening;
+use wire::NamespaceState;
+
+use crate::support::{AccessRequests, forbid, parse};
+
+const TENANT: [TokenRole; 4] = [Officer, User, Auditor, Admin];
+
+fn update(caller: &Caller<'_>, patch: Value) -> Result<wire::Namespace, Error> {
+    caller.send(&asks::UpdateNamespace { patch: parse(patch) }).map(|updated| updated.value)
+}
+
+#[test]
+fn a_tenant_sees_and_uses_only_its_own_namespace() {
+    let node = TestNode::start();
+    let [a, b] = ["a", "b"].map(|name| node.root().namespace_with_key(name));
+    let tenant = a.create_token(&TENANT).unwrap();
+    tenant.encrypt("k").unwrap();
+    for (namespace, key) in [("b", "k"), ("b", "absent"), ("absent", "k")] {
+        assert_eq!(tenant.in_namespace(namespace).encrypt(key).unwrap_err(), Error::Forbidden);
+    }
+    a.decrypt("k", &b.encrypt("k").unwrap().bytes).assert_code("cryptographic_failure");
+    for (caller, expected) in [(&tenant, &["a"][..]), (&a, &["a", "b", "default"])] {
+        let (listed, _) = caller.send(&asks::ListNamespaces { page: first_page(9) }).unwrap().value;
+        assert_eq!(listed.iter().map(|it| &it.name).collect::<Vec<_>>(), expected);
+    }
+}
+
+#[test]
+fn concurrent_requests_fill_each_quota_exactly() {
+    type Delete<'a> = Box<dyn Fn() -> Result<(), Error> + Send + 'a>;
+    let node = TestNode::start();
+    let quotas = json!({
+        "keys": 3, "versions_per_key": 4, "tokens": 3, "machines": 3, "policies": 3, "bindings": 3,
+    });
+    let new = parse(json!({"name": "a", "quotas": quotas}));
+    node.root().send(&asks::CreateNamespace { new }).unwrap();
+    let root = &node.root().in_namespace("a");
+    root.create_key(new_key("first")).unwrap();
+    let subjects: Vec<_> =
+        (0..8).map(|_| node.root().create_token(&[]).unwrap().principal).collect();
+    let rule = forbid(&subjects[0], "encrypt");
+    // Returns how to delete the new object, where that frees its share of the quota at once.
+    let create = |quota: &str, number: usize| -> Result<Option<Delete<'_>>, Error> {
+        let name = format!("n{number}");
+        Ok(Some(match quota {
+            "keys" => return root.create_key(new_key(&name)).map(|_| None),
+            "versions_per_key" => return root.rotate("first").map(|_| None),
+            "tokens" => {
+                let token = root.create_token(&[])?;
+                Box::new(move || root.revoke_token(&token))
+            }
+            "machines" => {
+                root.create_machine(&name)?;
+                Box::new(move || root.revoke_machine(&name))
+            }
+            "policies" => {
+                root.put_policy(Place::Namespace, &name, &rule)?;
+                Box::new(move || root.delete_policy(Place::Namespace, &name))
+            }
+            _ => {
+                let binding = root.bind(Place::Namespace, &subjects[number], User)?;
+                Box::new(move || root.unbind(Place::Namespace, &binding))
+            }
+        }))
+    };
+    for (quota, free) in [
+        ("keys", 2),
+        ("versions_per_key", 3),
+        ("tokens", 3),
+        ("machines", 3),
+        ("policies", 3),
+        ("bindings", 3),
+    ] {
+        // Concurrent requests are authorized on views that still have capacity.
+        let results = std::thread::scope(|scope| {
+            let requests = [0, 1, 2, 3, 4, 5].map(|it| scope.spawn(move || create(quota, it)));
+            requests.map(|request| request.join().unwrap())
+        });
+        let (created, rejected): (Vec<_>, Vec<_>) = results.into_iter().partition(Result::is_ok);
+        assert_eq!(created.len(), free, "{quota}");
+        for result in rejected {
+            result.assert_error("quota_exceeded", quota.trim_end_matches("_per_key"));
+            result.assert_error("quota_exceeded", &quotas[quota].to_string());
+        }
+        if let Ok(Some(delete)) = &created[0] {
+            delete().unwrap();
+            create(quota, 6).assert_code("ok");
+            create(quota, 7).assert_code("quota_exceeded");
+        }
+    }
+    let shown = root.send(&asks::ShowNamespace {}).unwrap().value;
+    let full = json!({"keys": 3, "tokens": 3, "machines": 3, "policies": 3, "bindings": 3});
+    assert_eq!((json!(shown.counts), json!(shown.quotas)), (full, quotas));
+    // Replacing a policy needs no capacity.
+    root.put_policy(Place::Namespace, "n6", &forbid(&subjects[0], "decrypt")).unwrap();
+
+    update(root, json!({"quotas": {"keys": null, "tokens": null}})).unwrap();
+    create("keys", 7).assert_code("ok");
+    create("machines", 7).assert_code("quota_exceeded");
+    let admin = root.create_token(&[Admin]).unwrap();
+    update(&admin, json!({"quotas": {"machines": 9}})).assert_code("forbidden");
+    update(&admin, json!({"labels": {"team": "a"}})).unwrap();
+}
+
+#[test]
+fn rate_quotas_limit_uses_and_changes_but_not_revocations() {
+    let node = TestNode::start();
+    let [slow, free] = ["slow", "free"].map(|name| node.root().namespace_with_key(name));
+    let tokens = [(); 10].map(|()| slow.create_token(&[]).unwrap());
+    update(&slow, json!({"quotas": {"uses_per_second": 2, "changes_per_second": 2}})).unwrap();
+    for (elapsed, caller, served) in
+        [(0, &slow, 2), (0, &free, 6), (499, &slow, 0), (1, &slow, 1), (60_000, &slow, 2)]
+    {
+        node.advance(Span(elapsed));
+        for request in 0..6 {
+            let expected = if request < served { "ok" } else { "rate_limited" };
+            caller.encrypt("k").assert_code(expected);
+            caller.create_token(&[]).assert_code(expected);
+        }
+    }
+    for token in &tokens {
+        slow.revoke_token(token).unwrap();
+    }
+}
+
+#[test]
+fn a_frozen_namespace_allows_revocations_but_no_uses_or_other_changes() {
+    let node = TestNode::start();
+    let [root, other] = ["a", "b"].map(|name| node.root().namespace_with_key(name));
+    let (tenant, roleless) = (root.create_token(&TENANT).unwrap(), root.create_token(&[]).unwrap());
+    let ciphertext = tenant.encrypt("k").unwrap().bytes;
+
+    assert_eq!(tenant.send(&asks::FreezeNamespace {}).unwrap().value.state, NamespaceState::Frozen);
+    for caller in [&tenant, &root] {
+        let items = vec![DecryptItem { ciphertext: ciphertext.clone(), ..DecryptItem::default() }];
+        caller.send(&asks::DecryptAny { items, recipients: Vec::new() }).assert_code("frozen");
+        caller.rotate("k").assert_code("frozen");
+    }
+    tenant.create_child(&[]).assert_code("frozen");
+    roleless.encrypt("k").assert_code("forbidden");
+    other.encrypt("k").unwrap();
+    tenant.revoke_token(&roleless).unwrap();
+
+    // A stolen token of the tenant's admin must not be able to end the freeze.
+    tenant.send(&asks::ThawNamespace {}).assert_code("forbidden");
+    assert_eq!(root.send(&asks::ThawNamespace {}).unwrap().value.state, NamespaceState::Active);
+    let items = vec![DecryptItem { ciphertext, ..DecryptItem::default() }];
+    let decrypted = single(tenant.send(&asks::DecryptAny { items, recipients: Vec::new() }));
+    assert_eq!(plaintext_of(&decrypted.unwrap()), PLAINTEXT);
+}
+
+#[test]
+fn only_an_empty_namespace_can_be_deleted_and_its_name_stays_reserved() {
+    let node = TestNode::start();
+    let mut patch = ClusterSettingsPatch::default();
+    patch.settings.min_destruction_after = Some(Span(0));
+    patch.consent = Some(node.consent(Loosening::MinDestructionAfter(Span(0))));
+    node.update_settings(patch);
+    let root = node.root().namespace_with_key("a");
+    let delete = || root.send(&asks::DeleteNamespace {});
+
+    delete().assert_code("wrong_state");
+    root.send(&asks::ScheduleKeyDestruction { name: key_name("k"), after: None, force: false })
+        .unwrap();
+    node.advance(Span(1));
+    assert_eq!(root.show_key("k").unwrap().key.state.word(), State::Destroyed);
+    let token = root.create_token(&TENANT).unwrap();
+    delete().assert_code("wrong_state");
+    root.revoke_token(&token).unwrap();
+    root.create_machine("last").unwrap();
+    delete().assert_code("wrong_state");
+    root.revoke_machine("last").unwrap();
+
+    // A binding does not prevent the deletion, and has no effect afterwards.
+    let auditor = root.create_namespace("b").create_token(&[]).unwrap().in_namespace("a");
+    root.bind(Place::Namespace, &auditor.principal, Auditor).unwrap();
+    auditor.send(&asks::ShowNamespace {}).unwrap();
+    delete().unwrap();
+    for (caller, expected) in [(&root, "not_found"), (&auditor, "forbidden")] {
+        caller.send(&asks::ShowNamespace {}).assert_code(expected);
+        let list = asks::ListKeys { filter: KeyFilter::default(), page: first_page(9) };
+        caller.send(&list).assert_code(expected);
+        caller.show_key("k").assert_code(expected);
+    }
+    let new = parse(json!({"name": "a"}));
+    node.root().send(&asks::CreateNamespace { new }).assert_code("already_exists");
+    assert!(node.root().send(&asks::DeleteNamespace {}).is_err(), "`default` must be permanent");
+}

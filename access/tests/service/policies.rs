@@ -1,0 +1,294 @@
+//! Policies: what their conditions see, how they combine, and how they are validated and stored.
+
+use decision::{Error, Place};
+use domain::{Edit, KeyPatch, LifePatch};
+use edge::{DecryptItem, ExportItem, NewKey, ReencryptItem, asks};
+use serde_json::json;
+use service_fixture::{Caller, Outcome, TestNode, encrypt_item, key_name, name, new_key, single};
+use terms::TokenRole::{Officer, User};
+use terms::{Algorithm, Export, Label, Purpose, Span};
+
+use crate::issuer::Issuer;
+use crate::support::{AccessRequests, forbid, on_key, permit, permit_when};
+
+/// Returns the root caller, and a token without roles. The key `k` exists.
+fn setup(node: &TestNode) -> (Caller<'_>, Caller<'_>) {
+    let root = node.root().namespace_with_key("default");
+    let caller = root.create_token(&[]).unwrap();
+    (root, caller)
+}
+
+/// Replaces the only policy of the namespace.
+fn permit_only_when(root: &Caller<'_>, caller: &Caller<'_>, action: &str, condition: &str) {
+    let text = permit_when(&caller.principal, action, condition);
+    root.put_policy(Place::Namespace, "only", &text).unwrap();
+}
+
+#[test]
+fn a_condition_on_a_label_follows_each_change_of_the_key() {
+    let node = TestNode::start();
+    let (root, caller) = setup(&node);
+    let condition = r#"resource.hasTag("team") && resource.getTag("team") == "a""#;
+    permit_only_when(&root, &caller, "encrypt", condition);
+    assert_eq!(caller.encrypt("absent").unwrap_err(), Error::Forbidden);
+    for team in [Some("a"), Some("b"), Some("a"), None] {
+        let label = (Label::name("team").unwrap(), team.map(|it| Label::value(it).unwrap()));
+        let patch = KeyPatch { labels: [label].into(), ..KeyPatch::default() };
+        root.send(&asks::UpdateKey { name: key_name("k"), patch, life: LifePatch::default() })
+            .unwrap();
+        assert_eq!(caller.encrypt("k").err(), (team != Some("a")).then_some(Error::Forbidden));
+    }
+}
+
+#[test]
+fn a_condition_on_associated_data_is_evaluated_for_each_item_of_a_batch() {
+    let node = TestNode::start();
+    let (root, caller) = setup(&node);
+    let (own, other): (&[u8], &[u8]) = (br#"{"tenant":"a"}"#, br#"{"tenant":"b"}"#);
+    let encrypt = |batch: &[&[u8]]| {
+        let items = batch.iter().map(|aad| encrypt_item(aad)).collect();
+        caller.send(&asks::Encrypt { name: key_name("k"), items })
+    };
+    for condition in [
+        r#"context has aad && context.aad like "*\"a\"*""#,
+        r#"context.aad_pairs.contains("tenant=a")"#,
+        &format!(r#"context.aad_sha256 == "{}""#, hex::encode(crypto::sha256(own))),
+    ] {
+        permit_only_when(&root, &caller, "encrypt", condition);
+        let batch = [own, other, &[0xff], &[], own];
+        let codes: Vec<_> = encrypt(&batch).unwrap().iter().map(Outcome::code).collect();
+        assert_eq!(codes, ["ok", "forbidden", "forbidden", "forbidden", "ok"], "{condition}");
+        encrypt(&batch[1..4]).assert_code("forbidden");
+    }
+}
+
+#[test]
+fn conditions_see_the_source_and_the_authentication_method() {
+    let node = TestNode::start();
+    let (issuer, root) = (Issuer::register(&node), node.root().namespace_with_key("default"));
+    let ann = issuer.user("ann", json!({}));
+    let with_mfa = issuer.user("ann", json!({"amr": ["mfa"]}));
+    let remote = ann.with_source("192.0.2.9");
+    for (condition, expected) in [
+        (r#"context.source.isInRange(ip("192.0.2.8/30"))"#, ["forbidden", "forbidden", "ok"]),
+        ("context.mfa", ["forbidden", "ok", "forbidden"]),
+        ("context.forwarded", ["forbidden"; 3]),
+        (r#"context.method == "jwt""#, ["ok"; 3]),
+        (r#"context.method == "token""#, ["forbidden"; 3]),
+    ] {
+        permit_only_when(&root, &ann, "encrypt", condition);
+        assert_eq!(
+            [&ann, &with_mfa, &remote].map(|it| it.encrypt("k").code()),
+            expected,
+            "{condition}"
+        );
+    }
+}
+
+#[test]
+fn a_cached_decision_does_not_outlast_a_time_condition() {
+    let node = TestNode::start();
+    let (root, caller) = setup(&node);
+    let end = node.now().plus(Span(3_000));
+    let condition = format!(r#"context.now < datetime("{}")"#, wire::Time(end.0));
+    permit_only_when(&root, &caller, "encrypt", &condition);
+    // Only the node's clock moves: no record changes that could invalidate the cache.
+    for (step, expected) in [(0, "ok"), (2_999, "ok"), (1, "forbidden")] {
+        node.set_clock(node.now().plus(Span(step)));
+        caller.encrypt("k").assert_code(expected);
+    }
+}
+
+#[test]
+fn a_condition_on_the_version_sees_the_version_that_is_used() {
+    let node = TestNode::start();
+    let (root, caller) = setup(&node);
+    permit_only_when(&root, &caller, "encrypt", "context.version >= 2");
+    let old = root.encrypt("k").unwrap().bytes;
+    caller.encrypt("k").assert_code("forbidden");
+    root.rotate("k").unwrap();
+    let new = caller.encrypt("k").unwrap().bytes;
+    permit_only_when(&root, &caller, "decrypt", "context.version >= 2");
+    caller.decrypt("k", &new).unwrap();
+    caller.decrypt("k", &old).assert_code("forbidden");
+}
+
+#[test]
+fn a_forbid_can_restrict_the_kinds_of_new_keys() {
+    let node = TestNode::start();
+    let officer = node.root().create_token(&[Officer]).unwrap();
+    let rule = r#"forbid(principal, action == Action::"create_key", resource) unless {
+        context.algorithm like "aes-256-*" && context.purpose == "encrypt_decrypt"
+            && context.export != "plaintext"
+    };"#;
+    node.root().put_policy(Place::Namespace, "kinds", rule).unwrap();
+    for (algorithm, purpose, export, expected) in [
+        (Algorithm::Aes128Gcm, Purpose::EncryptDecrypt, Export::None, "forbidden"),
+        (Algorithm::Aes256Gcm, Purpose::Derive, Export::None, "forbidden"),
+        (Algorithm::Aes256Gcm, Purpose::EncryptDecrypt, Export::Plaintext, "forbidden"),
+        (Algorithm::Aes256Gcm, Purpose::EncryptDecrypt, Export::Sealed, "ok"),
+    ] {
+        let mut key = NewKey::plain(key_name("k"), algorithm, purpose);
+        key.traits.export = export;
+        officer.create_key(key).assert_code(expected);
+    }
+}
+
+#[test]
+fn reencryption_needs_a_permission_on_each_of_its_keys() {
+    let node = TestNode::start();
+    let (root, caller) = setup(&node);
+    root.create_key(new_key("to")).unwrap();
+    let ciphertext = root.encrypt("k").unwrap().bytes;
+    let item = DecryptItem { ciphertext: ciphertext.clone(), ..DecryptItem::default() };
+    let reencrypt = |to: &str| {
+        let items =
+            vec![ReencryptItem { from: item.clone(), to_key: Some(to.into()), to_aad: None }];
+        single(caller.send(&asks::Reencrypt { name: key_name("k"), items }))
+    };
+    for (from, to, expected) in [
+        ("reencrypt_from", "reencrypt_to", "ok"),
+        ("decrypt", "reencrypt_to", "forbidden"),
+        ("reencrypt_to", "reencrypt_from", "forbidden"),
+        ("reencrypt_from", "encrypt", "forbidden"),
+    ] {
+        root.put_policy(on_key("k"), "p", &permit(&caller.principal, from)).unwrap();
+        root.put_policy(on_key("to"), "p", &permit(&caller.principal, to)).unwrap();
+        reencrypt("to").assert_code(expected);
+        let expected = if from == "decrypt" { "ok" } else { "forbidden" };
+        caller.decrypt("k", &ciphertext).assert_code(expected);
+    }
+
+    // Errors must not reveal whether a key exists, or whether a ciphertext belongs to one.
+    assert_eq!(reencrypt("to").unwrap_err(), reencrypt("absent").unwrap_err());
+    for ciphertext in [ciphertext, b"not a ciphertext".to_vec()] {
+        let items = vec![DecryptItem { ciphertext, ..DecryptItem::default() }];
+        let result = single(caller.send(&asks::DecryptAny { items, recipients: Vec::new() }));
+        assert_eq!(result.unwrap_err(), Error::Cryptographic);
+    }
+}
+
+#[test]
+fn every_form_of_export_needs_a_policy_because_no_role_includes_it() {
+    let node = TestNode::start();
+    let root = node.root().namespace_with_key("default");
+    let ann = Issuer::register(&node).user("ann", json!({}));
+    root.create_key(NewKey::plain(key_name("w"), Algorithm::Aes256Kwp, Purpose::Wrap)).unwrap();
+    // Plaintext export, export wrapped under `w`, and backup.
+    let exports = |caller: &Caller<'_>| {
+        let export = |under| {
+            let item = ExportItem { version: None, format: None, accept_compromised: false };
+            caller
+                .send(&asks::ExportKey { name: key_name("k"), item, recipient: None, under })
+                .code()
+        };
+        let backup = caller.send(&asks::BackUpKey { name: key_name("k"), recipient: None });
+        [export(None), export(Some((key_name("w"), None))), backup.code()]
+    };
+    for (on_exported, on_wrapping, expected) in [
+        ("use_keys", "wrap", ["forbidden"; 3]),
+        ("export_keys", "wrap", ["ok"; 3]),
+        ("export_keys", "export_keys", ["ok", "forbidden", "ok"]),
+    ] {
+        root.put_policy(on_key("k"), "p", &permit(&ann.principal, on_exported)).unwrap();
+        root.put_policy(on_key("w"), "p", &permit(&ann.principal, on_wrapping)).unwrap();
+        assert_eq!(exports(&ann), expected, "{on_exported}, {on_wrapping}");
+        assert_eq!(exports(&root), ["forbidden"; 3]);
+    }
+}
+
+#[test]
+fn a_policy_only_key_ignores_roles_and_wider_permits_but_not_wider_forbids() {
+    let node = TestNode::start();
+    let (root, caller) = setup(&node);
+    let set_policy_only = |caller: &Caller<'_>, value| {
+        let life = LifePatch { policy_only: Edit::Set(value), ..LifePatch::default() };
+        caller.send(&asks::UpdateKey { name: key_name("k"), patch: KeyPatch::default(), life })
+    };
+    permit_only_when(&root, &caller, "encrypt", "true");
+    caller.encrypt("k").unwrap();
+    set_policy_only(&root, true).unwrap();
+    caller.encrypt("k").assert_code("forbidden");
+    root.encrypt("k").assert_code("forbidden");
+    root.rotate("k").assert_code("forbidden");
+    set_policy_only(&root, false).assert_code("forbidden");
+    root.show_key("k").unwrap();
+    root.dry_run().send(&asks::DisableKey { name: key_name("k") }).assert_code("dry_run");
+
+    let both = permit(&caller.principal, "encrypt") + &permit(&caller.principal, "update_key");
+    root.put_policy(on_key("k"), "p", &both).unwrap();
+    caller.encrypt("k").unwrap();
+    root.put_policy(Place::Cluster, "stop", &forbid(&caller.principal, "use_keys")).unwrap();
+    caller.encrypt("k").assert_code("forbidden");
+    set_policy_only(&caller, false).unwrap();
+    root.encrypt("k").unwrap();
+}
+
+#[test]
+fn an_invalid_policy_is_rejected_with_the_offset_of_the_mistake() {
+    let node = TestNode::start();
+    let root = node.root();
+    let head = r#"forbid(principal, action == Action::"encrypt", resource)"#;
+    for (text, mistake) in [
+        (format!("{head} when {{ context.colour == 1 }};"), "context.colour"),
+        (
+            format!("// Größe\n{head} when {{ resource.algorithm == 3 }};"),
+            "resource.algorithm == 3",
+        ),
+        (format!("{head}; {};", head.replace("encrypt", "encrpt")), r#"Action::"encrpt""#),
+        (format!("{head} whenever {{ true }};"), "whenever"),
+    ] {
+        let result = root.put_policy(Place::Namespace, "bad", &text);
+        let Err(Error::InvalidPolicy(errors)) = result else { panic!("{text}: {result:?}") };
+        let start = text.find(mistake).unwrap();
+        let range = start..=start + mistake.len();
+        assert!(errors.iter().any(|(at, _)| range.contains(&(*at as usize))), "{text}: {errors:?}");
+    }
+    root.send(&asks::ShowPolicy { place: Place::Namespace, id: name("bad") })
+        .assert_code("not_found");
+    root.put_policy(on_key("absent"), "p", &format!("{head};")).assert_code("not_found");
+}
+
+#[test]
+fn a_policy_that_fails_to_evaluate_denies() {
+    let node = TestNode::start();
+    let (root, caller) = setup(&node);
+    let user = root.create_token(&[User]).unwrap();
+    // Cedar itself skips a policy whose evaluation fails, which would make the forbid ineffective.
+    let overflow = "context.version + 9223372036854775807 > 0";
+    permit_only_when(&root, &caller, "encrypt", overflow);
+    caller.encrypt("k").assert_code("forbidden");
+    user.encrypt("k").unwrap();
+    let text = permit_when(&user.principal, "encrypt", overflow).replace("permit", "forbid");
+    root.put_policy(Place::Namespace, "overflows", &text).unwrap();
+    user.encrypt("k").assert_code("forbidden");
+    assert_eq!(root.audit_entries().pop().unwrap().policies, ["overflows"]);
+}
+
+#[test]
+fn policy_writes_honour_revisions_idempotency_keys_and_dry_runs() {
+    let node = TestNode::start();
+    let (root, caller) = setup(&node);
+    let [old, new] = ["sign", "verify"].map(|action| forbid(&caller.principal, action));
+    for place in [Place::Cluster, Place::Namespace, on_key("k")] {
+        let put = |caller: Caller<'_>, text| caller.put_policy(place.clone(), "p", text);
+        let once = |text| put(root.with_idempotency_key(&format!("{place:?}"), text), text);
+        let first = once(&old).unwrap();
+        assert_eq!(once(&old).as_ref(), Ok(&first));
+        once(&new).assert_code("idempotency_key_reused");
+
+        let second = put(root.if_match(first.revision), &new).unwrap();
+        put(root.if_match(first.revision), &old).assert_code("revision_mismatch");
+        root.if_match(first.revision)
+            .delete_policy(place.clone(), "p")
+            .assert_code("revision_mismatch");
+        put(root.dry_run(), &old).assert_code("dry_run");
+        let shown = root.send(&asks::ShowPolicy { place: place.clone(), id: name("p") });
+        assert_eq!(shown.unwrap().value, second);
+
+        // A caller who read the deleted policy must not overwrite a new one with the same id.
+        root.if_match(second.revision).delete_policy(place.clone(), "p").unwrap();
+        put(root.clone(), &old).unwrap();
+        put(root.if_match(first.revision), &new).assert_code("revision_mismatch");
+    }
+}

@@ -1,0 +1,130 @@
+//! Shorthands for the requests of the access service.
+
+use decision::{Error, Place};
+use edge::asks;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use service_fixture::{Caller, key_name, name, new_key};
+use terms::{BindingId, Export, TokenId, TokenRole};
+
+pub(crate) trait AccessRequests: Sized {
+    /// Creates a namespace with the exportable key `k`, and returns this caller in it.
+    fn namespace_with_key(&self, namespace: &str) -> Self;
+    fn create_child(&self, roles: &[TokenRole]) -> Result<Self, Error>;
+    /// Creates a token whose roles are bound at the cluster.
+    fn cluster_token(&self, roles: &[TokenRole]) -> Self;
+    fn revoke_token(&self, holder: &Self) -> Result<(), Error>;
+    fn show_self(&self) -> Result<wire::Caller, Error>;
+    fn bind(&self, place: Place, subject: &str, role: TokenRole) -> Result<wire::Binding, Error>;
+    fn unbind(&self, place: Place, binding: &wire::Binding) -> Result<(), Error>;
+    fn delete_policy(&self, place: Place, id: &str) -> Result<(), Error>;
+    fn create_machine(&self, machine: &str) -> Result<wire::Machine, Error>;
+    fn revoke_machine(&self, machine: &str) -> Result<(), Error>;
+    /// Returns the id and the text of the secret.
+    fn create_secret(&self, machine: &str, options: Value) -> Result<(TokenId, String), Error>;
+}
+
+impl AccessRequests for Caller<'_> {
+    fn namespace_with_key(&self, namespace: &str) -> Self {
+        let caller =
+            if namespace == "default" { self.clone() } else { self.create_namespace(namespace) };
+        let mut key = new_key("k");
+        key.traits.export = Export::Plaintext;
+        caller.create_key(key).unwrap();
+        caller
+    }
+
+    fn create_child(&self, roles: &[TokenRole]) -> Result<Self, Error> {
+        self.create_token_with(roles, |request| request.new.parent = parse(json!("self")))
+    }
+
+    fn cluster_token(&self, roles: &[TokenRole]) -> Self {
+        let holder = self.in_namespace("default").create_token(&[]).unwrap();
+        for role in roles {
+            self.bind(Place::Cluster, &holder.principal, *role).unwrap();
+        }
+        holder
+    }
+
+    fn revoke_token(&self, holder: &Self) -> Result<(), Error> {
+        self.send(&asks::RevokeToken { id: token_id(holder) }).map(drop)
+    }
+
+    fn show_self(&self) -> Result<wire::Caller, Error> {
+        self.send(&asks::ShowSelf {}).map(|seen| seen.value)
+    }
+
+    fn bind(&self, place: Place, subject: &str, role: TokenRole) -> Result<wire::Binding, Error> {
+        let new = wire::CreateBinding { subject: subject.into(), role };
+        self.send(&asks::CreateBinding { place, new }).map(|created| created.value)
+    }
+
+    fn unbind(&self, place: Place, binding: &wire::Binding) -> Result<(), Error> {
+        let id = BindingId::parse(&binding.id).unwrap();
+        self.send(&asks::DeleteBinding { place, id }).map(drop)
+    }
+
+    fn delete_policy(&self, place: Place, id: &str) -> Result<(), Error> {
+        self.send(&asks::DeletePolicy { place, id: name(id) }).map(drop)
+    }
+
+    fn create_machine(&self, machine: &str) -> Result<wire::Machine, Error> {
+        let new = parse(json!({"name": machine}));
+        self.send(&asks::CreateMachine { new }).map(|created| created.value)
+    }
+
+    fn revoke_machine(&self, machine: &str) -> Result<(), Error> {
+        self.send(&asks::RevokeMachine { name: name(machine) }).map(drop)
+    }
+
+    fn create_secret(&self, machine: &str, options: Value) -> Result<(TokenId, String), Error> {
+        let request =
+            asks::CreateMachineSecret { name: name(machine), new: parse(options), recipient: None };
+        let (id, secret) = self.send(&request)?.value;
+        Ok((id, text_of(&secret)))
+    }
+}
+
+/// A request body from its JSON form, in which optional fields can be left out.
+#[track_caller]
+pub(crate) fn parse<T: DeserializeOwned>(body: Value) -> T {
+    serde_json::from_value(body).unwrap()
+}
+
+pub(crate) fn text_of(secret: &edge::Secret) -> String {
+    let edge::Secret::Plain(secret) = secret else { panic!("the request named no recipient") };
+    String::from_utf8(secret.expose(<[u8]>::to_vec)).unwrap()
+}
+
+pub(crate) fn token_id(holder: &Caller<'_>) -> TokenId {
+    TokenId::parse(holder.id()).unwrap()
+}
+
+pub(crate) fn on_key(key: &str) -> Place {
+    Place::Key(key_name(key))
+}
+
+pub(crate) fn permit(subject: &str, action: &str) -> String {
+    statement("permit", subject, action, "")
+}
+
+pub(crate) fn permit_when(subject: &str, action: &str, condition: &str) -> String {
+    statement("permit", subject, action, &format!("when {{ {condition} }}"))
+}
+
+pub(crate) fn forbid(subject: &str, action: &str) -> String {
+    statement("forbid", subject, action, "")
+}
+
+fn statement(effect: &str, subject: &str, action: &str, condition: &str) -> String {
+    let entity = match subject.split_once(':').unwrap() {
+        ("token", id) => format!(r#"Token::"{id}""#),
+        ("user", name) => format!(r#"User::"{name}""#),
+        ("machine", id) => format!(r#"Service::"machine/{id}""#),
+        ("group", name) => format!(r#"Group::"{name}""#),
+        (kind, _) => panic!("unknown kind of subject: {kind}"),
+    };
+    format!(
+        r#"{effect}(principal in {entity}, action in Action::"{action}", resource) {condition};"#
+    )
+}
