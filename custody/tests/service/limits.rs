@@ -1,0 +1,90 @@
+//! Usage counters, and the limits that depend on them.
+
+use decision::Error;
+use domain::{Edit, LifePatch};
+use edge::{EncryptItem, asks};
+use service_fixture::{Outcome, encrypt_item, for_each_seed, key_name, secret};
+use terms::{Operation, Span};
+
+use crate::support::{HOUR, KeyRequests, start_node};
+
+#[test]
+fn a_batch_is_served_whole_exactly_if_it_fits_both_limits() {
+    let node = start_node();
+    let root = node.root();
+    for_each_seed(10, &|random| {
+        let name = format!("k{}", random.seed());
+        let (uses_max, bytes_max) = (5 + random.below(15), 20 + random.below(60));
+        let life = LifePatch {
+            uses_max: Edit::Set(uses_max),
+            bytes_max: Edit::Set(bytes_max),
+            ..LifePatch::default()
+        };
+        root.create_with(&name, life).unwrap();
+        let (mut uses, mut bytes) = (0, 0);
+        for _ in 0..15 {
+            let (count, length) = (1 + random.below(4), random.index(8));
+            let item = |_| EncryptItem { plaintext: secret(&vec![0; length]), ..encrypt_item(b"") };
+            let request =
+                asks::Encrypt { name: key_name(&name), items: (0..count).map(item).collect() };
+            let after = (uses + count, bytes + count * length as u64);
+            let fits = after.0 <= uses_max && after.1 <= bytes_max;
+            root.dry_run().send(&request).assert_code(if fits {
+                "dry_run"
+            } else {
+                "limit_reached"
+            });
+            root.send(&request).assert_code(if fits { "ok" } else { "limit_reached" });
+            if fits {
+                (uses, bytes) = after;
+            }
+            let counted = root.show_key(&name).unwrap().usage.protected;
+            assert_eq!((counted.uses, counted.bytes), (uses, bytes));
+            // The limits apply to all versions together.
+            if random.one_in(5) {
+                root.rotate(&name).unwrap();
+            }
+        }
+    });
+}
+
+#[test]
+fn concurrent_callers_stop_exactly_at_the_limit_and_can_still_decrypt() {
+    let node = start_node();
+    let root = node.root();
+    let limit = |uses| LifePatch { uses_max: Edit::Set(uses), ..LifePatch::default() };
+    root.create_with("k", limit(50)).unwrap();
+    let results = std::thread::scope(|scope| {
+        let callers = [(); 8].map(|()| scope.spawn(|| [(); 10].map(|()| root.encrypt("k"))));
+        callers.map(|caller| caller.join().unwrap())
+    });
+    let (served, rejected): (Vec<_>, Vec<_>) =
+        results.into_iter().flatten().partition(Result::is_ok);
+    assert_eq!(served.len(), 50);
+    assert!(rejected.iter().all(|result| result.error() == Some(&Error::LimitReached)));
+
+    root.decrypt("k", &served[0].as_ref().unwrap().bytes).unwrap();
+    let usage = root.show_key("k").unwrap().usage;
+    assert_eq!((usage.protected.uses, usage.all.uses), (50, 51));
+    root.update("k", limit(51)).unwrap();
+    assert_eq!([(); 2].map(|()| root.encrypt("k").code()), ["ok", "limit_reached"]);
+}
+
+#[test]
+fn a_recently_used_key_is_destroyed_only_with_force() {
+    let node = start_node();
+    let root = node.root();
+    let life = LifePatch { destruction_unused_for: Edit::Set(HOUR), ..LifePatch::default() };
+    for name in ["waited", "forced"] {
+        root.create_with(name, life).unwrap();
+        root.encrypt(name).unwrap();
+    }
+    let in_use = Err(Error::InUse { last_used_at: node.now() });
+    node.advance(Span(HOUR.0 - 1));
+    assert_eq!(root.transition("waited", Operation::ScheduleDestruction), in_use);
+    assert_eq!(root.transition_version("waited", 1, Operation::ScheduleDestruction), in_use);
+    root.send(&asks::ScheduleKeyDestruction { name: key_name("forced"), after: None, force: true })
+        .unwrap();
+    node.advance(Span(1));
+    root.transition("waited", Operation::ScheduleDestruction).unwrap();
+}

@@ -1,0 +1,10 @@
+//! The key service on an in-process node: each test sends typed requests and checks the responses.
+
+mod dates;
+mod import_export;
+mod limits;
+mod lists;
+mod rotation;
+mod states;
+mod support;
+mod uses;

@@ -1,0 +1,113 @@
+//! Shorthands for the requests of the key service.
+
+use decision::Error;
+use domain::{KeyPatch, LifePatch};
+use edge::{NewKey, Report, SeenKey, asks};
+use service_fixture::{Caller, TestNode, first_page, key_name, new_key};
+use terms::{Operation, Span, State, Version};
+
+pub(crate) const HOUR: Span = Span::from_hours(1);
+/// Also the default of the setting `min_destruction_after`.
+pub(crate) const DAY: Span = Span::from_hours(24);
+
+pub(crate) fn start_node() -> TestNode {
+    let node = TestNode::start();
+    node.start_key_maintenance();
+    node
+}
+
+pub(crate) trait KeyRequests {
+    fn create_with(&self, key: &str, life: LifePatch) -> Result<SeenKey, Error>;
+    fn update(&self, key: &str, life: LifePatch) -> Result<SeenKey, Error>;
+    fn state(&self, key: &str) -> State;
+    fn version_states(&self, key: &str) -> Vec<State>;
+    /// Requests a change of the key's state, and returns the new state.
+    fn transition(&self, key: &str, operation: Operation) -> Result<State, Error>;
+    /// The same for one version.
+    fn transition_version(
+        &self,
+        key: &str,
+        version: u32,
+        operation: Operation,
+    ) -> Result<State, Error>;
+}
+
+impl KeyRequests for Caller<'_> {
+    fn create_with(&self, key: &str, life: LifePatch) -> Result<SeenKey, Error> {
+        self.create_key(NewKey { life, ..new_key(key) })
+    }
+
+    fn update(&self, key: &str, life: LifePatch) -> Result<SeenKey, Error> {
+        let request = asks::UpdateKey { name: key_name(key), patch: KeyPatch::default(), life };
+        self.send(&request).map(|updated| updated.value)
+    }
+
+    fn state(&self, key: &str) -> State {
+        self.show_key(key).unwrap().key.state.word()
+    }
+
+    fn version_states(&self, key: &str) -> Vec<State> {
+        let request = asks::ListVersions { name: key_name(key), page: first_page(100) };
+        self.send(&request).unwrap().value.0.iter().map(|it| it.version.state.word()).collect()
+    }
+
+    fn transition(&self, key: &str, operation: Operation) -> Result<State, Error> {
+        let name = key_name(key);
+        let changed = match operation {
+            Operation::Activate => self.send(&asks::ActivateKey { name }),
+            Operation::Suspend => self.send(&asks::SuspendKey { name }),
+            Operation::Enable => self.send(&asks::EnableKey { name }),
+            Operation::Disable => self.send(&asks::DisableKey { name }),
+            Operation::Deactivate => self.send(&asks::DeactivateKey { name }),
+            Operation::Compromise => self.send(&asks::CompromiseKey { name, report: report() }),
+            Operation::ScheduleDestruction => {
+                self.send(&asks::ScheduleKeyDestruction { name, after: Some(DAY), force: false })
+            }
+            Operation::CancelDestruction => self.send(&asks::CancelKeyDestruction { name }),
+            Operation::Protect
+            | Operation::Process
+            | Operation::ShowPublicKey
+            | Operation::Rotate
+            | Operation::Maintain
+            | Operation::Update => panic!("{operation} is not a transition"),
+        };
+        changed.map(|changed| changed.value.key.state.word())
+    }
+
+    fn transition_version(
+        &self,
+        key: &str,
+        version: u32,
+        operation: Operation,
+    ) -> Result<State, Error> {
+        let (name, version) = (key_name(key), Version(version));
+        let changed = match operation {
+            Operation::Activate => self.send(&asks::ActivateVersion { name, version }),
+            Operation::Suspend => self.send(&asks::SuspendVersion { name, version }),
+            Operation::Enable => self.send(&asks::EnableVersion { name, version }),
+            Operation::Disable => self.send(&asks::DisableVersion { name, version }),
+            Operation::Deactivate => self.send(&asks::DeactivateVersion { name, version }),
+            Operation::Compromise => {
+                self.send(&asks::CompromiseVersion { name, version, report: report() })
+            }
+            Operation::ScheduleDestruction => {
+                let after = Some(DAY);
+                self.send(&asks::ScheduleVersionDestruction { name, version, after, force: false })
+            }
+            Operation::CancelDestruction => {
+                self.send(&asks::CancelVersionDestruction { name, version })
+            }
+            Operation::Protect
+            | Operation::Process
+            | Operation::ShowPublicKey
+            | Operation::Rotate
+            | Operation::Maintain
+            | Operation::Update => panic!("{operation} is not a transition"),
+        };
+        changed.map(|changed| changed.value.version.state.word())
+    }
+}
+
+fn report() -> Report {
+    Report { reason: "leaked".into(), occurred_at: None }
+}

@@ -1,0 +1,83 @@
+//! One protecting use for each purpose, and the request that processes its result.
+
+use crypto::key::Key;
+use decision::Error;
+use edge::{
+    AgreeItem, DecapsulateItem, DecryptItem, DeriveItem, MacItem, SignItem, Signable, UnwrapItem,
+    Used, VerifyItem, VerifyMacItem, WrapItem, asks,
+};
+use service_fixture::{Caller, PLAINTEXT, plaintext_of, secret, single};
+use terms::Purpose;
+
+/// Uses the primary version of the key for its purpose.
+pub(crate) fn protect(caller: &Caller<'_>, key: &domain::Key) -> Result<Used, Error> {
+    let name = key.name.clone();
+    match key.purpose {
+        Purpose::EncryptDecrypt | Purpose::SignAndEncrypt => caller.encrypt(name.as_str()),
+        Purpose::SignVerify => single(caller.send(&asks::Sign { name, items: vec![sign_item()] })),
+        Purpose::Mac => {
+            let items = vec![MacItem { message: PLAINTEXT.to_vec(), version: None }];
+            single(caller.send(&asks::Mac { name, items }))
+        }
+        Purpose::Wrap => {
+            let item = WrapItem { material: secret(PLAINTEXT), scheme: None };
+            caller.send(&asks::Wrap { name, item })
+        }
+        Purpose::Encapsulate => caller.send(&asks::Encapsulate { name, recipient: None }),
+        Purpose::KeyAgreement => {
+            let public_key = Key::generate(key.algorithm).unwrap().public().unwrap().spki();
+            let item = AgreeItem { public_key, version: None };
+            caller.send(&asks::Agree { name, item, recipient: None })
+        }
+        Purpose::Derive => {
+            let item = DeriveItem { context: PLAINTEXT.to_vec(), bits: 256, version: None };
+            caller.send(&asks::Derive { name, item, recipient: None })
+        }
+    }
+}
+
+/// Processes a result of [`protect`] and checks the output. Returns `None` if the purpose has no such use.
+pub(crate) fn process(
+    caller: &Caller<'_>,
+    key: &domain::Key,
+    protected: &Used,
+    accept_compromised: bool,
+) -> Option<Result<Used, Error>> {
+    let (name, bytes, version) = (key.name.clone(), protected.bytes.clone(), None);
+    let is_valid = |used: &Used| assert!(!used.is_invalid, "{}", key.name);
+    let is_plaintext = |used: &Used| assert_eq!(plaintext_of(used), PLAINTEXT, "{}", key.name);
+    Some(match key.purpose {
+        Purpose::EncryptDecrypt | Purpose::SignAndEncrypt => {
+            let item =
+                DecryptItem { ciphertext: bytes, accept_compromised, ..DecryptItem::default() };
+            let request = asks::Decrypt { name, items: vec![item], recipients: Vec::new() };
+            single(caller.send(&request)).inspect(is_plaintext)
+        }
+        Purpose::SignVerify => {
+            let item =
+                VerifyItem { signed: sign_item(), signature: bytes, version, accept_compromised };
+            single(caller.send(&asks::Verify { name, items: vec![item] })).inspect(is_valid)
+        }
+        Purpose::Mac => {
+            let message = PLAINTEXT.to_vec();
+            let item = VerifyMacItem { message, mac: bytes, version, accept_compromised };
+            single(caller.send(&asks::VerifyMac { name, items: vec![item] })).inspect(is_valid)
+        }
+        Purpose::Wrap => {
+            let item = UnwrapItem { wrapped: bytes, scheme: None, version, accept_compromised };
+            caller.send(&asks::Unwrap { name, item, recipient: None }).inspect(is_plaintext)
+        }
+        Purpose::Encapsulate => {
+            let version = Some(protected.version);
+            let item = DecapsulateItem { ciphertext: bytes, version, accept_compromised };
+            let result = caller.send(&asks::Decapsulate { name, item, recipient: None });
+            result.inspect(|used| assert_eq!(plaintext_of(used), plaintext_of(protected)))
+        }
+        Purpose::KeyAgreement | Purpose::Derive => return None,
+    })
+}
+
+fn sign_item() -> SignItem {
+    let what = Signable::Message(PLAINTEXT.to_vec());
+    SignItem { what, scheme: None, encoding: None, context: Vec::new() }
+}
