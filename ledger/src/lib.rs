@@ -19,6 +19,8 @@ mod search;
 mod sinks;
 mod summary;
 mod tally;
+#[cfg(test)]
+mod tests;
 mod upkeep;
 mod witnesses;
 mod witnessing;

@@ -1,0 +1,98 @@
+//! The audit log service on an in-process node.
+//!
+//! The tests call the steps of the background tasks themselves, so they do not wait for timers, and they can
+//! check that a step did nothing.
+
+mod checkpoints;
+mod retention;
+mod search;
+mod sinks;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use decision::Place;
+use domain::AuditSettingsPatch;
+use edge::ClusterSettingsPatch;
+use outbound::Hosts;
+use service_fixture::{Caller, TestNode, new_key};
+use terms::Action;
+use tokio::time::Instant;
+
+use crate::checkpoints::Sealing;
+use crate::{Ledger, Members, Options, Reader};
+
+/// Small, so that a few dozen requests fill several segments.
+const SEGMENT_LEAVES: u64 = 8;
+
+/// A node with the key `k`, and the service under test.
+struct Fixture {
+    /// The node's own instance is of the non-test build of this crate, whose private items are out of reach.
+    ledger: Ledger,
+    node: TestNode,
+}
+
+impl Fixture {
+    fn start() -> Self {
+        Self::start_with(|_| {})
+    }
+
+    fn start_with(configure: impl FnOnce(&mut Options)) -> Self {
+        let node = TestNode::start_with(service_fixture::Options {
+            segment_level: SEGMENT_LEAVES.ilog2(),
+            ..service_fixture::Options::default()
+        });
+        node.root().create_key(new_key("k")).unwrap();
+        let pinned = node.roster().pinned();
+        let members = Members {
+            peers: node.peers().clone(),
+            addresses: node.roster().clone(),
+            operators: Arc::new(move || pinned.clone()),
+        };
+        let (folder, hosts) = (node.sink_folder(), Hosts(Some(Vec::new())));
+        let mut options = Options { bytes_max: None, folder, hosts, witness_proxy: None };
+        configure(&mut options);
+        let ledger = Ledger::new(node.lane().clone(), node.unwrapper().clone(), members, options);
+        Self { ledger, node }
+    }
+
+    fn size(&self) -> u64 {
+        self.ledger.log().unwrap().1.tree.size()
+    }
+
+    /// Encrypts until the log has this many leaves.
+    fn grow_to(&self, size: u64) {
+        while self.size() < size {
+            self.node.root().encrypt("k").unwrap();
+        }
+    }
+
+    fn reader(&self) -> Reader {
+        self.reader_for(&self.node.root())
+    }
+
+    fn reader_for(&self, caller: &Caller<'_>) -> Reader {
+        self.ledger.reader(caller.invocation(Action::SearchAudit, Place::Widest.into())).unwrap()
+    }
+
+    /// Signs a checkpoint as a new leader does, regardless of the interval.
+    fn sign_checkpoint(&self) {
+        self.node.block_on(self.ledger.seal(&mut Sealing::default())).unwrap();
+    }
+
+    /// Has the member cosign the newest checkpoint, as if a caller had been waiting for that.
+    fn cosign_checkpoint(&self) {
+        self.ledger.hurry(true);
+        let mut last = Instant::now() - Duration::from_secs(1);
+        self.node.block_on(self.ledger.gather_cosignatures(&mut last)).unwrap();
+    }
+
+    fn update_settings(&self, audit: AuditSettingsPatch, consent: Option<decision::Consent>) {
+        let audit = Some(audit);
+        self.node.update_settings(ClusterSettingsPatch {
+            audit,
+            consent,
+            ..ClusterSettingsPatch::default()
+        });
+    }
+}

@@ -1,0 +1,193 @@
+//! Sinks: validation, delivery to a file, and their positions.
+
+use std::time::Duration;
+
+use decision::{About, Error};
+use domain::{Sender, SinkMove, view};
+use serde_json::{Value, json};
+use service_fixture::Outcome;
+use terms::{Action, NodeId, Retention, Span};
+
+use super::{Fixture, SEGMENT_LEAVES};
+use crate::sinks::Delivering;
+
+impl Fixture {
+    fn create_sink(&self, body: Value) -> Result<wire::Sink, Error> {
+        let invocation = self.node.root().invocation(Action::CreateSink, About::default());
+        let new = serde_json::from_value(body).unwrap();
+        self.node.block_on(self.ledger.create_sink(&invocation, &new)).map(|created| created.value)
+    }
+
+    /// Creates the sink `s`, which writes to the file `s`.
+    fn create_file_sink(&self, position: Option<u64>, filter: &Value) -> wire::Sink {
+        self.create_sink(json!({
+            "id": "s", "kind": "file", "options": {"path": "s"}, "position": position, "filter": filter,
+        }))
+        .unwrap()
+    }
+
+    fn update_sink(&self, body: Value) -> Result<wire::Sink, Error> {
+        let invocation = self.node.root().invocation(Action::UpdateSink, About::default());
+        let patch = serde_json::from_value(body).unwrap();
+        let updated = self.node.block_on(self.ledger.update_sink(&invocation, "s", &patch));
+        updated.map(|updated| updated.value)
+    }
+
+    fn stored_sink(&self) -> domain::Sink {
+        self.ledger.read(|view| view::sink(view, "s")).unwrap().unwrap()
+    }
+
+    /// Runs delivery, as after a restart, until the stored position is at the end of the log. Returns all records
+    /// in the file.
+    fn deliver(&self) -> Vec<Value> {
+        let delivering = Delivering::default();
+        let caught_up = async {
+            while self.stored_sink().position() < self.size() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+                self.ledger.save_positions(&delivering).await.unwrap();
+            }
+        };
+        self.node.block_on(async {
+            tokio::select! {
+                () = self.ledger.keep_sinks(&delivering) => unreachable!("it runs until it is dropped"),
+                done = tokio::time::timeout(Duration::from_mins(1), caught_up) => done.unwrap(),
+            }
+        });
+        let file = std::fs::read_to_string(self.node.sink_folder().home.join("s")).unwrap();
+        file.lines().map(|line| line.parse().unwrap()).collect()
+    }
+}
+
+fn leaves(records: &[Value]) -> Vec<u64> {
+    records.iter().map(|record| record["leaf"].as_u64().unwrap()).collect()
+}
+
+#[test]
+fn delivery_starts_at_the_creation_and_resumes_at_the_stored_position() {
+    let fixture = Fixture::start();
+    fixture.grow_to(10);
+    assert_eq!(fixture.create_file_sink(None, &Value::Null).position, 10);
+    for size in [20, 30] {
+        fixture.grow_to(size);
+        assert_eq!(leaves(&fixture.deliver()), (10..size).collect::<Vec<_>>());
+    }
+    // Setting the position back delivers those leaves again, and then the record of this change.
+    fixture.update_sink(json!({"position": 25})).unwrap();
+    assert_eq!(leaves(&fixture.deliver()), (10..30).chain(25..31).collect::<Vec<_>>());
+}
+
+#[test]
+fn a_sink_gets_the_leaves_that_match_all_fields_of_its_filter() {
+    let fixture = Fixture::start();
+    let root = fixture.node.root();
+    root.create_key(service_fixture::new_key("other")).unwrap();
+    let roleless = root.create_token(&[]).unwrap();
+    let first = fixture.size();
+    for caller in [&root, &roleless] {
+        drop((caller.encrypt("k"), caller.encrypt("other"), caller.rotate("k")));
+    }
+    fixture.create_file_sink(Some(first), &Value::Null);
+    let mut delivered = 0;
+    for (filter, offsets) in [
+        (json!({"action": "encrypt"}), &[0, 1, 3, 4][..]),
+        (json!({"outcome": "released, denied"}), &[0, 1, 3, 4, 5]),
+        (json!({"principal": roleless.principal}), &[3, 4, 5]),
+        (json!({"key": "other", "outcome": "released"}), &[1]),
+    ] {
+        fixture.update_sink(json!({"filter": null})).unwrap();
+        fixture.update_sink(json!({"filter": filter, "position": first})).unwrap();
+        let all = leaves(&fixture.deliver());
+        let new: Vec<_> = all[delivered..].iter().map(|leaf| leaf - first).collect();
+        assert_eq!(new, offsets, "{filter}");
+        delivered = all.len();
+    }
+}
+
+#[test]
+fn a_position_report_is_ignored_if_it_is_stale_and_rejected_if_it_is_for_another_member() {
+    let fixture = Fixture::start();
+    let Fixture { ledger, node } = &fixture;
+    fixture.grow_to(20);
+    fixture.create_file_sink(Some(5), &Value::Null);
+    let (positioned, sender) = (fixture.stored_sink().positioned, Sender::Member(NodeId(1)));
+    let moves = |position| vec![SinkMove { id: "s".into(), positioned, sender, position }];
+    node.block_on(ledger.save_written(NodeId(2), moves(9))).assert_code("invalid_argument");
+    assert_eq!(fixture.stored_sink().position(), 5);
+
+    // This report was sent before the operator changed the position, and must not undo that.
+    fixture.update_sink(json!({"position": 2})).unwrap();
+    node.block_on(ledger.save_written(NodeId(1), moves(9))).unwrap();
+    assert_eq!(fixture.stored_sink().position(), 2);
+}
+
+#[test]
+fn a_lagging_sink_holds_back_pruning_by_age_and_on_request() {
+    let fixture = Fixture::start();
+    fixture.set_retention(Retention::For(Span::from_hours(100 * 24)));
+    fixture.grow_to(4 * SEGMENT_LEAVES);
+    fixture.create_file_sink(Some(SEGMENT_LEAVES + 1), &Value::Null);
+    fixture.node.advance(Span::from_hours(101 * 24));
+    fixture.grow_to(5 * SEGMENT_LEAVES);
+    assert_eq!(fixture.apply_retention(), SEGMENT_LEAVES);
+    fixture
+        .prune(2 * SEGMENT_LEAVES, None)
+        .assert_error("wrong_state", "sink s still needs leaf 9");
+
+    fixture.deliver();
+    assert_eq!(fixture.apply_retention(), 4 * SEGMENT_LEAVES);
+}
+
+#[test]
+fn a_sink_gets_a_gap_record_for_leaves_that_were_pruned_for_space() {
+    let fixture = Fixture::start_with(|options| options.bytes_max = Some(1));
+    fixture.create_file_sink(Some(1), &Value::Null);
+    fixture.grow_to(4 * SEGMENT_LEAVES);
+    let minimum = fixture.apply_retention();
+    assert_eq!(minimum, 3 * SEGMENT_LEAVES);
+
+    let records = fixture.deliver();
+    let gap = &records[0];
+    assert_eq!(
+        [&gap["action"], &gap["from"], &gap["to"]],
+        [&json!("gap"), &json!(1), &json!(minimum)]
+    );
+    assert_eq!(leaves(&records[1..]), (minimum..fixture.size()).collect::<Vec<_>>());
+}
+
+/// Delivery does not run in this test, so nothing connects to these hosts.
+#[test]
+fn invalid_or_unlisted_destinations_are_rejected() {
+    let listed = ["siem.invalid"].map(|host| outbound::Hosts::entry(host).unwrap());
+    let fixture = Fixture::start_with(|options| options.hosts.0 = Some(listed.into()));
+    let outside = fixture.node.sink_folder().home.with_file_name("outside");
+    let (http, https) = ("http://siem.invalid", "https://siem.invalid");
+    for (kind, options, message) in [
+        ("file", json!({"path": outside}), "below the folder"),
+        ("file", json!({"path": "../outside"}), "below the folder"),
+        ("file", json!({"path": "a", "keep": 0}), "from 1 to 1000"),
+        ("file", json!({"url": https}), "not for the kind file"),
+        ("webhook", json!({"url": https}), "`options.secret` must be given"),
+        ("webhook", json!({"url": http, "secret": "s"}), "loopback only"),
+        ("otlp", json!({"url": http, "authorization": "s"}), "loopback only"),
+        ("otlp", json!({"url": https, "authorization": "a\r\nb: c"}), "one line"),
+        ("syslog", json!({"address": "other.invalid:514"}), "does not list"),
+        ("syslog", json!({"address": "siem.invalid"}), "`host:port`"),
+        (
+            "syslog",
+            json!({"address": "siem.invalid:514", "tls": true, "ca": "x"}),
+            "certificates in PEM",
+        ),
+    ] {
+        let result = fixture.create_sink(json!({"kind": kind, "options": options}));
+        result.assert_error("invalid_argument", message);
+    }
+    assert!(fixture.ledger.read(|view| view::sinks(view)).unwrap().is_empty());
+
+    fixture.create_file_sink(None, &Value::Null);
+    for (patch, message) in [
+        (json!({"position": 1_000_000}), "must be from 0 to"),
+        (json!({"filter": {"outcome": "denied,lost"}}), "expected some of"),
+    ] {
+        fixture.update_sink(patch).assert_error("invalid_argument", message);
+    }
+}
