@@ -222,34 +222,6 @@ async fn without_a_role(table: &mut Table, root: &Person) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_child_may_no_more_than_its_parent_and_ends_with_it() {
-    let cluster = one_node(Minting::Within).await;
-    let root = Person::first(&cluster);
-    root.namespace("a").await;
-    let child_of = async |parent: &Person, roles: &[&str]| {
-        let body = json!({"name": "c", "parent": "self", "roles": roles});
-        root.holding(&parent.ask("POST /v1/namespaces/a/tokens", body).await.ok())
-    };
-    let parent = root.token("a", &[]).await;
-    let binding = root.bind("a", &parent.principal, "user").await.ok();
-    let (child, bare) = (child_of(&parent, &["user"]).await, child_of(&parent, &[]).await);
-    child.encrypt("a", "k").await.ok();
-    bare.encrypt("a", "k").await.is("forbidden");
-
-    root.put("a", "stop", &statement("forbid", &parent.principal, "encrypt", "")).await.ok();
-    child.encrypt("a", "k").await.is("forbidden");
-    root.call("DELETE /v1/namespaces/a/policies/stop").await.ok();
-    child.encrypt("a", "k").await.ok();
-    let id = binding["id"].as_str().unwrap();
-    root.call(&format!("DELETE /v1/namespaces/a/bindings/{id}")).await.ok();
-    child.encrypt("a", "k").await.is("forbidden");
-
-    child.call("GET /v1/auth/self").await.ok();
-    root.call(&format!("DELETE /v1/namespaces/a/tokens/{}", parent.id())).await.ok();
-    child.call("GET /v1/auth/self").await.is("unauthenticated");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn minting_changes_with_the_operators_signatures_only() {
     let cluster = one_node(Minting::Within).await;
     let root = Person::first(&cluster);

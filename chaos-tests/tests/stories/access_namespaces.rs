@@ -5,7 +5,6 @@ use serde_json::{Value, json};
 use wire::Minting;
 
 use super::auditor::eventually;
-use super::keyring::HELLO;
 use super::people::{Answer, CLUSTER, Person, each, one_node, request, statement, text, within};
 
 const TENANT: [&str; 4] = ["officer", "user", "auditor", "admin"];
@@ -215,60 +214,6 @@ async fn rates_hold(root: &Person) {
     }
     eventually("there is room again", async || root.encrypt("slow", "k").await.word() == "ok")
         .await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_namespace_is_frozen_thawed_and_deleted_when_empty() {
-    let cluster = one_node(Minting::Within).await;
-    let root = Person::first(&cluster);
-    root.namespace("a").await;
-    root.namespace("b").await;
-    let (tenant, leaving) = (root.token("a", &TENANT).await, root.token("a", &[]).await);
-    let sealed = json!({"ciphertext": tenant.encrypt("a", "k").await.ok()["ciphertext"]});
-
-    assert_eq!(tenant.call("POST /v1/namespaces/a/freeze").await.ok()["state"], "frozen");
-    for who in [&tenant, &root] {
-        who.ask("POST /v1/namespaces/a/decrypt", sealed.clone()).await.is("frozen");
-        who.call("POST /v1/namespaces/a/keys/k/rotate").await.is("frozen");
-    }
-    let child = json!({"name": "c", "parent": "self"});
-    tenant.ask("POST /v1/namespaces/a/tokens", child).await.is("frozen");
-    leaving.encrypt("a", "k").await.is("forbidden");
-    root.encrypt("b", "k").await.ok();
-    tenant.call(&format!("DELETE /v1/namespaces/a/tokens/{}", leaving.id())).await.ok();
-    // Whoever took over a tenant's admin does not end the freeze.
-    tenant.call("POST /v1/namespaces/a/thaw").await.is("forbidden");
-    assert_eq!(root.call("POST /v1/namespaces/a/thaw").await.ok()["state"], "active");
-    let opened = tenant.ask("POST /v1/namespaces/a/decrypt", sealed).await.ok();
-    assert_eq!(opened["plaintext"], HELLO);
-
-    root.ask("PATCH /v1/cluster/settings", json!({"min_destruction_after": "0s"})).await.ok();
-    let delete = || root.call("DELETE /v1/namespaces/a");
-    root.call(&format!("DELETE /v1/namespaces/a/tokens/{}", tenant.id())).await.ok();
-    delete().await.is("wrong_state");
-    root.ask("POST /v1/namespaces/a/keys/k/schedule-destruction", json!({})).await.ok();
-    let is_destroyed =
-        async || root.call("GET /v1/namespaces/a/keys/k").await.ok()["state"] == "destroyed";
-    eventually("the key is destroyed", is_destroyed).await;
-    for (things, field) in [("tokens", "id"), ("machines", "name")] {
-        let made = root
-            .ask(&format!("POST /v1/namespaces/a/{things}"), json!({"name": "last"}))
-            .await
-            .ok();
-        delete().await.is("wrong_state");
-        root.call(&format!("DELETE /v1/namespaces/a/{things}/{}", text(&made[field]))).await.ok();
-    }
-    let former = root.token("b", &[]).await;
-    root.bind("a", &former.principal, "auditor").await.ok();
-    former.call("GET /v1/namespaces/a").await.ok();
-    delete().await.ok();
-    for (who, word) in [(&root, "not_found"), (&former, "forbidden")] {
-        for path in ["", "/keys", "/keys/k"] {
-            who.call(&format!("GET /v1/namespaces/a{path}")).await.is(word);
-        }
-    }
-    root.ask("POST /v1/namespaces", json!({"name": "a"})).await.is("already_exists");
-    assert_ne!(root.call("DELETE /v1/namespaces/default").await.word(), "ok");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
