@@ -1,0 +1,258 @@
+//! A deserializer without input: it gives a type whatever the [`Sampler`] chooses.
+//!
+//! These methods are compiled again for every type in a message, so they are kept short. For the
+//! same reason a struct is presented as a sequence, which needs less generated code than a map.
+
+use std::any::type_name;
+
+use serde::de::value::{Error, UsizeDeserializer};
+use serde::de::{
+    DeserializeSeed, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess, Visitor,
+};
+
+use crate::sampler::{Sampler, Step};
+
+/// The empty string, the usual one, and then one valid value for each type that parses a string.
+const STRINGS: &[&str] = &["", "text", "90m", "2026-07-01T02:03:04.567Z"];
+const BYTES: &[&[u8]] = &[b"", b"\xfe\xff"];
+
+macro_rules! primitives {
+    ($($method:ident $visit:ident $candidates:expr;)+) => {$(
+        fn $method<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+            visitor.$visit(self.choose_value($candidates)?)
+        }
+    )+};
+}
+
+impl<'de> Deserializer<'de> for &mut Sampler {
+    type Error = Error;
+
+    // Each number needs the full width of its type, so that a narrower type cannot decode it. The
+    // `u64` is a power of two because a Merkle frontier has one hash for each bit of its size.
+    primitives! {
+        deserialize_bool visit_bool &[false, true];
+        // The last value is for a byte of flags.
+        deserialize_u8 visit_u8 &[0, 200, 0b1111];
+        deserialize_u16 visit_u16 &[0, 40_000];
+        deserialize_u32 visit_u32 &[0, 3_000_000_000];
+        deserialize_u64 visit_u64 &[0, 1 << 40];
+        deserialize_i8 visit_i8 &[0, -100];
+        deserialize_i16 visit_i16 &[0, -20_000];
+        deserialize_i32 visit_i32 &[0, -2_000_000_000];
+        deserialize_i64 visit_i64 &[0, -(1 << 40)];
+        deserialize_f32 visit_f32 &[0.0, 1.5];
+        deserialize_f64 visit_f64 &[0.0, 1.5];
+        deserialize_char visit_char &['\0', 'c'];
+        deserialize_str visit_borrowed_str STRINGS;
+        deserialize_string visit_borrowed_str STRINGS;
+        deserialize_bytes visit_borrowed_bytes BYTES;
+        deserialize_byte_buf visit_borrowed_bytes BYTES;
+    }
+
+    serde::forward_to_deserialize_any! { identifier ignored_any }
+
+    fn is_human_readable(&self) -> bool {
+        false
+    }
+
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        self.require_declared_untagged()?;
+        self.deserialize_str(visitor)
+    }
+
+    fn deserialize_unit<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_unit()
+    }
+
+    fn deserialize_unit_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        visitor.visit_unit()
+    }
+
+    fn deserialize_newtype_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        visitor.visit_newtype_struct(self)
+    }
+
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        if !self.choose_to_fill(None) {
+            return visitor.visit_none();
+        }
+        self.enter(Step { owner: None, index: 0 });
+        let value = visitor.visit_some(&mut *self);
+        self.leave();
+        value
+    }
+
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_seq(Elements::collection(self, 1))
+    }
+
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_map(Elements::collection(self, 2))
+    }
+
+    fn deserialize_tuple<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_seq(Elements::tuple(self, len))
+    }
+
+    fn deserialize_tuple_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        len: usize,
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        visitor.visit_seq(Elements::tuple(self, len))
+    }
+
+    fn deserialize_struct<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        visitor.visit_seq(Elements::fields(self, Some(type_name::<V::Value>()), fields))
+    }
+
+    fn deserialize_enum<V: Visitor<'de>>(
+        self,
+        _: &'static str,
+        variants: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        let step = self.choose_variant(type_name::<V::Value>(), variants.len());
+        self.record_name(variants, step.index);
+        self.enter(step);
+        let value = visitor.visit_enum(Variant { sampler: self, index: step.index });
+        self.leave();
+        value
+    }
+}
+
+/// The fields of a struct, or the elements of a tuple or collection.
+struct Elements<'a> {
+    sampler: &'a mut Sampler,
+    owner: Option<&'static str>,
+    /// Empty unless the elements are named fields.
+    fields: &'static [&'static str],
+    next: usize,
+    len: usize,
+}
+
+impl<'a> Elements<'a> {
+    fn tuple(sampler: &'a mut Sampler, len: usize) -> Self {
+        Self { sampler, owner: None, fields: &[], next: 0, len }
+    }
+
+    /// A collection with at most one entry, which consists of `entry_len` values.
+    fn collection(sampler: &'a mut Sampler, entry_len: usize) -> Self {
+        let len = if sampler.choose_to_fill(None) { entry_len } else { 0 };
+        Self::tuple(sampler, len)
+    }
+
+    fn fields(
+        sampler: &'a mut Sampler,
+        owner: Option<&'static str>,
+        fields: &'static [&'static str],
+    ) -> Self {
+        // Only adds the empty form as a target: each field decides whether it is filled in.
+        sampler.choose_to_fill(owner);
+        Self { sampler, owner, fields, next: 0, len: fields.len() }
+    }
+
+    /// Enters the next element, or returns `false` if there is none or it is omitted. A derived
+    /// implementation gives an omitted field its default and continues with the next one.
+    fn enter_next(&mut self, element_type: &'static str) -> bool {
+        let index = self.next;
+        if index == self.len {
+            return false;
+        }
+        self.next += 1;
+        self.sampler.current_type = element_type;
+        self.sampler.enter(Step { owner: self.owner, index });
+        if !self.fields.is_empty() {
+            if self.sampler.choose_to_omit() {
+                self.sampler.leave();
+                return false;
+            }
+            self.sampler.record_name(self.fields, index);
+        }
+        true
+    }
+}
+
+impl<'de> SeqAccess<'de> for Elements<'_> {
+    type Error = Error;
+
+    fn next_element_seed<T: DeserializeSeed<'de>>(
+        &mut self,
+        seed: T,
+    ) -> Result<Option<T::Value>, Error> {
+        if !self.enter_next(type_name::<T::Value>()) {
+            return Ok(None);
+        }
+        let value = seed.deserialize(&mut *self.sampler)?;
+        self.sampler.leave();
+        Ok(Some(value))
+    }
+}
+
+impl<'de> MapAccess<'de> for Elements<'_> {
+    type Error = Error;
+
+    fn next_key_seed<T: DeserializeSeed<'de>>(
+        &mut self,
+        seed: T,
+    ) -> Result<Option<T::Value>, Error> {
+        self.next_element_seed(seed)
+    }
+
+    fn next_value_seed<T: DeserializeSeed<'de>>(&mut self, seed: T) -> Result<T::Value, Error> {
+        Ok(self.next_element_seed(seed)?.expect("every key has a value"))
+    }
+}
+
+struct Variant<'a> {
+    sampler: &'a mut Sampler,
+    index: usize,
+}
+
+impl<'de> EnumAccess<'de> for Variant<'_> {
+    type Error = Error;
+    type Variant = Self;
+
+    fn variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<(T::Value, Self), Error> {
+        Ok((seed.deserialize(UsizeDeserializer::<Error>::new(self.index))?, self))
+    }
+}
+
+impl<'de> VariantAccess<'de> for Variant<'_> {
+    type Error = Error;
+
+    fn unit_variant(self) -> Result<(), Error> {
+        Ok(())
+    }
+
+    fn newtype_variant_seed<T: DeserializeSeed<'de>>(self, seed: T) -> Result<T::Value, Error> {
+        self.sampler.current_type = type_name::<T::Value>();
+        seed.deserialize(self.sampler)
+    }
+
+    fn tuple_variant<V: Visitor<'de>>(self, len: usize, visitor: V) -> Result<V::Value, Error> {
+        visitor.visit_seq(Elements::tuple(self.sampler, len))
+    }
+
+    fn struct_variant<V: Visitor<'de>>(
+        self,
+        fields: &'static [&'static str],
+        visitor: V,
+    ) -> Result<V::Value, Error> {
+        visitor.visit_seq(Elements::fields(self.sampler, None, fields))
+    }
+}
