@@ -1,5 +1,8 @@
 //! A typed request on its way to the leader, and its answer on the way back.
 
+#[cfg(test)]
+pub(crate) mod golden_tests;
+
 use std::net::IpAddr;
 use std::pin::pin;
 use std::time::Duration;

@@ -23,7 +23,7 @@ const LOCAL: Duration = Duration::from_secs(10);
 /// The signatures of the operators stand in the place of a credential. No door asks it.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
-struct RecoverAccess {
+pub(crate) struct RecoverAccess {
     consent: Consent,
     ttl: Span,
 }

@@ -96,6 +96,12 @@ macro_rules! asks {
             }
         }
 
+        /// Generated from the table, so that no request can be added without golden bytes.
+        #[cfg(test)]
+        pub(crate) fn add_to_golden_test(requests: &mut forwarded::golden_tests::Requests) {
+            $(requests.add::<$name>();)*
+        }
+
         pub(crate) fn serve<'a>(
             services: &'a Services,
             body: &'a [u8],
