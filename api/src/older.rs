@@ -3,6 +3,8 @@
 //!
 //! Neither form changes any more. A payload is a small postcard head and then the body as it is.
 
+#[cfg(test)]
+mod golden_tests;
 mod outcome;
 
 use std::time::Duration;

@@ -16,7 +16,7 @@ pub(crate) enum Outcome {
 }
 
 #[derive(Deserialize, Serialize)]
-enum Told {
+pub(super) enum Told {
     Answered {
         status: u16,
         is_problem: bool,

@@ -170,3 +170,12 @@ impl Forwarder for ToLeader {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    /// The crates that define the other prefixes pin them in their golden files.
+    #[test]
+    fn the_legacy_prefix_is_the_released_one() {
+        assert_eq!(super::OLDER_REQUEST, 1);
+    }
+}
