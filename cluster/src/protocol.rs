@@ -5,6 +5,8 @@ mod backup;
 mod challenge;
 mod delegation;
 mod errand;
+#[cfg(test)]
+mod golden_tests;
 mod greeting;
 mod joining;
 mod leaving;

@@ -48,7 +48,7 @@ pub(crate) enum ConditionErrand {
 
 /// `T` is what the errand's kind answers.
 #[derive(Debug, Deserialize, Serialize)]
-enum ErrandReply<T> {
+pub(super) enum ErrandReply<T> {
     Done(T),
     NotLeader { leader: Option<NodeId> },
     Failed(String),
