@@ -1,5 +1,8 @@
 //! What members ask one another about the audit log. Postcard: new variants come last.
 
+#[cfg(test)]
+mod golden_tests;
+
 use std::collections::BTreeMap;
 use std::ops::Range;
 
