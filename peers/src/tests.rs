@@ -4,6 +4,7 @@ mod admission;
 mod calls;
 mod delegates;
 mod fixture;
+mod golden_frames;
 mod in_memory;
 mod round_trips;
 mod strangers;
