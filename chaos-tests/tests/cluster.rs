@@ -1,5 +1,7 @@
 //! Stories of real clusters. Each says what happens, and what must be true afterwards.
 //!
+//! Run them with `cargo xtask test`, which provides the server and the tools.
+//!
 //! Sizes come from the environment: small here by default, full by `cargo xtask prove`
 //! (`xtask/proofs.toml`). A failure prints the seed (`CHAOS_SEED` repeats it), keeps the history
 //! beside the build and the cluster's folder with its logs.
