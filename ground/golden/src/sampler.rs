@@ -14,10 +14,10 @@ use std::collections::{BTreeSet, VecDeque};
 use serde::de::Error as _;
 use serde::de::value::Error;
 
-/// The index in a target that selects the empty form of a struct, option or collection.
+/// As an index in a target, or as a choice: the empty form of a struct, option or collection.
 const EMPTY: usize = usize::MAX;
 /// The choice to omit a field. Other choices are indexes into a list of candidate values.
-const OMIT: usize = usize::MAX;
+const OMIT: usize = usize::MAX - 1;
 /// Only a recursive type is nested this deeply.
 const DEPTH_MAX: usize = 64;
 
@@ -144,7 +144,9 @@ impl Sampler {
         let empty = Step { owner, index: EMPTY };
         let location = if owner.is_some() { Vec::new() } else { self.location() };
         self.add_target(location, empty);
-        self.is_filled() && self.target.get(self.path.len()) != Some(&empty)
+        let is_filled = self.is_filled() && self.target.get(self.path.len()) != Some(&empty);
+        // A type may reject the empty form: openraft encodes a required node id as an option.
+        is_filled || !self.try_choice(EMPTY)
     }
 
     /// Chooses a variant of the current enum. Each field of this type gets every variant, because
