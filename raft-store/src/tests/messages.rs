@@ -132,8 +132,13 @@ fn every_message_has_the_bytes_that_released_members_read() {
     let known_as = |name: &str| {
         known.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' ').map(str::to_owned))
     };
+    let all = all();
+    for line in known.lines() {
+        let has_message = all.iter().any(|(name, _)| line.starts_with(&format!("{name} ")));
+        assert!(has_message, "the message of this line no longer exists: {line}");
+    }
     let mut fresh = known.clone();
-    for (name, bytes) in all() {
+    for (name, bytes) in all {
         let text = bytes.iter().fold(String::new(), |mut text, byte| {
             let _ = write!(text, "{byte:02x}");
             text

@@ -7,6 +7,7 @@ pub(crate) mod commands;
 mod disk_budget;
 mod faulty;
 mod formats;
+mod golden_rpcs;
 mod in_memory;
 mod liveness;
 mod messages;

@@ -1,0 +1,50 @@
+//! Pins every field and variant of the messages between replicas, with generated samples.
+//!
+//! [`super::messages`] pins handwritten values, which also show that openraft still gives the same
+//! meaning to the same bytes.
+
+use golden::{Codec, Decoded, Suite};
+use openraft::raft::{
+    AppendEntriesResponse, SnapshotResponse, TransferLeaderResponse, VoteResponse,
+};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::messages::{Leads, Message, Offer, SnapshotHeader};
+use crate::promises::Promised;
+use crate::types::TypeConfig;
+use crate::{Storage, codec};
+
+struct Postcard;
+
+impl Codec for Postcard {
+    fn encode<T: Serialize>(value: &T) -> Vec<u8> {
+        codec::encode(value)
+    }
+
+    fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Decoded<T> {
+        Ok(codec::decode(bytes)?)
+    }
+}
+
+#[test]
+fn raft_messages_match_the_golden_file() {
+    let mut suite = Suite::<Postcard>::default();
+
+    suite.message::<Message>("request");
+    assert_eq!(golden::variant_count::<Message>(), 10, "add the response of the new request below");
+    // A pre-vote has the same response as a vote. A part of a snapshot is returned as raw bytes.
+    suite.message::<AppendEntriesResponse<TypeConfig>>("append.response");
+    suite.message::<VoteResponse<TypeConfig>>("vote.response");
+    suite.message::<TransferLeaderResponse<TypeConfig>>("transfer_leader.response");
+    suite.message::<Storage>("storage.response");
+    suite.message::<Promised>("get_promises.response");
+    suite.message::<bool>("check_promises.response");
+    suite.message::<Option<Offer>>("snapshot_offer.response");
+    suite.message::<Leads>("confirm_leader.response");
+
+    suite.message::<SnapshotHeader>("snapshot.header");
+    suite.message::<SnapshotResponse<TypeConfig>>("snapshot.response");
+
+    suite.check(env!("CARGO_MANIFEST_DIR"), "rpcs.txt");
+}
