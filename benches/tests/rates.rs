@@ -1,7 +1,6 @@
 //! The measurements at their smallest: that they work, not what they come to.
 
 use std::process::Command;
-use std::sync::Mutex;
 
 #[test]
 fn every_subject_is_measured() {
@@ -36,11 +35,7 @@ fn principals_of_every_kind_outlast_a_kill_and_are_listed() {
 }
 
 fn states(measurement: &mut Command, figures: &[&str]) {
-    // One load at a time: two would starve each other's clusters.
-    static TURN: Mutex<()> = Mutex::new(());
-    let turn = TURN.lock();
     let output = measurement.output().expect("it starts");
-    drop(turn);
     let text = String::from_utf8_lossy(&output.stdout);
     let complaint = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{text}\n{complaint}");

@@ -65,7 +65,10 @@ impl Ext4 {
             removed.expect("it can be removed");
         }
         let made = Self::make(folder, &here, mebibytes).unwrap_or_else(|why| panic!("{why}"));
-        run(Command::new("cp").arg("-aT").arg(&aside).arg(&here)).expect("it can be copied back");
+        // The log relies on the space that it has allocated.
+        let mut copy = Command::new("cp");
+        run(copy.args(["-aT", "--sparse=never"]).arg(&aside).arg(&here))
+            .expect("it is copied back");
         fs::remove_dir_all(&aside).expect("it can be removed");
         run(Command::new("sync").arg("-f").arg(&here)).expect("it can be synced");
         made

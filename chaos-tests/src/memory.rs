@@ -6,6 +6,8 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
 
+use memchr::memmem::Finder;
+
 use crate::tools;
 
 /// Read at once.
@@ -33,16 +35,9 @@ struct Mapping {
 
 /// Reads all memory of a process, once, and answers every place where one of these stands. The
 /// process may run on: what moves meanwhile may be missed.
-///
-/// # Panics
-/// When one has less than two bytes.
 pub fn search(process_id: u32, wanted: &[Vec<u8>]) -> io::Result<Vec<Hit>> {
     let longest = wanted.iter().map(Vec::len).max().unwrap_or(0);
-    // Which of them begin with two bytes: next to none, at most places.
-    let mut beginning = vec![Vec::new(); 1 << 16];
-    for (number, wanted) in wanted.iter().enumerate() {
-        beginning[pair(wanted)].push(number);
-    }
+    let finders: Vec<_> = wanted.iter().map(Finder::new).collect();
     let memory = File::open(format!("/proc/{process_id}/mem"))?;
     let mut hits = Vec::new();
     let mut window = vec![0; WINDOW + longest];
@@ -56,11 +51,10 @@ pub fn search(process_id: u32, wanted: &[Vec<u8>]) -> io::Result<Vec<Hit>> {
             // What was unmapped meanwhile, or belongs to a device, has nothing to tell.
             if memory.read_exact_at(window, start).is_ok() && !untouched.starts_with(window) {
                 // What begins beyond the window is the next one's to find.
-                for (place, two) in window.windows(2).enumerate().take(WINDOW) {
-                    let numbers = beginning[pair(two)].iter();
-                    let found = numbers.filter(|it| window[place..].starts_with(&wanted[**it]));
-                    hits.extend(found.map(|number| Hit {
-                        wanted: *number,
+                for (number, finder) in finders.iter().enumerate() {
+                    let found = finder.find_iter(window).take_while(|place| *place < WINDOW);
+                    hits.extend(found.map(|place| Hit {
+                        wanted: number,
                         address: start + place as u64,
                         guarded: mapping.guarded,
                         mapping: mapping.name.clone(),
@@ -71,10 +65,6 @@ pub fn search(process_id: u32, wanted: &[Vec<u8>]) -> io::Result<Vec<Hit>> {
         }
     }
     Ok(hits)
-}
-
-fn pair(bytes: &[u8]) -> usize {
-    usize::from(u16::from_ne_bytes([bytes[0], bytes[1]]))
 }
 
 /// `/proc/PID/smaps`: a line for each mapping, and then lines about it; `VmFlags` is the last.

@@ -35,7 +35,7 @@ pub(crate) fn find(names: &[String]) -> Outcome {
     }
     tools::system_packages(&tools::TEST_PACKAGES)?;
     let (source, readers) = (copy(&bugs)?, tools::audit_readers()?);
-    let (server, tests) = build(&source)?;
+    let (server, tests) = build(&source, &bugs)?;
     // Where the test failed, if it did.
     let run = |bug: &Bug, switch: &str| -> Outcome<Option<String>> {
         let folder = source.join(bug.package.as_deref().unwrap_or(STORIES));
@@ -97,13 +97,18 @@ fn copy(bugs: &BTreeMap<String, Bug>) -> Outcome<PathBuf> {
 }
 
 /// The server, and the tests by the folder of their package. The dependencies are those of this checkout.
-/// By another number of units our own crates get other file names, so cargo never takes them for the checkout's.
-fn build(source: &Path) -> Outcome<(PathBuf, BTreeMap<PathBuf, PathBuf>)> {
+/// Without overflow checks our own crates get other file names, so cargo never takes them for the checkout's.
+fn build(
+    source: &Path,
+    bugs: &BTreeMap<String, Bug>,
+) -> Outcome<(PathBuf, BTreeMap<PathBuf, PathBuf>)> {
     let (target, mut tests) = (target_directory()?, BTreeMap::new());
-    let mut build = cargo(&["build", "--workspace", "--bin", "strongroom", "--tests", "--locked"]);
-    build.args(["--profile", "test"]);
+    let mut build = cargo(&["build", "--profile", "test", "--locked", "--tests"]);
+    build.args(["--package=strongroom", "--bin=strongroom", "--features=strongroom/test-features"]);
+    let packages = bugs.values().map(|bug| bug.package.as_deref().unwrap_or(STORIES));
+    build.args(packages.map(|package| format!("--package={package}")));
     build.arg("--message-format=json-render-diagnostics").current_dir(source);
-    build.env("CARGO_TARGET_DIR", &target).env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "3");
+    build.env("CARGO_TARGET_DIR", &target).env("CARGO_PROFILE_TEST_OVERFLOW_CHECKS", "false");
     run_quietly_seeing(&mut build, |line| {
         let made: Value = serde_json::from_str(line).unwrap_or_default();
         let folder = made["manifest_path"].as_str().and_then(|it| Path::new(it).parent());

@@ -56,8 +56,8 @@ pub(crate) fn build(commit: &str) -> Outcome<(String, PathBuf)> {
 
 /// Builds in the target directory of this checkout, to reuse the compiled dependencies.
 ///
-/// Our own crates have the same names in both versions, and cargo would confuse them. With another
-/// number of codegen units the released ones get other file names; that of dependencies is fixed.
+/// Our own crates have the same names in both versions, and cargo would confuse them. Without overflow
+/// checks the released ones get other file names; for dependencies that setting is fixed.
 /// The released ones are removed afterwards.
 fn compile(source: &Path, kept: &Path) -> Outcome {
     take_our_profile(&source.join("Cargo.toml"))?;
@@ -68,7 +68,7 @@ fn compile(source: &Path, kept: &Path) -> Outcome {
     command.env("CARGO_TARGET_DIR", target_directory()?);
     // As in our build. Without it, everything that depends on tokio would be compiled again.
     command.args(["--features", "tokio/test-util"]);
-    command.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_CODEGEN_UNITS", "2");
+    command.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_OVERFLOW_CHECKS", "false");
     run_quietly_seeing(&mut command, |line| {
         made.extend(serde_json::from_str::<Made>(line).ok().filter(|it| it.is_of(source)));
     })?;

@@ -34,6 +34,10 @@ impl Stored {
 /// suffix selects the compression.
 pub fn pack(data: &Path, archive: &Path) {
     replace_in_text_files(data, &data.display().to_string(), ROOT);
+    // Log segments are mostly zeros. As holes they cost nothing to pack and unpack.
+    let mut find = Command::new("find");
+    find.arg(data).args(["-name", "*.wal", "-exec", "fallocate", "--dig-holes", "{}", ";"]);
+    run(&mut find).unwrap_or_else(|why| panic!("{why}"));
     let mut tar = Command::new("tar");
     tar.args(["--create", "--auto-compress", "--sparse", "--sort=name", "--owner=0", "--group=0"]);
     tar.args(["--exclude=server.log", "--exclude=admin.sock", "--exclude=LOCK", "--file"]);

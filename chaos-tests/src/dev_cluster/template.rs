@@ -13,8 +13,11 @@ use super::{DevCluster, Hsm, Plan, Ports, Stored, Wire, binary};
 pub(super) fn archive_for(plan: &Plan, ports: &Ports) -> Option<PathBuf> {
     let folder = PathBuf::from(std::env::var_os("CHAOS_TEMPLATES")?);
     let Plan { nodes, hsm, zones, wire, segment_leaves, minting } = plan;
-    let is_common = *hsm == Hsm::Embedded && zones.is_empty() && *wire == Wire::Direct;
-    is_common.then(|| folder.join(format!("{nodes}-{segment_leaves}-{minting}-{}.tar", ports.base)))
+    let is_common = *hsm == Hsm::Embedded
+        && zones.is_empty()
+        && *wire == Wire::Direct
+        && *segment_leaves == Plan::default().segment_leaves;
+    is_common.then(|| folder.join(format!("{nodes}-{minting}-{}.tar", ports.base)))
 }
 
 /// No other process writes this archive at the same time, because the caller has reserved its ports.

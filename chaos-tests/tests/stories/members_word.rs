@@ -15,7 +15,7 @@ use wire::{Code, CreateKey};
 
 use super::faulty_member::{FaultyMember, forwarded, introduction};
 use super::join::join_token;
-use super::support::{figure, long_wait, size, until, until_status};
+use super::support::{figure, long_wait, size, trim_zeros, until, until_status};
 
 const LIMIT: Duration = Duration::from_secs(30);
 const FAULTY: usize = 2;
@@ -92,7 +92,7 @@ fn last_of_log(cluster: &DevCluster) -> Vec<u8> {
     let files = fs::read_dir(cluster.nodes[0].data_dir.join("replica/log")).unwrap().flatten();
     let written = files.map(|file| {
         let mut bytes = fs::read(file.path()).unwrap_or_default();
-        bytes.truncate(bytes.iter().rposition(|byte| *byte != 0).map_or(0, |at| at + 1));
+        trim_zeros(&mut bytes);
         bytes
     });
     let mut log = written.max_by_key(Vec::len).expect("there is a log");

@@ -18,12 +18,13 @@ use crypto::wrapped::{self, Place};
 use cryptoki::mechanism::Mechanism;
 use cryptoki::mechanism::aead::GcmParams;
 use cryptoki::object::{Attribute, KeyType, ObjectClass};
+use memchr::memmem;
 use serde::{Deserialize, Serialize};
 use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep};
 use wire::{Algorithm, Bytes64, CreateKey, DataKeyRequest, Decrypt, Encrypt};
 
-use super::support::figure;
+use super::support::{figure, trim_zeros};
 use super::tokens::{ask_token, log_in};
 
 /// What `dev` writes for its user on purpose.
@@ -178,8 +179,7 @@ pub(super) fn learn(
     };
     let mut blobs = BTreeSet::new();
     for Written { bytes, .. } in files(&cluster.nodes[0].data_dir) {
-        let starts = bytes.windows(2).enumerate().filter(|(_, window)| window == b"KW");
-        for (start, _) in starts {
+        for start in memmem::find_iter(&bytes, b"KW") {
             let Some(&[high, low]) = bytes.get(start + 37..start + 39) else { continue };
             let end = start + 39 + usize::from(u16::from_be_bytes([high, low]));
             let blob = bytes.get(start..end).unwrap_or_default();
@@ -261,8 +261,7 @@ struct Written {
 impl Written {
     fn new(what: impl Into<String>, mut bytes: Vec<u8>) -> Self {
         // Logs are allocated ahead: the zeros behind the last record hold nothing.
-        let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
-        bytes.truncate(end);
+        trim_zeros(&mut bytes);
         Self { what: what.into(), bytes }
     }
 
@@ -282,7 +281,7 @@ fn search(places: &[Written], secrets: &[(String, Vec<u8>)]) -> Vec<String> {
         assert!(secret.len() >= 12, "{what} is too short to be looked for");
         let spellings = spellings(secret);
         for place in places {
-            if spellings.iter().any(|spelling| contains(&place.bytes, spelling)) {
+            if spellings.iter().any(|spelling| memmem::find(&place.bytes, spelling).is_some()) {
                 found.push(format!("{what} in {}", place.what));
             }
         }
@@ -306,19 +305,6 @@ fn spellings(secret: &[u8]) -> Vec<Vec<u8>> {
         }
     }
     spellings
-}
-
-fn contains(content: &[u8], wanted: &[u8]) -> bool {
-    let Some((first, rest)) = wanted.split_first() else { return false };
-    let mut content = content;
-    // Most bytes are not the first one, which is quickly seen.
-    while let Some(place) = content.iter().position(|byte| byte == first) {
-        content = &content[place + 1..];
-        if content.starts_with(rest) {
-            return true;
-        }
-    }
-    false
 }
 
 fn files(folder: &Path) -> Vec<Written> {

@@ -33,6 +33,15 @@ pub(crate) fn clients(small: usize) -> u32 {
     u32::try_from(size("CHAOS_CLIENTS", small)).expect("not that many")
 }
 
+/// Removes the zeros at the end. A log segment has 64 MiB of them, so this compares whole blocks first.
+pub(crate) fn trim_zeros(bytes: &mut Vec<u8>) {
+    const ZEROS: [u8; 4096] = [0; 4096];
+    while bytes.ends_with(&ZEROS) {
+        bytes.truncate(bytes.len() - ZEROS.len());
+    }
+    while bytes.pop_if(|byte| *byte == 0).is_some() {}
+}
+
 /// A line that `cargo xtask prove` keeps.
 pub(crate) fn figure(name: &str, value: impl std::fmt::Display) {
     println!("FIGURE {name} = {value}");
