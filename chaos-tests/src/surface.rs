@@ -260,7 +260,12 @@ fn arguments(help: &str) -> BTreeSet<String> {
     }
     // Each option's names, with all that is said of it.
     let mut options: Vec<(&str, String)> = Vec::new();
-    for line in [section(help, "Options:"), section(help, "Global options:")].concat() {
+    let lists_options = |line: &&str| {
+        let is_heading = line.ends_with(':') && !line.starts_with(' ');
+        is_heading && !["Arguments:", "Commands:", "Examples:"].contains(line)
+    };
+    let below_usage = help.lines().skip_while(|line| !line.starts_with("Usage: "));
+    for line in below_usage.filter(lists_options).flat_map(|heading| section(help, heading)) {
         let indent = line.len() - line.trim_start().len();
         if indent <= 6 && line.trim_start().starts_with('-') {
             let names = line.trim().split("  ").next().unwrap_or_default();
