@@ -64,15 +64,16 @@ const START_MAX: Duration = Duration::from_mins(3);
 const SERVE_MAX: Duration = Duration::from_mins(1);
 
 impl DevCluster {
-    /// Starts a cluster without keys, which may be a copy of one that another test has bootstrapped.
-    pub async fn start(plan: &Plan) -> Self {
+    /// Starts a cluster whose nodes run for the first time.
+    pub async fn bootstrap(plan: &Plan) -> Self {
         let ports = Ports::reserve();
-        if let Some(archive) = template::archive_for(plan, &ports) {
-            return template::start(plan, ports, archive).await;
-        }
-        let mut cluster = Self::bootstrap_on(plan, &ports).await;
-        cluster.ports = Some(ports);
-        cluster
+        Self::bootstrap_on(plan, &ports).await.keeping(ports)
+    }
+
+    /// Keeps the ports reserved until the cluster is dropped.
+    fn keeping(mut self, ports: Ports) -> Self {
+        self.ports = Some(ports);
+        self
     }
 
     async fn bootstrap_on(plan: &Plan, ports: &Ports) -> Self {
@@ -362,8 +363,8 @@ impl DevCluster {
             if let Some(child) = &mut node.child {
                 let _ = child.kill();
                 let _ = child.wait();
-            // Process ids are reused, so this verifies that it is the same process.
             } else if node.alive && node.is_that_process() {
+                // The check matters, because process ids are reused.
                 node.signal(Signal::KILL);
             }
             node.alive = false;

@@ -55,8 +55,8 @@ impl DevCluster {
     pub async fn start_of(Start { program, hsm, base_port }: &Start<'_>) -> Self {
         let folder = TempDir::with_prefix("strongroom-chaos-").expect("a temporary folder");
         let ports = Ports::reserve();
-        let mut cluster = Self::run(program, folder, 3, base_port.unwrap_or(ports.base), *hsm);
-        cluster.ports = Some(ports);
+        let base_port = base_port.unwrap_or(ports.base);
+        let mut cluster = Self::run(program, folder, 3, base_port, *hsm).keeping(ports);
         cluster.read_description(&cluster.data().join("cluster.json")).await;
         for node in 0..cluster.nodes.len() {
             cluster.await_serving(node).await;

@@ -9,8 +9,19 @@ use std::path::PathBuf;
 use super::stored::pack;
 use super::{DevCluster, Hsm, Plan, Ports, Stored, Wire, binary};
 
+impl DevCluster {
+    /// Starts a cluster without keys, which may be a copy of one that another test has bootstrapped.
+    pub async fn start(plan: &Plan) -> Self {
+        let ports = Ports::reserve();
+        match archive_for(plan, &ports) {
+            Some(archive) => start_copy(plan, ports, archive).await,
+            None => Self::bootstrap_on(plan, &ports).await.keeping(ports),
+        }
+    }
+}
+
 /// Returns where the template of this plan is kept. Rare shapes have none, because it would seldom be reused.
-pub(super) fn archive_for(plan: &Plan, ports: &Ports) -> Option<PathBuf> {
+fn archive_for(plan: &Plan, ports: &Ports) -> Option<PathBuf> {
     let folder = PathBuf::from(std::env::var_os("CHAOS_TEMPLATES")?);
     let Plan { nodes, hsm, zones, wire, segment_leaves, minting } = plan;
     let is_common = *hsm == Hsm::Embedded
@@ -21,7 +32,7 @@ pub(super) fn archive_for(plan: &Plan, ports: &Ports) -> Option<PathBuf> {
 }
 
 /// No other process writes this archive at the same time, because the caller has reserved its ports.
-pub(super) async fn start(plan: &Plan, ports: Ports, archive: PathBuf) -> DevCluster {
+async fn start_copy(plan: &Plan, ports: Ports, archive: PathBuf) -> DevCluster {
     if !archive.exists() {
         let mut original = DevCluster::bootstrap_on(plan, &ports).await;
         original.await_caught_up().await;
@@ -32,8 +43,7 @@ pub(super) async fn start(plan: &Plan, ports: Ports, archive: PathBuf) -> DevClu
         fs::rename(partial, &archive).expect("renamed");
     }
     let stored = Stored { archive, nodes: plan.nodes, base_port: ports.base };
-    let mut cluster = DevCluster::reopen(&binary(), &stored, &[]).await;
-    cluster.ports = Some(ports);
+    let cluster = DevCluster::reopen(&binary(), &stored, &[]).await.keeping(ports);
     // As in a new cluster.
     cluster.lead(0).await;
     cluster

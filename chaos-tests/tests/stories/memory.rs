@@ -21,7 +21,7 @@ const SOON: Duration = Duration::from_secs(5);
 async fn keys_leave_the_memory() {
     let count = size("CHAOS_KEYS", 12);
     let plan = Plan { hsm: Hsm::SoftHsm, ..Plan::default() };
-    let mut cluster = DevCluster::start(&plan).await;
+    let mut cluster = DevCluster::bootstrap(&plan).await;
     let client = cluster.client();
     let algorithms = [Algorithm::Aes256Gcm, Algorithm::ChaCha20Poly1305];
     let mut made = Vec::new();

@@ -32,7 +32,7 @@ const MEANT_TO_HOLD_SECRETS: [&str; 4] = ["env", "token", "cluster.json", "pin"]
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_secret_is_written_down() {
-    let cluster = DevCluster::start(&Plan::default()).await;
+    let cluster = DevCluster::bootstrap(&Plan::default()).await;
     let client = cluster.client();
     let name = "canary";
     let create = CreateKey { name: name.to_owned(), ..CreateKey::default() };
@@ -68,7 +68,7 @@ async fn no_secret_is_written_down() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_key_is_written_down_or_sent() {
     let plan = Plan { hsm: Hsm::SoftHsm, wire: Wire::Taped, ..Plan::default() };
-    let mut cluster = DevCluster::start(&plan).await;
+    let mut cluster = DevCluster::bootstrap(&plan).await;
     let (api, client, addresses) = taped_api(&cluster).await;
     let plaintext = b"what a caller says".to_vec();
     let mut made = Vec::new();

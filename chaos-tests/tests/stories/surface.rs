@@ -33,7 +33,8 @@ type Surface = BTreeMap<&'static str, List>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_released_is_gone() {
-    let cluster = DevCluster::start(&Plan::default()).await;
+    // Some metrics have a value that only the first start of a node shows.
+    let cluster = DevCluster::bootstrap(&Plan::default()).await;
     let mut current = shown(&cluster, &binary()).await;
     let values = Path::new(env!("CARGO_MANIFEST_DIR")).join("../helm/strongroom/values.yaml");
     let values = fs::read_to_string(values).expect("the chart is part of the checkout");
