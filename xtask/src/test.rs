@@ -29,7 +29,7 @@ pub(crate) struct Options {
     filters: Vec<String>,
     /// Options for `cargo nextest run`, such as `--no-capture` or `--stress-count 20`
     #[arg(last = true)]
-    nextest_options: Vec<String>,
+    nextest_arguments: Vec<String>,
 }
 
 pub(crate) fn test(options: &Options) -> Outcome {
@@ -50,7 +50,7 @@ pub(crate) fn test(options: &Options) -> Outcome {
     command.args(["--filterset", &plan.filterset()]);
     // Most tests of clusters wait for much of their time.
     let threads = 2 * std::thread::available_parallelism().map_or(1, usize::from);
-    command.env("NEXTEST_TEST_THREADS", threads.to_string()).args(&options.nextest_options);
+    command.env("NEXTEST_TEST_THREADS", threads.to_string()).args(&options.nextest_arguments);
     command.envs(plan.variables).env("STRONGROOM_BIN", server);
     command.env("TEST_TIMES", folder.join("times")).env("CHAOS_TEMPLATES", folder.join("clusters"));
     command.env("CHAOS_WAIT_DIVISOR", WAIT_DIVISOR);
