@@ -89,13 +89,16 @@ fn bare(line: &str) -> (&str, bool) {
     (optional.unwrap_or(line), optional.is_some())
 }
 
-/// Everything of both.
+/// Everything of both. Where they differ in whether a line is optional, the stronger promise stays.
 pub fn joined(released: &List, current: &List) -> List {
     let mut all = released.clone();
     for (heading, lines) in current {
         let known = all.entry(heading.clone()).or_default();
         for line in lines {
-            if !known.iter().any(|before| bare(before).0 == bare(line).0) {
+            let (name, is_optional) = bare(line);
+            let is_stronger = is_optional != heading.starts_with(ANSWERS);
+            if is_stronger || !known.iter().any(|before| bare(before).0 == name) {
+                known.retain(|before| bare(before).0 != name);
                 known.insert(line.clone());
             }
         }
@@ -402,6 +405,9 @@ answers Key
     fn the_lists_only_grow() {
         let (released, current) = (parse("a\n  [x]\n  y\n"), parse("a\n  x\n  z\nb\n"));
         assert_eq!(print(&joined(&released, &current)), "a\n  [x]\n  y\n  z\nb\n");
+        let released = parse("a\n  x\nanswers b\n  [x]\n  y\n");
+        let current = parse("a\n  [x]\nanswers b\n  x\n  [y]\n");
+        assert_eq!(print(&joined(&released, &current)), "a\n  [x]\nanswers b\n  x\n  y\n");
     }
 
     #[test]

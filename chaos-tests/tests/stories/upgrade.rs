@@ -129,8 +129,8 @@ async fn format_4_works_through_every_node(cluster: &DevCluster, step: usize) {
         for node in 0..cluster.nodes.len() {
             let (root, tenant) =
                 (Person::first(cluster).at(node), format!("t{step}-{leader}-{node}"));
+            // This also creates the key `k`.
             root.namespace(&tenant).await;
-            root.key(&tenant, json!({"name": "k"})).await;
             root.encrypt(&tenant, "k").await.ok();
             root.encrypt(&tenant, "missing").await.is("not_found");
             root.ask("POST /v1/namespaces", json!({"name": tenant})).await.is("already_exists");
