@@ -1,7 +1,7 @@
 //! One item or many in a body, and its answer in the same form.
 //!
 //! Whatever is wrong with one of many is a problem of that one. Only where no item is left to be served, the
-//! request is refused as a whole.
+//! request is refused as a whole. A dry run has no results for its items, so any invalid item fails it.
 
 use std::collections::VecDeque;
 
@@ -37,11 +37,12 @@ impl<U> Items<U> {
         call: &Call,
         convert: impl FnMut(T, &str) -> Result<U, Refusal>,
     ) -> Result<Self, Refusal> {
-        Self::of(call.items()?, convert)
+        Self::of(call.items()?, call.request.dry_run, convert)
     }
 
     fn of<T>(
         input: Input<Result<T, Malformed>>,
+        dry_run: bool,
         mut convert: impl FnMut(T, &str) -> Result<U, Refusal>,
     ) -> Result<Self, Refusal> {
         let batch = match input {
@@ -64,7 +65,7 @@ impl<U> Items<U> {
                 Err(refusal) => refused.push_back((index, refusal)),
             }
         }
-        if items.is_empty()
+        if (items.is_empty() || dry_run)
             && let Some((_, first)) = refused.pop_front()
         {
             return Err(first);
@@ -135,7 +136,7 @@ mod tests {
     use crate::problem::told;
 
     fn items(batch: Vec<Result<u8, Malformed>>) -> Result<Items<u8>, Refusal> {
-        Items::of(Input::Batch { batch }, |item, at| match item {
+        Items::of(Input::Batch { batch }, false, |item, at| match item {
             0 => Err(Refusal::invalid(format!("`{at}x` is 0"))),
             item => Ok(item),
         })
@@ -172,6 +173,14 @@ mod tests {
         );
         assert_eq!(answer["results"][0]["problem"]["detail"], "`batch[0].x` is 0");
         assert_eq!(answer["results"].as_array().unwrap().len(), 6);
+    }
+
+    #[test]
+    fn a_dry_run_fails_on_its_first_invalid_item() {
+        let dry_run = |batch| Items::<u8>::of(Input::Batch { batch }, true, |item, _| Ok(item));
+        assert_eq!(dry_run(vec![Ok(1), Ok(2)]).unwrap().items, [1, 2]);
+        let refused = dry_run(vec![Ok(1), Err(Malformed("not base64".into()))]).err().unwrap();
+        assert_eq!(told(refused), (400, "not base64".into()));
     }
 
     #[test]

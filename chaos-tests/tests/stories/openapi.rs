@@ -91,7 +91,8 @@ async fn schemathesis_finds_the_document_true() {
     let run = ["--config-file", "judge.toml", "--no-color", "run", "openapi.json"];
     let ask = ["--url", &address, "--tls-verify", &ca, "-H", &header, "--request-retries", "3"];
     let examples = examples.to_string();
-    let options = ["--max-examples", &examples, "--generation-database", "none"];
+    let seed = size("CHAOS_SEED", 1).to_string();
+    let options = ["--max-examples", &examples, "--generation-database", "none", "--seed", &seed];
     let told = judge.run(&schemathesis, &[&run[..], &ask, &options].concat()).await;
     let generated = told.lines().find_map(|line| {
         let (number, _) = line.trim().split_once(" generated")?;

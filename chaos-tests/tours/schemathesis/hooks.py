@@ -74,6 +74,8 @@ def is_refused_by_item(response: Any, case: Any) -> bool:
     items = case.body.get("batch") if isinstance(case.body, dict) else None
     if response.status_code != 200 or not isinstance(items, list) or not items or not case.meta:
         return False
+    if "results" not in response.json():
+        return False
     if any(it.mode.is_negative for place, it in case.meta.components.items() if place != ParameterLocation.BODY):
         return False
     taken = [item for item, result in zip(items, response.json()["results"], strict=True) if "problem" not in result]
