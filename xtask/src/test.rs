@@ -54,6 +54,9 @@ pub(crate) fn test(options: &Options) -> Outcome {
     command.envs(plan.variables).env("STRONGROOM_BIN", server);
     command.env("TEST_TIMES", folder.join("times")).env("CHAOS_TEMPLATES", folder.join("clusters"));
     command.env("CHAOS_WAIT_DIVISOR", WAIT_DIVISOR);
+    if !crate::shell::is_root() {
+        command.env("CHAOS_DUMPABLE", "1");
+    }
     let mut outcome = if plan.tests.is_empty() { Ok(()) } else { run_nextest(&mut command) };
     let results = report::parse(&fs::read_to_string(folder.join("times")).unwrap_or_default());
     fs::write(folder.join("times.tsv"), report::table(&results))?;

@@ -41,7 +41,11 @@ pub(crate) fn run(Server { config: file, sysexits }: &Server) -> ExitCode {
     let panicked = unhandled::watch();
     // Keys are in memory: a crash must not write them to a file, nor another program of the same user
     // read them. Executing the program anew takes it back, so it is said here.
-    if let Err(error) = set_dumpable_behavior(DumpableBehavior::NotDumpable) {
+    // Tests that run without root read a node's descriptors and memory, which only a dumpable process allows.
+    let is_inspected = cfg!(debug_assertions) && std::env::var_os("CHAOS_DUMPABLE").is_some();
+    let behavior =
+        if is_inspected { DumpableBehavior::Dumpable } else { DumpableBehavior::NotDumpable };
+    if let Err(error) = set_dumpable_behavior(behavior) {
         tracing::warn!(%error, "core dumps can not be turned off");
     }
     let code = block_on(server::run(config, *sysexits, panicked));
