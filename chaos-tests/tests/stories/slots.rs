@@ -114,7 +114,11 @@ impl Story {
         assert_eq!(disabled.name, spare);
         let refused = self.use_key(&kept).await.expect_err("nobody can use a key");
         assert_eq!(refused.code(), Some(Code::HsmUnavailable), "{refused}");
-        assert_eq!(metric(&self.cluster, caretaker, "strongroom_caretaker").await, Some(1));
+        // The gauge follows the role at the node's next check of its fitness.
+        super::auditor::eventually("the gauge shows the caretaker", async || {
+            metric(&self.cluster, caretaker, "strongroom_caretaker").await == Some(1)
+        })
+        .await;
 
         let start = Instant::now();
         for node in self.cluster.alive() {
