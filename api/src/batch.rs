@@ -1,7 +1,7 @@
 //! One item or many in a body, and its answer in the same form.
 //!
-//! Whatever is wrong with one of many is a problem of that one. Only where no item is left to be served, the
-//! request is refused as a whole. A dry run has no results for its items, so any invalid item fails it.
+//! An invalid item gets its own error in the results, and the request fails only if no item is valid. A dry run
+//! returns no per-item results, so it fails if any item is invalid.
 
 use std::collections::VecDeque;
 

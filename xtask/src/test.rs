@@ -14,7 +14,7 @@ pub(crate) use self::report::Counts;
 use self::requirements::{REQUIREMENTS, Requirement, Tier, Variables};
 use crate::build::{build_server, target_directory};
 use crate::engine::Engine;
-use crate::shell::{Failure, Outcome, cargo, program, read, run_seeing};
+use crate::shell::{Failure, Outcome, cargo, is_root, program, read, run_seeing};
 use crate::tools;
 
 /// Shortens the server's long waits: `ground/terms/src/long_wait.rs`.
@@ -54,7 +54,7 @@ pub(crate) fn test(options: &Options) -> Outcome {
     command.envs(plan.variables).env("STRONGROOM_BIN", server);
     command.env("TEST_TIMES", folder.join("times")).env("CHAOS_TEMPLATES", folder.join("clusters"));
     command.env("CHAOS_WAIT_DIVISOR", WAIT_DIVISOR);
-    if !crate::shell::is_root() {
+    if !is_root() {
         command.env("CHAOS_DUMPABLE", "1");
     }
     let mut outcome = if plan.tests.is_empty() { Ok(()) } else { run_nextest(&mut command) };

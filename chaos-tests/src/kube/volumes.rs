@@ -166,7 +166,7 @@ pub(super) fn write(folder: &Path, files: &Files, group: Option<u32>, number: us
 fn own(path: &Path, group: Option<u32>, mode: u32) {
     let mode = if group.is_some() { mode | 0o040 } else { mode };
     fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("its mode can be set");
-    // Pods run only under root, but the layout of a volume is tested under any user.
+    // Only root may change the owner, and this module's unit test also runs without root.
     if rustix::process::geteuid().is_root() {
         chown(path, Some(0), group.or(Some(0))).expect("its owner can be set");
     }

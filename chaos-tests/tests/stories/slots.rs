@@ -11,6 +11,7 @@ use cryptoki::types::AuthPin;
 use tokio::time::{Instant, sleep};
 use wire::{Code, CreateKey, Encrypt, HsmState, Role};
 
+use super::auditor::eventually;
 use super::support::{figure, metric, size};
 use super::tokens::{ask_token, log_in};
 
@@ -114,8 +115,8 @@ impl Story {
         assert_eq!(disabled.name, spare);
         let refused = self.use_key(&kept).await.expect_err("nobody can use a key");
         assert_eq!(refused.code(), Some(Code::HsmUnavailable), "{refused}");
-        // The gauge follows the role at the node's next check of its fitness.
-        super::auditor::eventually("the gauge shows the caretaker", async || {
+        // A periodic task sets the gauge, so it can lag behind the role.
+        eventually("the gauge shows the caretaker", async || {
             metric(&self.cluster, caretaker, "strongroom_caretaker").await == Some(1)
         })
         .await;

@@ -39,9 +39,8 @@ pub(crate) fn run(Server { config: file, sysexits }: &Server) -> ExitCode {
     config.warn();
     metrics::begin();
     let panicked = unhandled::watch();
-    // Keys are in memory: a crash must not write them to a file, nor another program of the same user
-    // read them. Executing the program anew takes it back, so it is said here.
-    // Tests that run without root read a node's descriptors and memory, which only a dumpable process allows.
+    // A non-dumpable process writes no core file, and other processes of its user cannot read its keys. `exec`
+    // resets the flag, so it is set again here. Tests without root opt out, to read a node's `/proc` entries.
     let is_inspected = cfg!(debug_assertions) && std::env::var_os("CHAOS_DUMPABLE").is_some();
     let behavior =
         if is_inspected { DumpableBehavior::Dumpable } else { DumpableBehavior::NotDumpable };
