@@ -15,7 +15,9 @@ use trust::Operators;
 /// 4. The first token of a cluster that founded itself; callers that are not known are refused; safeguards;
 ///    the audit log; every algorithm, and the whole life of a key; bindings, policies, namespaces, issuers
 ///    and machines.
-pub const FORMAT: u16 = 4;
+/// 5. More options for issuers and sinks; key versions that are published before they sign; accepted
+///    exposures.
+pub const FORMAT: u16 = 5;
 
 /// The oldest format that this program reads, and the one in which every log begins:
 /// [`crate::SwitchFormat`] leads on from there, so that a log is replayed as it was written.
