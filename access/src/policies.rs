@@ -1,15 +1,20 @@
 //! Policies of the cluster, of a namespace and of a key.
 
+mod references;
+
 use decision::{ChangeAccess, Changed, Error, Invocation, Page, Seen, Sight};
-use domain::{DeletePolicy, PutPolicy, view};
-use policy::{Effect, Policy};
+use domain::{Broken, DeletePolicy, PutPolicy, view};
+use policy::{Effect, Fault, LintReport, Policy, Reference};
 use terms::limits::POLICY_DESCRIPTION_MAX;
 use terms::text::is_plain;
 use terms::{Name, Scope};
 
+use self::references::ReferenceChecker;
 use crate::ceiling::Ceiling;
 use crate::given::invalid;
 use crate::service::{Access, Listed, paged};
+
+const WARNINGS_MAX: usize = 32;
 
 impl Access {
     /// Says whether it is new.
@@ -30,7 +35,9 @@ impl Access {
             )));
         }
         let policy = validated(invocation.scope(), id.clone(), text.clone()).await?;
+        let warnings = self.policy_warnings(policy.scope(), id, text).await?;
         let decide = |sight: &Sight<'_>| {
+            check_format(sight, &policy)?;
             Ceiling::of(sight)?.check_policy(&policy)?;
             let revision = view::policy(sight, policy.scope(), id)?.map(|it| it.revision);
             Ok(PutPolicy {
@@ -46,7 +53,7 @@ impl Access {
         Ok(self.change_rules(invocation, decide).await?.map(|put| {
             let (text, description) = (text.clone(), description.clone());
             let stored = domain::Policy { revision: put.revision, text, description };
-            (show(policy.scope(), id, stored), put.is_new)
+            (wire::Policy { warnings, ..show(policy.scope(), id, stored) }, put.is_new)
         }))
     }
 
@@ -64,7 +71,41 @@ impl Access {
                 stored.ok_or_else(|| Error::NotFound(format!("the policy {id}")))?,
             ))
         };
-        self.read(invocation, look).await
+        let mut seen = self.read(invocation, look).await?;
+        seen.value.warnings =
+            self.policy_warnings(&invocation.scope(), id, &seen.value.text).await?;
+        Ok(seen)
+    }
+
+    /// Reads outside of the request's read set, because no decision depends on a warning.
+    async fn policy_warnings(
+        &self,
+        scope: &Scope,
+        id: &Name,
+        text: &str,
+    ) -> Result<Vec<wire::PolicyError>, Error> {
+        let linting = tokio::task::spawn_blocking({
+            let (scope, id, text) = (scope.clone(), id.clone(), text.to_owned());
+            move || policy::lint(&Policy::parse(scope, id, &text))
+        });
+        let LintReport { mut warnings, mut references } =
+            linting.await.map_err(|error| Error::Internal(error.to_string()))?;
+        // A malformed name already has a more precise warning.
+        references
+            .retain(|it| !warnings.iter().any(|warning| warning.offset as usize == it.offset));
+        self.lane.replica().read(|view| {
+            let checker = ReferenceChecker::new(view, scope)?;
+            for Reference { offset, referent } in &references {
+                warnings.extend(checker.warning(referent)?.map(|it| Fault::new(*offset, it)));
+            }
+            Ok::<_, Broken>(())
+        })?;
+        warnings.sort();
+        warnings.dedup();
+        let warnings = warnings.into_iter().take(WARNINGS_MAX);
+        Ok(warnings
+            .map(|Fault { offset, message }| wire::PolicyError { offset, message })
+            .collect())
     }
 
     pub async fn policies(
@@ -118,6 +159,18 @@ pub(crate) async fn validated(scope: Scope, id: Name, text: String) -> Result<Po
     validating.await.map_err(|error| Error::Internal(error.to_string()))?
 }
 
+fn check_format(sight: &Sight<'_>, policy: &Policy) -> Result<(), Error> {
+    let Some(needed) = policy.required_format() else { return Ok(()) };
+    let current = view::cluster(sight)?.map_or(0, |cluster| cluster.format);
+    if current >= needed {
+        return Ok(());
+    }
+    Err(Error::WrongState(format!(
+        "the action groups `any_*` need state format {needed}, and the cluster is at format \
+         {current}: finish the upgrade of all nodes, or list the actions one by one"
+    )))
+}
+
 /// Where the request is about a key, that has to exist.
 pub(crate) fn check_key(sight: &Sight<'_>) -> Result<(), Error> {
     match (&sight.site().scope, &sight.site().key) {
@@ -136,5 +189,13 @@ fn show_in(sight: &Sight<'_>, id: &Name, stored: domain::Policy) -> wire::Policy
 fn show(scope: &Scope, id: &Name, stored: domain::Policy) -> wire::Policy {
     let domain::Policy { revision, text, description } = stored;
     let (id, scope) = (id.to_string(), scope.to_string());
-    wire::Policy { id, scope, text, description, is_unreadable: false, revision: revision.0 }
+    wire::Policy {
+        id,
+        scope,
+        text,
+        description,
+        is_unreadable: false,
+        revision: revision.0,
+        warnings: Vec::new(),
+    }
 }

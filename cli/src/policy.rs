@@ -103,12 +103,15 @@ async fn call(command: Command, global: &Global) -> Result<(), Failure> {
             };
             let body = PutPolicy { text: draft.text.clone(), description };
             let put = careful.put_policy(&owner.place(), &id, &body).await;
-            global.show(&put.map_err(|error| draft.locate(error))?, about)?;
+            let policy = put.map_err(|error| draft.locate(error))?;
+            global.show(&policy, about)?;
+            draft.warn(&policy.warnings);
             warn_if_locked_out(&client, &owner.place(), &id, &body).await;
             Ok(())
         }
         Command::Show { id, text, owner } => {
             let policy = client.policy(&owner.place(), &id).await?;
+            Draft::stored(&policy).warn(&policy.warnings);
             match text {
                 true if io::stdout().is_terminal() => {
                     crate::print(&printable::lines(&shown(&policy.text)))

@@ -10,6 +10,7 @@ pub(crate) fn policy(bytes: &[u8]) -> bool {
     match policy::check(&Scope::Cluster, &text) {
         Ok(()) => {
             assert!(stored.is_readable(), "what is accepted must not poison its scope");
+            policy::lint(&stored);
             true
         }
         Err(faults) => {

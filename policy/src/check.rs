@@ -122,8 +122,8 @@ fn nearest_action(unknown: &str) -> String {
     format!("did you mean `{}`?", fuzzy_search(unknown, &all).unwrap_or_default())
 }
 
-/// Why no request in the scope has this entity of a head.
-fn impossible(scope: &Scope, uid: &EntityUID) -> Option<String> {
+/// Why no request in the scope has this entity.
+pub(crate) fn impossible(scope: &Scope, uid: &EntityUID) -> Option<String> {
     let (ours, id) = parts(uid);
     match ours? {
         Type::Principal(Kind::Token) => (!is_id(id)).then(|| {

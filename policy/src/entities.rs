@@ -10,6 +10,7 @@ use terms::{KeyName, Label, Level, Right, Time};
 
 use crate::caller::{Caller, Kind};
 use crate::context::datetime;
+use crate::groups::groups_of;
 use crate::resource::{KeyFacts, NamespaceFacts, Resource};
 use crate::rights::Rights;
 
@@ -41,7 +42,7 @@ static TYPES: LazyLock<[(Type, EntityType); 8]> = LazyLock::new(|| {
 /// In the order of `Right::ALL`. Without its groups as parents, a `forbid` on a group would not apply.
 static ACTIONS: LazyLock<Vec<Arc<Entity>>> = LazyLock::new(|| {
     let action = |right: &Right| {
-        let groups = right.groups().iter().map(|group| Type::Action.uid(group.as_str()));
+        let groups = groups_of(*right).map(|group| Type::Action.uid(group));
         entity(Type::Action.uid(right.as_str()), [], groups, &BTreeMap::new())
     };
     Right::ALL.iter().map(action).collect()

@@ -9,6 +9,7 @@ use terms::{KeyId, Level, Right};
 
 use crate::caller::{Caller, Kind};
 use crate::entities::{CLUSTER_ID, Type, parts};
+use crate::groups::{is_effect_group, is_in};
 use crate::resource::{LEVELS, Resource};
 use crate::rights::Rights;
 
@@ -70,13 +71,13 @@ pub(crate) fn rights(head: &ActionConstraint) -> Rights {
         ActionConstraint::Eq(uid) => all.filter(|one| action(uid) == Some(one.as_str())).collect(),
         ActionConstraint::In(uids) => {
             let ids: Vec<_> = uids.iter().filter_map(|uid| action(uid)).collect();
-            all.filter(|right| {
-                ids.contains(&right.as_str())
-                    || right.groups().iter().any(|group| ids.contains(&group.as_str()))
-            })
-            .collect()
+            all.filter(|right| ids.iter().any(|id| is_in(*right, id))).collect()
         }
     }
+}
+
+pub(crate) fn has_effect_group(head: &ActionConstraint) -> bool {
+    matches!(head, ActionConstraint::In(uids) if uids.iter().filter_map(|uid| action(uid)).any(is_effect_group))
 }
 
 fn action(uid: &EntityUID) -> Option<&str> {

@@ -3,6 +3,7 @@
 use sha2::{Digest, Sha256};
 use terms::{Name, Right, Scope};
 
+use crate::groups::EFFECT_GROUPS_FORMAT;
 use crate::statement::Statement;
 use crate::syntax;
 
@@ -50,6 +51,11 @@ impl Policy {
     /// In the order of the text.
     pub fn statements(&self) -> &[Statement] {
         &self.statements
+    }
+
+    /// The state format from which on it may be stored, if older nodes would evaluate it wrongly.
+    pub fn required_format(&self) -> Option<u16> {
+        self.statements.iter().any(|it| it.has_effect_group).then_some(EFFECT_GROUPS_FORMAT)
     }
 
     /// Its name in a leaf of the audit log.

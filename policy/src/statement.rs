@@ -4,10 +4,11 @@ use std::fmt;
 
 use cedar_policy_core::ast::{self, Expr, ExprKind, Literal, ValueKind, Var};
 use cedar_policy_core::evaluator::Evaluator;
-use terms::{Level, Right};
+use terms::{Level, Right, Scope};
 
 use crate::caller::Caller;
 use crate::entities::{Type, parts};
+use crate::groups::is_effect_group;
 use crate::head::{self, Principals, Resources};
 use crate::mentions::Mentions;
 use crate::resource::Resource;
@@ -27,6 +28,7 @@ pub struct Statement {
     resources: Resources,
     /// The principals and groups that its conditions have as literals.
     literals: Vec<Principals>,
+    pub(crate) has_effect_group: bool,
     pub(crate) needs: Needs,
     pub(crate) cedar: ast::Policy,
 }
@@ -55,6 +57,7 @@ impl Statement {
     pub(crate) fn new(Parsed { cedar, depth }: Parsed) -> Self {
         let mut needs = Needs { depth, ..Needs::default() };
         let mut literals = Vec::new();
+        let mut has_effect_group = head::has_effect_group(cedar.action_constraint());
         let mut open = Vec::from_iter(cedar.non_scope_constraints());
         while let Some(expression) = open.pop() {
             if let Some(mentions) = mention(expression) {
@@ -66,6 +69,7 @@ impl Statement {
                     }
                     (Some(Type::Group), id) => literals.push(Principals::Group(None, id.into())),
                     (Some(Type::Action), id) => {
+                        has_effect_group |= is_effect_group(id);
                         needs.actions = needs.actions.union(id.parse().into_iter().collect());
                     }
                     (Some(Type::Resource(_)) | None, _) => {}
@@ -83,6 +87,7 @@ impl Statement {
             rights: head::rights(cedar.action_constraint()),
             resources: Resources::new(cedar.resource_constraint().as_inner()),
             literals,
+            has_effect_group,
             needs,
             cedar,
         }
@@ -142,6 +147,12 @@ impl Statement {
     /// Whether its heads match some right that is asked of a resource of this kind.
     pub(crate) fn reaches(&self, level: Level) -> bool {
         self.resources.reach(level) && self.rights().any(|right| right.levels().contains(&level))
+    }
+
+    /// Whether it would match requests for this right if its action head included the right.
+    pub(crate) fn could_cover(&self, right: Right, scope: &Scope) -> bool {
+        let levels = if right.is_of_cluster() { &[Level::Cluster] } else { right.levels() };
+        levels.iter().any(|level| *level >= scope.level() && self.resources.reach(*level))
     }
 
     /// Its conditions; `None` if they err.

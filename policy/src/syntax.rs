@@ -33,7 +33,8 @@ pub struct Fault {
 }
 
 impl Fault {
-    pub(crate) fn new(offset: usize, message: impl Into<String>) -> Self {
+    /// Shortens a long message.
+    pub fn new(offset: usize, message: impl Into<String>) -> Self {
         let mut message = message.into();
         if message.len() > MESSAGE_MAX {
             message.truncate(message.floor_char_boundary(MESSAGE_MAX));

@@ -37,11 +37,17 @@ pub struct Options {
     pub minting: Minting,
     /// A segment of the audit log has 2 to the power of this many leaves.
     pub segment_level: u32,
+    /// The state format. An older one stands for a cluster whose upgrade is not finished.
+    pub format: u16,
 }
 
 impl Default for Options {
     fn default() -> Self {
-        Self { minting: Minting::Within, segment_level: AuditShape::default().segment_level }
+        Self {
+            minting: Minting::Within,
+            segment_level: AuditShape::default().segment_level,
+            format: domain::FORMAT,
+        }
     }
 }
 
@@ -218,7 +224,7 @@ async fn bootstrap(dir: &Path, seams: Seams, operator: &OperatorKey, options: Op
     };
     let replica = Replica::create(config, peers.clone(), roster.clone()).await.unwrap();
     roster.attach(replica.state());
-    cluster::start(&seams, &replica, &genesis, domain::FORMAT, options.minting, TIMEOUT)
+    cluster::start(&seams, &replica, &genesis, options.format, options.minting, TIMEOUT)
         .await
         .unwrap();
 

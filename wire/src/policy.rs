@@ -29,6 +29,10 @@ pub struct Policy {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unreadable: bool,
     pub revision: u64,
+    /// Parts of the text that match nothing, or that leave another way to a forbidden result open.
+    /// Lists of policies omit them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<PolicyError>,
 }
 
 /// A page of policies.

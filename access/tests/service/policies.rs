@@ -4,7 +4,9 @@ use decision::{Error, Place};
 use domain::{Edit, KeyPatch, LifePatch};
 use edge::{DecryptItem, ExportItem, NewKey, ReencryptItem, asks};
 use serde_json::json;
-use service_fixture::{Caller, Outcome, TestNode, encrypt_item, key_name, name, new_key, single};
+use service_fixture::{
+    Caller, Options, Outcome, TestNode, encrypt_item, key_name, name, new_key, single,
+};
 use terms::TokenRole::{Officer, User};
 use terms::{Algorithm, Export, Label, Purpose, Span};
 
@@ -291,4 +293,58 @@ fn policy_writes_honour_revisions_idempotency_keys_and_dry_runs() {
         put(root.clone(), &old).unwrap();
         put(root.if_match(first.revision), &new).assert_code("revision_mismatch");
     }
+}
+
+#[test]
+fn names_that_match_nothing_cause_a_warning_at_put_and_at_show() {
+    let node = TestNode::start();
+    let ((root, caller), _issuer) = (setup(&node), Issuer::register(&node));
+    let head = |principal: &str| {
+        format!("forbid(principal {principal}, action in Action::\"any_sign\", resource);")
+    };
+    let when = |condition: &str| head("is User").replace(';', &format!(" when {{ {condition} }};"));
+    let unknown = "0".repeat(32);
+    for (text, expected) in [
+        (head(r#"in Group::"contractors""#), Some("<issuer>/contractors")),
+        (head(r#"== User::"ann""#), Some("<issuer>/ann")),
+        (head(r#"== User::"crop/ann""#), Some("no issuer has the name")),
+        (head(r#"== Service::"corp/ann""#), Some("is a User, not a Service")),
+        (head(r#"is Token in Group::"corp/ops""#), Some("not a Token")),
+        (head(r#"== User::"corp/*""#), Some("without wildcards")),
+        (head(r#"in Group::"corp/ops""#), Some("--require-groups")),
+        (head(&format!(r#"== Token::"{unknown}""#)), Some("no token")),
+        (head(&format!(r#"== Service::"machine/{unknown}""#)), Some("no machine")),
+        (when(&format!(r#"resource == Key::"{unknown}""#)), Some("no key")),
+        (when(r#"resource.name == "K""#), Some("no key")),
+        (when(r#"principal.issuer == "https://corp.test""#), Some("no issuer")),
+        (when(r#"principal.subject == "corp/ann""#), Some(r#"write "ann""#)),
+        (when(r#"principal in [Group::"group:corp/ops"]"#), Some("leave out the kind")),
+        (
+            permit_when("user:corp/ann", "sign", r#"!(principal in Group::"corp/ops")"#),
+            Some("--require-groups"),
+        ),
+        (when(r#"!(principal in Group::"corp/ops")"#), None),
+        (when(r#"resource.name == "k" && principal.issuer == "corp" && context.mfa"#), None),
+        (forbid(&caller.principal, "any_sign"), None),
+        (permit("group:corp/ops", "sign"), None),
+    ] {
+        let warnings = root.put_policy(Place::Namespace, "p", &text).unwrap().warnings;
+        assert_eq!(warnings.len(), expected.iter().len(), "{text}: {warnings:?}");
+        assert!(expected.is_none_or(|it| warnings[0].message.contains(it)), "{text}: {warnings:?}");
+        let shown = root.send(&asks::ShowPolicy { place: Place::Namespace, id: name("p") });
+        assert_eq!(shown.unwrap().value.warnings, warnings);
+    }
+    for (namespace, count) in [("default", 0), ("shop", 1)] {
+        let text = when(&format!(r#"resource in Namespace::"{namespace}""#));
+        assert_eq!(root.put_policy(Place::Cluster, "p", &text).unwrap().warnings.len(), count);
+    }
+}
+
+#[test]
+fn an_effect_group_is_rejected_while_an_older_node_could_lead() {
+    let node = TestNode::start_with(Options { format: 4, ..Options::default() });
+    let (root, caller) = setup(&node);
+    let put = |action| root.put_policy(Place::Namespace, "p", &forbid(&caller.principal, action));
+    put("any_destroy").assert_code("wrong_state");
+    put("schedule_key_destruction").unwrap();
 }

@@ -6,8 +6,9 @@ use std::path::Path;
 use client::Error;
 use terms::limits::POLICY_TEXT_MAX;
 use unicode_width::UnicodeWidthStr;
-use wire::PolicyError;
+use wire::{Policy, PolicyError};
 
+use crate::output::notice;
 use crate::target::STANDARD;
 use crate::{Failure, printable, source};
 
@@ -28,6 +29,18 @@ impl Draft {
             )));
         }
         Ok(Self { name, text })
+    }
+
+    pub(super) fn stored(policy: &Policy) -> Self {
+        Self { name: policy.id.clone(), text: policy.text.clone() }
+    }
+
+    pub(super) fn warn(&self, warnings: &[PolicyError]) {
+        for warning in warnings {
+            let mut located = String::new();
+            self.point(warning, &mut located);
+            notice(format!("warning: {}", located.trim_start()));
+        }
     }
 
     /// The same error, which shows each place that it names.

@@ -48,6 +48,7 @@ const ACTIONS: &[&str] = &[
     r#"== Action::"encrypt""#,
     r#"in Action::"decrypt""#,
     r#"in Action::"use_keys""#,
+    r#"in Action::"any_encrypt""#,
     r#"== Action::"use_keys""#,
     r#"in [Action::"manage_keys", Action::"revoke_access", Action::"encrypt"]"#,
     r#"in [Action::"manage_access", Action::"read_access", Action::"export_keys"]"#,
@@ -97,6 +98,7 @@ const CONDITIONS: &[&str] = &[
     r#"principal in Group::"i/b""#,
     r#"principal has name && principal.name == "a""#,
     r#"action in Action::"use_keys""#,
+    r#"action in Action::"any_decrypt""#,
     r#"Action::"sign" in Action::"use_keys""#,
 ];
 

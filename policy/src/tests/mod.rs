@@ -7,3 +7,4 @@ mod decisions;
 mod keeping;
 mod law;
 mod tables;
+mod warnings;

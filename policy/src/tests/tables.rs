@@ -11,6 +11,7 @@ use terms::{Level, Right, RightGroup, TokenRole};
 use super::case::{Case, only};
 use crate::check::VALIDATOR;
 use crate::entities::{Type, parts};
+use crate::groups::{EFFECT_GROUPS, groups_of};
 use crate::statement::Needs;
 use crate::{Caller, Mentions, Policy, Question, Rules, Verdict, Verdicts};
 
@@ -23,14 +24,14 @@ fn the_schema_has_exactly_the_rights_with_their_groups_and_levels() {
     let schema = VALIDATOR.schema();
     let rights = Right::ALL.iter().map(|right| right.as_str());
     let words = rights.chain(RightGroup::ALL.iter().map(|group| group.as_str()));
+    let words = words.chain(EFFECT_GROUPS.map(|(name, _)| name));
     assert_eq!(ids(schema.action_ids().map(ValidatorActionId::name)), words.collect());
 
     let actions = schema.action_entities().unwrap();
     for right in Right::ALL {
         let uid = Type::Action.uid(right.as_str());
         let Dereference::Data(action) = actions.entity(&uid) else { panic!("{right}") };
-        let groups = right.groups().iter().map(|group| group.as_str());
-        assert_eq!(ids(action.ancestors()), groups.collect(), "{right}");
+        assert_eq!(ids(action.ancestors()), groups_of(*right).collect(), "{right}");
 
         let action = schema.get_action_id(&uid).unwrap();
         let resources: Vec<_> = action.resources().map(Type::of).collect();

@@ -1,0 +1,155 @@
+//! Looks up the names that a policy uses, and says why one of them matches nothing.
+
+use decision::{MACHINES, principal_of};
+use domain::{Broken, IssuerConfig, Principal, Records, Vouches, view};
+use policy::{Kind, Referent};
+use terms::issuer::{IssuerKind, SubjectType};
+use terms::{Name, Scope};
+
+pub(super) struct ReferenceChecker<'a, R> {
+    records: &'a R,
+    scope: &'a Scope,
+    issuers: Vec<(Name, IssuerConfig)>,
+}
+
+impl<'a, R: Records> ReferenceChecker<'a, R> {
+    pub(super) fn new(records: &'a R, scope: &'a Scope) -> Result<Self, Broken> {
+        let mut issuers = Vec::new();
+        for issuer in view::issuers(records)? {
+            let config = view::issuer_body(records, &issuer)?.config;
+            issuers.push((issuer.name, config));
+        }
+        Ok(Self { records, scope, issuers })
+    }
+
+    pub(super) fn warning(&self, referent: &Referent) -> Result<Option<String>, Broken> {
+        let Self { records, scope, .. } = *self;
+        Ok(match referent {
+            Referent::Principal(kind, id) => self.principal_warning(*kind, id)?,
+            Referent::Group { id, member_kind, denies } => match self.resolve(id, *member_kind) {
+                Ok((issuer, config, group)) => group_warning(issuer, config, group, *denies),
+                Err(warning) => Some(warning),
+            },
+            Referent::Issuer(name) => self.issuer(name).err().filter(|_| name != MACHINES),
+            Referent::Subject(text) => self.resolve(text, None).ok().map(|(_, _, subject)| {
+                format!("principal.subject does not include the issuer: write {subject:?}")
+            }),
+            Referent::Namespace(name) => {
+                // A tenant must not learn which other namespaces exist.
+                let is_missing = *scope == Scope::Cluster && view::namespace(records, name)?.is_none();
+                is_missing.then(|| format!("the namespace {name} does not exist"))
+            }
+            Referent::Key(id) => {
+                let is_in_scope = view::key_by_id(records, *id)?.is_some_and(|key| match scope {
+                    Scope::Cluster => true,
+                    Scope::Namespace(namespace) => key.namespace == *namespace,
+                    Scope::Key(namespace, name) => key.namespace == *namespace && key.name == *name,
+                });
+                (!is_in_scope).then(|| format!("no key in the scope {scope} has the id {id}"))
+            }
+            Referent::ResourceName(name) => {
+                let exists = match scope {
+                    // Checking would take one read for each of up to 10,000 namespaces.
+                    Scope::Cluster => true,
+                    Scope::Namespace(own) => own == name.as_str() || view::key(records, own, name)?.is_some(),
+                    Scope::Key(_, own) => own == name,
+                };
+                (!exists).then(|| format!("no key in the scope {scope} has the name {name}"))
+            }
+            Referent::SecondFactor => (!self.issuers.iter().any(|(_, it)| reports_mfa(it))).then(|| {
+                "context.mfa is false for every caller, because no issuer has --mfa-amr or --mfa-acr".into()
+            }),
+        })
+    }
+
+    fn principal_warning(&self, kind: Kind, id: &str) -> Result<Option<String>, Broken> {
+        Ok(if let Some(Principal::Token(id)) = principal_of(kind, id) {
+            if view::token_details(self.records, id)?.is_some_and(|it| it.session.is_some()) {
+                Some("this is a session: name the User or Service that logged in".into())
+            } else {
+                view::token(self.records, id)?
+                    .is_none()
+                    .then(|| format!("no token has the id {id}"))
+            }
+        } else if let Some(Principal::Machine(id)) = principal_of(kind, id) {
+            view::machine(self.records, id)?
+                .is_none()
+                .then(|| format!("no machine has the id {id}"))
+        } else {
+            match self.resolve(id, Some(kind)) {
+                Ok((issuer, config, subject)) => subject_prefix(config)
+                    .filter(|prefix| !subject.starts_with(prefix))
+                    .map(|prefix| {
+                        format!("each subject of the issuer {issuer} begins with {prefix:?}")
+                    }),
+                Err(warning) => Some(warning),
+            }
+        })
+    }
+
+    /// Splits `<issuer>/<name>`, and checks that the issuer has principals of this kind.
+    fn resolve<'i>(
+        &self,
+        id: &'i str,
+        kind: Option<Kind>,
+    ) -> Result<(&'i str, &IssuerConfig, &'i str), String> {
+        let Some((issuer, name)) = id.split_once('/').filter(|(issuer, _)| !issuer.is_empty())
+        else {
+            return Err(format!(
+                "{id:?} matches no caller without its issuer: write \"<issuer>/{id}\""
+            ));
+        };
+        let config = self.issuer(issuer)?;
+        let actual = match config.subject_type {
+            SubjectType::User => Kind::User,
+            SubjectType::Service => Kind::Service,
+        };
+        if let Some(kind) = kind.filter(|kind| *kind != actual) {
+            return Err(format!(
+                "each caller from the issuer {issuer} is a {actual:?}, not a {kind:?}"
+            ));
+        }
+        if name.is_empty() || name.contains('*') || name.trim() != name {
+            return Err(format!(
+                "{name:?} is compared exactly, including spaces and without wildcards"
+            ));
+        }
+        Ok((issuer, config, name))
+    }
+
+    fn issuer(&self, name: &str) -> Result<&IssuerConfig, String> {
+        let found = self.issuers.iter().find(|(own, _)| own == name).map(|(_, config)| config);
+        found.ok_or_else(|| format!("no issuer has the name {name:?}, so this matches no caller"))
+    }
+}
+
+fn group_warning(issuer: &str, config: &IssuerConfig, group: &str, denies: bool) -> Option<String> {
+    let is_from_subject = config.patterns.values().any(|it| it == group)
+        || (config.kind == IssuerKind::Kubernetes && group.starts_with("ns:"));
+    match &config.vouches {
+        _ if is_from_subject => None,
+        Vouches::Jwts(jwts) if jwts.rules.groups_claim.is_some() => denies.then(|| {
+            format!(
+                "the issuer {issuer} accepts tokens without the groups claim, so a member can avoid \
+                 this rule by logging in without it; use `issuer put --require-groups`"
+            )
+        }),
+        Vouches::Jwts(_) | Vouches::Certificates(_) => Some(format!(
+            "the issuer {issuer} puts no caller in the group {group:?}: it reads no groups claim, \
+             and none of its patterns has that group"
+        )),
+    }
+}
+
+fn subject_prefix(config: &IssuerConfig) -> Option<&'static str> {
+    match &config.vouches {
+        Vouches::Jwts(_) => {
+            (config.kind == IssuerKind::Kubernetes).then_some("system:serviceaccount:")
+        }
+        Vouches::Certificates(rules) => rules.trust_domain.is_some().then_some("spiffe://"),
+    }
+}
+
+fn reports_mfa(config: &IssuerConfig) -> bool {
+    matches!(&config.vouches, Vouches::Jwts(it) if !it.rules.mfa_amr.is_empty() || !it.rules.mfa_acr.is_empty())
+}

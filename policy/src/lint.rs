@@ -1,0 +1,59 @@
+//! Warnings about valid policies that probably do not do what their author meant.
+//!
+//! They are not errors: released versions accept these texts, and a policy may name an issuer or a
+//! key that is created later. This crate has no state, so it returns the names that a policy uses
+//! for the caller to look up.
+
+mod coverage;
+mod expression;
+mod references;
+mod time_of_day;
+mod values;
+
+use cedar_policy_core::validator::ValidationMode;
+use cedar_policy_core::validator::typecheck::{PolicyCheck, Typechecker};
+
+pub use self::references::{Reference, Referent};
+use crate::check::VALIDATOR;
+use crate::policy::Policy;
+use crate::statement::Statement;
+use crate::syntax::{Fault, on_own_stack, start};
+
+/// The result of [`lint`].
+#[derive(Debug, Default)]
+pub struct LintReport {
+    /// The problems that the text alone shows.
+    pub warnings: Vec<Fault>,
+    /// The names that must exist in the cluster for the policy to work.
+    pub references: Vec<Reference>,
+}
+
+/// Takes about as long as [`check`](crate::check()), so it must not run on an async thread either.
+pub fn lint(policy: &Policy) -> LintReport {
+    on_own_stack(|| {
+        let mut report = LintReport::default();
+        for statement in policy.statements() {
+            let mut warnings = Vec::from_iter(time_of_day::check(statement));
+            for term in expression::terms(statement) {
+                warnings.extend(values::check(policy.scope(), &term));
+                report.references.extend(references::in_condition(&term));
+            }
+            if warnings.is_empty() && is_always_false(statement) {
+                let message = "this statement never applies: its conditions are always false";
+                warnings.push(Fault::new(start(statement.cedar.loc()), message));
+            }
+            report.references.extend(references::in_head(statement));
+            report.warnings.extend(warnings);
+        }
+        report.warnings.extend(coverage::check(policy));
+        report
+    })
+}
+
+fn is_always_false(statement: &Statement) -> bool {
+    statement.is_conditional()
+        && Typechecker::new(VALIDATOR.schema(), ValidationMode::Strict)
+            .typecheck_by_request_env(statement.cedar.template())
+            .into_iter()
+            .all(|(_, check)| matches!(check, PolicyCheck::Irrelevant(..)))
+}

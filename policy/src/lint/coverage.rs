@@ -1,0 +1,100 @@
+//! Finds a `forbid` that blocks one way to a result and leaves another open.
+
+use cedar_policy_core::ast::{BinaryOp, Expr, ExprKind, PrincipalOrResourceConstraint, Var};
+use terms::{Right, RightGroup};
+
+use super::expression::{elements, entity, evaluate, variable};
+use crate::entities::parts;
+use crate::groups::{ASSIGN_ROLE, EFFECT_GROUPS, is_in};
+use crate::head::Principals;
+use crate::mentions::Mentions;
+use crate::policy::Policy;
+use crate::statement::{Effect, Statement};
+use crate::syntax::{Fault, start};
+
+/// Actions with the same effect that already share a group for roles.
+const ROLE_GROUPS: [(&str, &[Right]); 2] = [
+    (RightGroup::ExportKeys.as_str(), &[Right::ExportKey, Right::BackUpKey]),
+    (RightGroup::ReadAuditLog.as_str(), &[Right::ReadAudit, Right::ExportAudit]),
+];
+
+/// Actions that `update_key` can schedule, and the field that does it. `update_key` is not in their
+/// groups, because a `permit` of such a group would then permit every update.
+const SCHEDULED: [(Right, &str); 3] = [
+    (Right::ActivateKey, "activate_at"),
+    (Right::DeactivateKey, "deactivate_at"),
+    (Right::RotateKey, "rotation"),
+];
+
+pub(super) fn check(policy: &Policy) -> Vec<Fault> {
+    let forbids = || policy.statements().iter().filter(|it| it.effect() == Effect::Forbid);
+    let mut warnings = Vec::new();
+    for statement in forbids() {
+        let mut warn = |message| warnings.push(Fault::new(start(statement.cedar.loc()), message));
+        // An action that the conditions name is a deliberate exception.
+        let is_open = |right: Right| {
+            statement.could_cover(right, policy.scope())
+                && !statement.needs.actions.has(right)
+                && !forbids().any(|other| covers(other, right) && is_as_broad(other, statement))
+        };
+        for (group, members) in EFFECT_GROUPS.into_iter().chain(ROLE_GROUPS) {
+            // There are other reasons to forbid tokens than the roles that they carry.
+            let is_relevant = group != ASSIGN_ROLE
+                || statement.mentions().contains(Mentions::ROLES)
+                || covers(statement, Right::CreateBinding);
+            let covered = list(members, |right| covers(statement, right));
+            let open = list(members, is_open);
+            if is_relevant && !covered.is_empty() && !open.is_empty() {
+                warn(format!(
+                    "this forbids {covered} but not {open}, which can have the same effect; to \
+                     cover all, write `action in Action::\"{group}\"`"
+                ));
+            }
+        }
+        for (right, field) in SCHEDULED {
+            if covers(statement, right) && is_open(Right::UpdateKey) {
+                warn(format!(
+                    "this forbids `{right}` but not `update_key`, which can schedule the same \
+                     change with `{field}`; to prevent that, add Action::\"update_key\""
+                ));
+            }
+        }
+    }
+    warnings
+}
+
+fn list(rights: &[Right], keep: impl Fn(Right) -> bool) -> String {
+    let names = rights.iter().filter(|right| keep(**right)).map(|right| format!("`{right}`"));
+    names.collect::<Vec<_>>().join(", ")
+}
+
+/// Whether neither the head nor the conditions exclude the action.
+fn covers(statement: &Statement, right: Right) -> bool {
+    let is_excluded =
+        |conditions| evaluate(conditions, &|it| test_action(it, right)) == Some(false);
+    statement.has(right) && !statement.cedar.non_scope_constraints().is_some_and(is_excluded)
+}
+
+fn test_action(expression: &Expr, right: Right) -> Option<bool> {
+    let ExprKind::BinaryApp { op, arg1, arg2 } = expression.expr_kind() else { return None };
+    let literals = match (op, variable(arg1), variable(arg2)) {
+        (BinaryOp::Eq | BinaryOp::In, Some(Var::Action), _) => arg2,
+        (BinaryOp::Eq | BinaryOp::Contains, _, Some(Var::Action)) => arg1,
+        _ => return None,
+    };
+    elements(literals).iter().try_fold(false, |found, literal| {
+        let (_, name) = parts(entity(literal)?);
+        Some(found || name == right.as_str() || (*op == BinaryOp::In && is_in(right, name)))
+    })
+}
+
+/// Whether `other` evidently applies whenever `statement` does, apart from the action.
+fn is_as_broad(other: &Statement, statement: &Statement) -> bool {
+    let resources = other.cedar.resource_constraint();
+    [&Principals::Any, statement.principals()].contains(&other.principals())
+        && (*resources.as_inner() == PrincipalOrResourceConstraint::Any
+            || resources == statement.cedar.resource_constraint())
+        && other.cedar.non_scope_constraints().is_none_or(|conditions| {
+            statement.cedar.non_scope_constraints().is_some_and(|own| own.eq_shape(conditions))
+        })
+}

@@ -1,0 +1,81 @@
+//! The names in a policy that refer to the state of the cluster.
+
+use cedar_policy_core::ast::{EntityUID, Var};
+use terms::{KeyId, KeyName, Level, Namespace};
+
+use super::expression::{Term, attribute, compared, entity, string};
+use crate::caller::Kind;
+use crate::entities::{Type, parts};
+use crate::head::Principals;
+use crate::statement::{Effect, Statement};
+use crate::syntax::start;
+
+/// One use of a name.
+#[derive(Debug, Eq, PartialEq)]
+pub struct Reference {
+    /// In bytes from the start of the text.
+    pub offset: usize,
+    pub referent: Referent,
+}
+
+/// What a name refers to.
+#[derive(Debug, Eq, PartialEq)]
+pub enum Referent {
+    /// A principal, by its Cedar id.
+    Principal(Kind, String),
+    Group {
+        id: String,
+        /// The `T` of `principal is T in`.
+        member_kind: Option<Kind>,
+        /// Whether membership takes access away.
+        denies: bool,
+    },
+    /// A value of `principal.issuer`.
+    Issuer(String),
+    /// A value of `principal.subject`.
+    Subject(String),
+    Namespace(Namespace),
+    Key(KeyId),
+    /// A value of `resource.name`.
+    ResourceName(KeyName),
+    /// `context.mfa`, which only some issuers report.
+    SecondFactor,
+}
+
+pub(super) fn in_head(statement: &Statement) -> Vec<Reference> {
+    let kind = if let Principals::Group(kind, _) = statement.principals() { *kind } else { None };
+    let (principal, resource) =
+        (statement.cedar.principal_constraint(), statement.cedar.resource_constraint());
+    let uids = [principal.as_inner().get_euid(), resource.as_inner().get_euid()];
+    let references = uids.into_iter().flatten().filter_map(|uid| {
+        let referent = of_entity(uid, kind, statement.effect() == Effect::Forbid)?;
+        Some(Reference { offset: start(uid.loc().or(statement.cedar.loc())), referent })
+    });
+    references.collect()
+}
+
+pub(super) fn in_condition(&Term { expression, offset, denies }: &Term<'_>) -> Vec<Reference> {
+    let values = compared(expression).into_iter().filter_map(|(subject, literal)| {
+        match (attribute(subject)?, string(literal)?) {
+            ((Var::Principal, "issuer"), text) => Some(Referent::Issuer(text.into())),
+            ((Var::Principal, "subject"), text) => Some(Referent::Subject(text.into())),
+            ((Var::Resource, "name"), text) => KeyName::new(text).ok().map(Referent::ResourceName),
+            _ => None,
+        }
+    });
+    let literal = entity(expression).and_then(|uid| of_entity(uid, None, denies));
+    let mfa =
+        (attribute(expression) == Some((Var::Context, "mfa"))).then_some(Referent::SecondFactor);
+    values.chain(literal).chain(mfa).map(|referent| Reference { offset, referent }).collect()
+}
+
+fn of_entity(uid: &EntityUID, member_kind: Option<Kind>, denies: bool) -> Option<Referent> {
+    let (kind, id) = parts(uid);
+    match kind? {
+        Type::Principal(kind) => Some(Referent::Principal(kind, id.into())),
+        Type::Group => Some(Referent::Group { id: id.into(), member_kind, denies }),
+        Type::Resource(Level::Namespace) => Namespace::new(id).ok().map(Referent::Namespace),
+        Type::Resource(Level::Key) => KeyId::parse(id).map(Referent::Key),
+        Type::Resource(Level::Cluster) | Type::Action => None,
+    }
+}

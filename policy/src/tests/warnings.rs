@@ -1,0 +1,113 @@
+//! The warnings that the text of a policy alone causes.
+
+use terms::{Level, Name};
+
+use super::case::scope;
+use crate::groups::EFFECT_GROUPS;
+use crate::{Policy, check, lint};
+
+fn valid(text: &str) -> Policy {
+    let scope = scope(Level::Namespace);
+    check(&scope, text).unwrap_or_else(|faults| panic!("{text}: {faults:?}"));
+    Policy::parse(scope, Name::new("p").unwrap(), text)
+}
+
+/// Each text must cause one warning that contains the expected words, or none if they are empty.
+fn assert_warnings(cases: impl IntoIterator<Item = (String, &'static str)>) {
+    let results =
+        cases.into_iter().map(|(text, words)| (lint(&valid(&text)).warnings, words, text));
+    let wrong = results.filter(|(warnings, words, _)| {
+        warnings.len() != usize::from(!words.is_empty())
+            || warnings.iter().any(|warning| !warning.message.contains(words))
+    });
+    let wrong: Vec<_> = wrong.collect();
+    assert!(wrong.is_empty(), "{wrong:#?}");
+}
+
+fn forbid(action: &str, conditions: &str) -> String {
+    format!(r#"forbid(principal, action in Action::"{action}", resource) {conditions};"#)
+}
+
+#[test]
+fn a_forbid_that_leaves_an_equivalent_action_open_names_it() {
+    let (mfa, admin) = ("unless { context.mfa }", r#"when { context.roles.contains("admin") }"#);
+    assert_warnings([
+        (forbid("schedule_key_destruction", mfa), "not `schedule_version_destruction`"),
+        (forbid("disable_version", ""), "not `disable_key`"),
+        (forbid("encrypt", ""), "not `make_data_key`"),
+        (forbid("decrypt", ""), "not `reencrypt_from`, `unwrap`"),
+        (forbid("sign", ""), r#"Action::"any_sign""#),
+        (forbid("export_key", ""), "not `back_up_key`"),
+        (forbid("import_key", ""), "not `restore_key`"),
+        (forbid("any_deactivate", ""), "`deactivate_at`"),
+        (forbid("create_token", admin), "not `create_binding`"),
+        (forbid("use_keys", r#"when { action == Action::"encrypt" }"#), "any_encrypt"),
+        (forbid("enable_key", "") + &forbid("enable_version", mfa), "not `enable_version`"),
+        (forbid("enable_key", mfa) + &forbid("enable_version", mfa), ""),
+        (forbid("use_keys", r#"unless { action == Action::"encrypt" }"#), ""),
+        (forbid("import_key", "").replace("resource", "resource is Key"), ""),
+        (forbid("encrypt", "").replace("forbid", "permit"), ""),
+        (forbid("create_token", ""), ""),
+        (forbid("read_audit", ""), ""),
+        (forbid("any_destroy", mfa), ""),
+        (forbid("manage_keys", ""), ""),
+    ]);
+}
+
+#[test]
+fn a_condition_that_no_request_satisfies_is_explained() {
+    let cases = [
+        (r#"context.method == "oidc""#, "token, certificate, jwt, machine"),
+        (r#""JWT" != context.method"#, r#"never matches "JWT""#),
+        (r#"["jwt", "mtls"].contains(context.method)"#, r#"never matches "mtls""#),
+        (r#"resource.algorithm like "RSA*""#, "rsa-2048"),
+        (r#"resource.purpose == "sign""#, "sign_verify"),
+        (r#"resource.protection == "HSM""#, "software, hsm"),
+        (r#"resource.name == "prod-*""#, "`like`"),
+        (r#"resource.name == "shop/pan""#, "may contain only"),
+        (r#"resource.name like "prod-?""#, "only wildcard"),
+        (r#"resource.hasTag("tier=gold")"#, "`getTag`"),
+        (r#"principal.hasTag("team")"#, "no principal has tags"),
+        ("resource has tier", "`hasTag`"),
+        ("context.mfa || principal has email", r#"attribute "email""#),
+        ("context has roles", "always false"),
+        ("context.break_glass", "always false"),
+        ("context.version == 0", "begin at 1"),
+        (r#"context.aad_pairs.contains("tenant:a")"#, "name=value"),
+        (r#"context.aad_sha256 == "AB""#, "lower-case"),
+        (r#"context.source == ip("10.0.0.0/8")"#, "isInRange"),
+        (r#"principal == Group::"corp/ops""#, "`principal in"),
+        (r#"action == Action::"use_keys""#, "`action in"),
+        (r#"principal == Token::"ci""#, "principal.name"),
+        (r#"resource == Key::"pan""#, "resource.name"),
+        (r#"resource in Namespace::"bank""#, "another namespace"),
+        (
+            r#"context.now.toTime() > duration("22h") && context.now.toTime() < duration("6h")"#,
+            "midnight",
+        ),
+        (r#"context.now.toTime() > duration("22h") || context.now.toTime() < duration("6h")"#, ""),
+        (r#"context.now.toTime() >= duration("0h") && context.now.toTime() < duration("6h")"#, ""),
+        (r#"context.method == "jwt" && resource.algorithm like "rsa-*""#, ""),
+        (r#"context has aad && principal has issuer && resource.name like "*-a""#, ""),
+        (r#"context.source == ip("10.0.0.1/32")"#, ""),
+    ];
+    assert_warnings(
+        cases.map(|(it, words)| (forbid("any_encrypt", &format!("when {{ {it} }}")), words)),
+    );
+    assert_warnings([
+        (forbid("create_key", r#"when { context.export == "true" }"#), "plaintext"),
+        (forbid("any_assign_role", r#"when { context.roles.containsAny(["root"]) }"#), "admin"),
+    ]);
+}
+
+#[test]
+fn an_effect_group_needs_format_5_wherever_it_is_written() {
+    for (group, members) in EFFECT_GROUPS {
+        let policy = valid(&forbid(group, ""));
+        assert_eq!(policy.required_format(), Some(5));
+        assert_eq!(policy.statements()[0].rights().count(), members.len());
+    }
+    let escaped = forbid("use_keys", r#"when { action in [Action::"\u{61}ny_sign"] }"#);
+    assert_eq!(valid(&escaped).required_format(), Some(5));
+    assert_eq!(valid(&forbid("use_keys", "// any_sign\n")).required_format(), None);
+}
