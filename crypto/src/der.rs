@@ -77,6 +77,10 @@ pub(crate) fn content(tag: u8, bytes: &[u8]) -> Option<&[u8]> {
 pub(crate) struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
+    pub(crate) fn new(elements: &'a [u8]) -> Self {
+        Self(elements)
+    }
+
     /// Reads the members of the one sequence that these bytes are.
     pub(crate) fn of_sequence(bytes: &'a [u8]) -> Option<Self> {
         content(SEQUENCE, bytes).map(Self)

@@ -7,6 +7,7 @@ mod agreement;
 mod common;
 mod ecdsa;
 mod ed25519;
+pub mod file;
 mod identifier;
 mod jwk;
 mod material;

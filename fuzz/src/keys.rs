@@ -1,7 +1,7 @@
 //! Keys and certificates, in the forms in which people bring them.
 
 use crypto::SecretBytes;
-use crypto::key::{Key, PublicKey, Signed, spki_of_pem};
+use crypto::key::{Key, PublicKey, Signed, file, spki_of_pem};
 use crypto::sign::OperatorKey;
 use crypto::x509::{self, Chain, Subject};
 use terms::{Algorithm, Encoding, KeyFormat};
@@ -36,6 +36,21 @@ pub(crate) fn pem(bytes: &[u8]) -> bool {
         | spki_of_pem(&text).is_some()
         | OperatorKey::from_pem(&text).is_ok()
         | Chain::parse_pem(&text).inspect(survives_pem).is_ok()
+}
+
+/// A key in the format of another program. The cluster must accept what it is converted to.
+pub(crate) fn key_file(bytes: &[u8]) -> bool {
+    let text = files::decode_text(bytes).unwrap_or_default();
+    let pem = files::pem::decoded_private_keys(bytes);
+    let binary = pem.as_ref().map_or(bytes, |keys| &keys[0]);
+    let decoded = file::from_openssh(binary)
+        .or_else(|| file::from_der(binary))
+        .or_else(|| file::from_jwk(&text));
+    let Ok(key) = decoded.unwrap_or_else(|| file::from_age(text.trim())) else { return false };
+    if let Some(algorithm) = key.algorithm.filter(|it| it.has_public_key()) {
+        Key::import(algorithm, &key.material).expect("a converted key can be imported");
+    }
+    true
 }
 
 fn survives_pem(chain: &Chain) {

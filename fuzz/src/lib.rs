@@ -26,6 +26,7 @@ pub const TARGETS: &[(&str, Target)] = &[
     ("import-blob", messages::import_blob),
     ("jwks", credentials::jwks),
     ("jwt", credentials::jwt),
+    ("key-file", keys::key_file),
     ("leaf", records::leaf),
     ("log-record", storage::log_record),
     ("pem", keys::pem),

@@ -1,40 +1,43 @@
 //! `key import`: the whole ceremony. The material leaves this program only sealed to a key of the cluster
 //! that is good for one import.
 
+mod detect;
+#[cfg(test)]
+mod tests;
+
 use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
 use client::Client;
 use crypto::SecretBytes;
+use crypto::key::file::{self, DecodedKey, KeyUsage};
 use terms::Family;
 use wire::{
-    Algorithm, Code, CreateKey, ImportParametersRequest, Key, KeyFormat, Origin, Purpose, Scheme,
-    Time, Word,
+    Algorithm, Code, CreateKey, ImportParametersRequest, Key, Origin, Purpose, Scheme, Time, Word,
 };
 
 use super::show;
-use crate::brought::{Material, Written};
+use crate::brought::Written;
 use crate::choice::one_of;
 use crate::output::notice;
 use crate::target::STANDARD;
 use crate::{Failure, Global, source, values};
 
-const CONVERT: &str = "(`openssl pkcs8 -topk8 -nocrypt` converts other forms)";
-
 #[derive(Args, Debug)]
 pub struct Import {
     /// The name of the key
     name: String,
-    /// The file with the material: its bytes, a seed, or PKCS#8 in PEM or DER; `-` for stdin
+    /// The key: raw bytes, PEM, DER, a JWK, an OpenSSH key or an age identity; `-` for stdin
     #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
     file: PathBuf,
     #[command(flatten)]
     written: Written,
-    /// Create the key with this algorithm if it does not exist; `key create --origin external` has more options
+    /// The algorithm of the key, which is created if it does not exist; default: the one that the file states.
+    /// `key create --origin external` has more options
     #[arg(long, value_parser = one_of!(Algorithm))]
     algorithm: Option<Algorithm>,
     /// The purpose of that key; default: that of the algorithm
-    #[arg(long, value_parser = one_of!(Purpose), requires = "algorithm")]
+    #[arg(long, value_parser = one_of!(Purpose))]
     purpose: Option<Purpose>,
     /// The material is not the one that the key has, and becomes its new primary version
     #[arg(long)]
@@ -46,26 +49,25 @@ pub struct Import {
 
 impl Import {
     pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
-        let Material { bytes, format } = self.written.read(&self.file)?;
-        let material = SecretBytes::from_zeroizing(bytes.into_zeroizing());
-        if material.expose(|bytes| self.written.may_be_forgotten(bytes)) {
-            notice(
-                "warning: the file is text, and is taken byte for byte; --hex and --base64 decode it",
-            );
-        }
-        match (client.key(&self.name).await, self.algorithm) {
-            (Ok(key), _) => self.check_key(&key, &material, format)?,
-            (Err(error), Some(algorithm)) if error.code() == Some(Code::NotFound) => {
+        let bytes = self.written.read_bytes(&self.file)?;
+        let material = match client.key(&self.name).await {
+            Ok(key) => self.material_for(&key, &bytes)?,
+            Err(error) if error.code() == Some(Code::NotFound) => {
+                let decoded = self.decode(&bytes, self.algorithm)?;
+                // With --new-version the name is mistyped, and the user does not want a new key.
+                let inferred = self.infer_algorithm(&decoded).filter(|_| !self.new_version);
+                let Some(algorithm) = self.algorithm.or(inferred) else {
+                    let tip = "with --algorithm the key is created";
+                    return Err(Failure::Unfit(format!("{error}\ntip: {tip}")));
+                };
+                let new_key = self.new_key(algorithm, decoded.usage);
                 // First, because the name of a key stays taken for ever.
-                self.check(algorithm, &material, format)?;
-                client.create_key(&self.new_key()).await?;
+                let material = self.check(algorithm, decoded)?;
+                client.create_key(&new_key).await?;
+                material
             }
-            (Err(error), None) if error.code() == Some(Code::NotFound) => {
-                let tip = "with --algorithm the key is created";
-                return Err(Failure::Unfit(format!("{error}\ntip: {tip}")));
-            }
-            (Err(error), _) => return Err(error.into()),
-        }
+            Err(error) => return Err(error.into()),
+        };
         let scheme = ImportParametersRequest { scheme: Some(Scheme::HpkeX25519) };
         let parameters = client.import_parameters(&self.name, &scheme).await?;
         let sealed = material.expose(|bytes| {
@@ -80,22 +82,44 @@ impl Import {
         show::key(global, &client.import_key(&self.name, &body).await?)
     }
 
-    fn new_key(&self) -> CreateKey {
+    fn decode(&self, bytes: &[u8], algorithm: Option<Algorithm>) -> Result<DecodedKey, Failure> {
+        // Any bytes can be a symmetric key, also those that look like a key file.
+        if self.written.is_explicit() && algorithm.is_some_and(|it| !it.has_public_key()) {
+            return Ok(DecodedKey::raw(bytes));
+        }
+        let detected = detect::decode(bytes).map_err(|why| source::unread(&self.file, why))?;
+        Ok(detected.unwrap_or_else(|| {
+            self.written.warn_about_text(bytes);
+            algorithm
+                .and_then(|it| file::from_bare(it, bytes))
+                .unwrap_or_else(|| DecodedKey::raw(bytes))
+        }))
+    }
+
+    fn infer_algorithm(&self, decoded: &DecodedKey) -> Option<Algorithm> {
+        let is_ecdh = self
+            .purpose
+            .map_or(decoded.usage == KeyUsage::Encryption, |it| it == Purpose::KeyAgreement);
+        Some(match decoded.algorithm? {
+            Algorithm::EcdsaP256 if is_ecdh => Algorithm::EcdhP256,
+            Algorithm::EcdsaP384 if is_ecdh => Algorithm::EcdhP384,
+            Algorithm::EcdsaP521 if is_ecdh => Algorithm::EcdhP521,
+            stated => stated,
+        })
+    }
+
+    fn new_key(&self, algorithm: Algorithm, usage: KeyUsage) -> CreateKey {
+        let encrypts = algorithm.family() == Family::Rsa && usage == KeyUsage::Encryption;
         CreateKey {
             name: self.name.clone(),
-            algorithm: self.algorithm,
-            purpose: self.purpose,
+            algorithm: Some(algorithm),
+            purpose: self.purpose.or(encrypts.then_some(Purpose::EncryptDecrypt)),
             origin: Some(Origin::External),
             ..CreateKey::default()
         }
     }
 
-    fn check_key(
-        &self,
-        key: &Key,
-        material: &SecretBytes,
-        format: Option<KeyFormat>,
-    ) -> Result<(), Failure> {
+    fn material_for(&self, key: &Key, bytes: &[u8]) -> Result<SecretBytes, Failure> {
         let Key { name, algorithm, purpose, .. } = key;
         if self.algorithm.is_some_and(|it| *algorithm != it)
             || self.purpose.is_some_and(|it| *purpose != it)
@@ -105,30 +129,39 @@ impl Import {
             )));
         }
         match algorithm {
-            Word::Known(algorithm) => self.check(*algorithm, material, format),
-            Word::Unknown(_) => Ok(()),
+            Word::Known(algorithm) => self.check(*algorithm, self.decode(bytes, Some(*algorithm))?),
+            // Only a newer cluster can check it.
+            Word::Unknown(_) => {
+                let pem = files::pem::decoded_private_keys(bytes);
+                Ok(DecodedKey::raw(pem.as_ref().map_or(bytes, |keys| &keys[0])).material)
+            }
         }
     }
 
     /// The cluster checks it as well, but does not say what is wrong.
-    fn check(
-        &self,
-        algorithm: Algorithm,
-        material: &SecretBytes,
-        format: Option<KeyFormat>,
-    ) -> Result<(), Failure> {
-        // HMAC would take its bytes.
-        if format == Some(KeyFormat::Pkcs8) && !algorithm.has_public_key() {
-            let why = format_args!("it is the private key of a pair, and {algorithm} has no pairs");
+    fn check(&self, algorithm: Algorithm, decoded: DecodedKey) -> Result<SecretBytes, Failure> {
+        let DecodedKey { material, algorithm: stated, usage } = decoded;
+        // HMAC would take the bytes of a private key, and Ed25519 those of an AES key.
+        let fits = stated.is_none_or(|it| it.has_public_key() == algorithm.has_public_key())
+            && crypto::key::Key::import(algorithm, &material).is_ok();
+        if !fits {
+            let why = match stated.filter(|it| *it != algorithm) {
+                Some(stated) => format!("it is a key of {stated}, not of {algorithm}"),
+                None => format!(
+                    "its {} bytes are no key of {algorithm}, which takes {}",
+                    material.len(),
+                    expected(algorithm)
+                ),
+            };
             return Err(source::unread(&self.file, why));
         }
-        crypto::key::Key::import(algorithm, material).map(drop).map_err(|_| {
-            let (got, expected) = (material.len(), expected(algorithm));
-            source::unread(
-                &self.file,
-                format_args!("its {got} bytes are no key of {algorithm}, which takes {expected}"),
-            )
-        })
+        if usage == KeyUsage::PssSignatures {
+            notice(
+                "warning: the file restricts the key to RSA-PSS; it is imported as an ordinary RSA \
+                 key, without that restriction",
+            );
+        }
+        Ok(material)
     }
 }
 
@@ -137,38 +170,9 @@ fn expected(algorithm: Algorithm) -> String {
     match algorithm.family() {
         Family::Aead | Family::KeyWrap => format!("{bytes} bytes"),
         Family::Hmac => "16 to 1024 bytes".to_owned(),
-        Family::Rsa => format!("PKCS#8 with a modulus of {} bits {CONVERT}", 8 * bytes),
-        Family::Ecdh if algorithm == Algorithm::X25519 => format!("{bytes} bytes, or PKCS#8"),
-        Family::Ecdsa | Family::Ecdh => format!("PKCS#8 with a key on that curve {CONVERT}"),
-        Family::EdDsa | Family::MlDsa | Family::Kem => {
-            format!("a seed of {bytes} bytes, or PKCS#8 with the seed")
+        Family::Rsa => format!("a private key of {} bits in PEM, DER or a JWK", 8 * bytes),
+        Family::Ecdsa | Family::Ecdh | Family::EdDsa | Family::MlDsa | Family::Kem => {
+            format!("{bytes} raw bytes, or a private key in PEM, DER or a JWK")
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::testing::typed;
-
-    #[test]
-    fn material_of_the_wrong_length_is_refused_with_both_numbers() {
-        let import = typed::<Import>("a key.bin");
-        let check = |length| {
-            import.check(Algorithm::Aes256Gcm, &SecretBytes::random(length).unwrap(), None)
-        };
-        check(32).unwrap();
-        assert_eq!(
-            check(33).unwrap_err().to_string(),
-            "cannot read key.bin: its 33 bytes are no key of aes-256-gcm, which takes 32 bytes"
-        );
-    }
-
-    #[test]
-    fn a_private_key_is_no_secret_for_hmac() {
-        let (import, bytes) = (typed::<Import>("a ec.pem"), SecretBytes::random(138).unwrap());
-        import.check(Algorithm::HmacSha256, &bytes, None).unwrap();
-        let refused = import.check(Algorithm::HmacSha256, &bytes, Some(KeyFormat::Pkcs8));
-        assert!(refused.unwrap_err().to_string().contains("private key of a pair"));
     }
 }

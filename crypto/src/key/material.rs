@@ -51,7 +51,7 @@ impl Key {
         })
     }
 
-    fn from_pkcs8(algorithm: Algorithm, pkcs8: &[u8]) -> Option<Self> {
+    pub(super) fn from_pkcs8(algorithm: Algorithm, pkcs8: &[u8]) -> Option<Self> {
         let Pkcs8 { private, public } = Pkcs8::parse(algorithm, pkcs8)?;
         let stored = match Packing::of(algorithm)? {
             Packing::Rsa => rsa::is_sound(algorithm, private).then(|| secret(private))?,

@@ -5,6 +5,7 @@
 //! else is refused with its cause, and with the command that helps. What a text means is not known here.
 #![forbid(unsafe_code)]
 
+mod foreign;
 mod lines;
 pub mod pem;
 mod refused;
@@ -16,9 +17,10 @@ use std::path::Path;
 
 use zeroize::Zeroizing;
 
+pub use foreign::ForeignFormat;
 pub use lines::{entries, word};
 pub use refused::{Refused, Unread};
-pub use text::text;
+pub use text::{decode_text, text};
 
 /// Far above every file of this kind. Without a limit, a wrong name such as `/dev/zero` would fill the
 /// memory.

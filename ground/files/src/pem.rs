@@ -1,17 +1,21 @@
 //! Keys and certificates in PEM, as they look after they were pasted: with blank lines, blanks at the ends of
 //! lines, all in one line, or with `\n` in place of line ends.
 //!
-//! What is found is written anew in the one form that every parser takes (RFC 7468, section 3). It is not
-//! decoded here.
+//! What is found is written anew in the one form that every parser takes (RFC 7468, section 3). Its ASN.1
+//! is not validated here.
 
 use std::str;
 
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use zeroize::Zeroizing;
 
 use crate::Refused;
-use crate::text::is_utf16;
+use crate::foreign::{ForeignFormat, enter_sequence};
+use crate::text::{decode_text, is_utf16};
 
 const LINE: usize = 64;
+const KEY_FROM_DER: &str = "openssl pkey -inform DER -in FILE -out PEM";
 
 /// The labels of plain private keys.
 const PRIVATE: [&str; 3] = ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY"];
@@ -22,34 +26,48 @@ pub const SYSTEM_ROOTS: [&str; 3] =
 /// Names another list than the system's: OpenSSL and most programs read it.
 pub const SSL_CERT_FILE: &str = "SSL_CERT_FILE";
 
-/// All certificates of a file, in its order.
+/// All certificates of a file, in its order. It also takes one certificate in DER.
 pub fn certificates(bytes: &[u8]) -> Result<String, Refused> {
+    if is_der_certificate(bytes) {
+        let body = STANDARD.encode(bytes).into();
+        return Ok(Section { label: "CERTIFICATE", body, encrypted: false }.to_pem().to_string());
+    }
     let text = readable(bytes, "openssl x509 -inform DER -in FILE -out PEM")?;
     let sections = sections(&text)?;
-    let certificates: String = sections
-        .iter()
-        .filter(|section| section.label == "CERTIFICATE")
-        .map(|section| section.to_pem().to_string())
-        .collect();
-    if certificates.is_empty() { Err(lacks("certificate", &sections)) } else { Ok(certificates) }
+    let mut certificates = String::new();
+    for section in sections.iter().filter(|section| section.label == "CERTIFICATE") {
+        // Windows certificate authorities give a PKCS#7 chain this label.
+        if section
+            .decode()
+            .is_ok_and(|der| matches!(ForeignFormat::detect(&der), Some(ForeignFormat::Pkcs7(_))))
+        {
+            return Err(ForeignFormat::Pkcs7("PEM").into());
+        }
+        certificates.push_str(&section.to_pem());
+    }
+    if certificates.is_empty() {
+        Err(lacks("certificate", &text, &sections))
+    } else {
+        Ok(certificates)
+    }
+}
+
+/// The content of each unencrypted private key in a file, whatever its type. There is at least one.
+pub fn decoded_private_keys(bytes: &[u8]) -> Result<Vec<Zeroizing<Vec<u8>>>, Refused> {
+    let text = readable(bytes, KEY_FROM_DER)?;
+    let sections = sections(&text)?;
+    let keys = sections.iter().filter(|it| it.label.ends_with("PRIVATE KEY") && !it.encrypted);
+    let keys = keys.map(Section::decode).collect::<Result<Vec<_>, _>>()?;
+    if keys.is_empty() { Err(lacks_private_key(&text, &sections)) } else { Ok(keys) }
 }
 
 /// The first private key of a file that can be used as it is.
 pub fn private_key(bytes: &[u8]) -> Result<Zeroizing<String>, Refused> {
-    let text = readable(bytes, "openssl pkey -inform DER -in FILE -out PEM")?;
+    let text = readable(bytes, KEY_FROM_DER)?;
     let sections = sections(&text)?;
     let plain = |section: &&Section<'_>| PRIVATE.contains(&section.label) && !section.encrypted;
-    if let Some(key) = sections.iter().find(plain) {
-        return Ok(key.to_pem());
-    }
-    let has = |label| sections.iter().any(|section| section.label == label);
-    if has("ENCRYPTED PRIVATE KEY") || sections.iter().any(|section| section.encrypted) {
-        Err(Refused::Encrypted)
-    } else if has("OPENSSH PRIVATE KEY") {
-        Err(Refused::OpenSsh)
-    } else {
-        Err(lacks("private key", &sections))
-    }
+    let key = sections.iter().find(plain).map(Section::to_pem);
+    key.ok_or_else(|| lacks_private_key(&text, &sections))
 }
 
 /// The base64 of a public key: of its section, or the whole text where there is none.
@@ -58,7 +76,7 @@ pub fn public_key(text: &str) -> Result<String, Refused> {
     match sections.iter().find(|section| section.label == "PUBLIC KEY") {
         Some(key) => Ok(key.body.to_string()),
         None if sections.is_empty() => Ok(joined(text).to_string()),
-        None => Err(lacks("public key", &sections)),
+        None => Err(lacks("public key", text, &sections)),
     }
 }
 
@@ -66,11 +84,16 @@ struct Section<'a> {
     label: &'a str,
     /// Base64 in one piece.
     body: Zeroizing<String>,
-    /// In the older way, which keeps the label.
     encrypted: bool,
 }
 
 impl Section<'_> {
+    fn decode(&self) -> Result<Zeroizing<Vec<u8>>, Refused> {
+        let mut bytes = Zeroizing::new(Vec::new());
+        let decoded = STANDARD_NO_PAD.decode_vec(self.body.trim_end_matches('='), &mut bytes);
+        decoded.map(|()| bytes).map_err(|_| Refused::Base64(self.label.to_owned()))
+    }
+
     fn to_pem(&self) -> Zeroizing<String> {
         let Self { label, body, .. } = self;
         let lines = body.len() / LINE + 1;
@@ -96,15 +119,29 @@ impl Section<'_> {
 /// Comments between the sections may have any encoding.
 fn readable(bytes: &[u8], from_der: &'static str) -> Result<Zeroizing<String>, Refused> {
     if is_utf16(bytes) {
-        return Err(Refused::Utf16);
+        return decode_text(bytes).ok_or(Refused::Utf16);
     }
-    if let Some(content) = der_sequence(bytes) {
-        // PKCS #12 begins with its version, 3.
-        let is_pkcs12 = content.starts_with(&[2, 1, 3]);
-        let from_pkcs12 = "openssl pkcs12 -in FILE -nodes -out PEM";
-        return Err(Refused::Binary(if is_pkcs12 { from_pkcs12 } else { from_der }));
+    // A text file may have a usable section after one in a foreign format.
+    if let Some(format) = ForeignFormat::detect(bytes).filter(|_| !bytes.starts_with(b"-----")) {
+        return Err(format.into());
+    }
+    if is_der_certificate(bytes) {
+        return Err(Refused::Lacks {
+            wanted: "private key",
+            found: vec!["a certificate in DER".into()],
+        });
+    }
+    if der_sequence(bytes).is_some() {
+        return Err(Refused::Binary(from_der));
     }
     Ok(Zeroizing::new(String::from_utf8_lossy(bytes).into_owned()))
+}
+
+/// Recognizes X.509 version 3.
+fn is_der_certificate(bytes: &[u8]) -> bool {
+    der_sequence(bytes)
+        .and_then(enter_sequence)
+        .is_some_and(|it| it.starts_with(&[0xa0, 3, 2, 1, 2]))
 }
 
 /// What is in the DER sequence that fills the bytes. It may be cut off.
@@ -134,7 +171,8 @@ fn sections(text: &str) -> Result<Vec<Section<'_>>, Refused> {
         let end = format!("-----END {label}-----");
         let (body, after) =
             body.split_once(end.as_str()).ok_or_else(|| Refused::Cut(label.to_owned()))?;
-        let encrypted = body.contains("Proc-Type:") && body.contains("ENCRYPTED");
+        let encrypted = label.starts_with("ENCRYPTED ")
+            || (body.contains("Proc-Type:") && body.contains("ENCRYPTED"));
         sections.push(Section { label, body: joined(body), encrypted });
         rest = after;
     }
@@ -158,8 +196,38 @@ fn is_unseen(letter: char) -> bool {
     matches!(letter, '\u{feff}' | '\u{200b}'..='\u{200d}' | '\u{2060}')
 }
 
-fn lacks(wanted: &'static str, sections: &[Section<'_>]) -> Refused {
-    Refused::Lacks { wanted, found: sections.iter().map(|it| it.label.to_owned()).collect() }
+fn lacks_private_key(text: &str, sections: &[Section<'_>]) -> Refused {
+    if sections.iter().any(|section| section.encrypted) {
+        Refused::Encrypted
+    } else if sections.iter().any(|section| section.label == "OPENSSH PRIVATE KEY") {
+        Refused::OpenSsh
+    } else {
+        lacks("private key", text, sections)
+    }
+}
+
+fn lacks(wanted: &'static str, text: &str, sections: &[Section<'_>]) -> Refused {
+    let start = text.trim_start_matches(|it: char| it.is_whitespace() || is_unseen(it));
+    if let Some(format) = ForeignFormat::detect(start.as_bytes()) {
+        return format.into();
+    }
+    let (found, command) = match (wanted, sections.last().map(|section| section.label)) {
+        // How DER and `-----BEGIN` begin in base64, as in a Kubernetes secret.
+        (_, None) if start.starts_with("MI") || start.starts_with("LS0tLS1CRUdJT") => {
+            ("base64 without a BEGIN line", "base64 -di FILE > PLAIN")
+        }
+        ("certificate", Some("TRUSTED CERTIFICATE" | "X509 CERTIFICATE")) => {
+            ("certificates in a format of OpenSSL", "openssl storeutl -certs FILE > PEM")
+        }
+        ("public key", Some("CERTIFICATE")) => {
+            ("a certificate", "openssl x509 -in FILE -pubkey -noout > PEM")
+        }
+        _ => {
+            let found = sections.iter().map(|it| it.label.to_owned()).collect();
+            return Refused::Lacks { wanted, found };
+        }
+    };
+    Refused::Convertible { found, command }
 }
 
 #[cfg(test)]
@@ -200,6 +268,9 @@ mod tests {
         for text in &pasted {
             assert_eq!(private_key(text.as_bytes()).unwrap().as_str(), KEY, "{text:?}");
         }
+        let utf16: Vec<_> =
+            format!("\u{feff}{KEY}").encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(private_key(&utf16).unwrap().as_str(), KEY);
         let latin = [b"# T\xfcrk\n", KEY.as_bytes()].concat();
         assert_eq!(private_key(&latin).unwrap().as_str(), KEY);
     }
@@ -224,8 +295,12 @@ mod tests {
             (b"".to_vec(), "no private key in PEM"),
             (KEY.as_bytes()[..60].to_vec(), "a part of the file is missing"),
             (vec![0x30, 0x82, 1, 0, 2, 1, 0], "openssl pkey -inform DER"),
-            (vec![0x30, 0x82, 1, 0, 2, 1, 3], "openssl pkcs12"),
-            (b"\xff\xfe-\0-\0".to_vec(), "iconv -f UTF-16"),
+            (
+                b"\x30\x80\x02\x01\x03\x30\x80\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x01"
+                    .to_vec(),
+                "openssl pkcs12",
+            ),
+            (b"\xff\xfe-\0-".to_vec(), "iconv -f UTF-16"),
         ] {
             let refused = private_key(&bytes).unwrap_err().to_string();
             assert!(refused.contains(why), "{refused}");

@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 
 use thiserror::Error;
 
+use crate::foreign::ForeignFormat;
+
 /// The cause, without any of the contents. `FILE` in a command stands for the file.
 #[derive(Debug, Error)]
 pub enum Refused {
@@ -24,6 +26,12 @@ pub enum Refused {
     Words(usize),
     #[error("it has no {wanted} in PEM{}", but(found))]
     Lacks { wanted: &'static str, found: Vec<String> },
+    #[error("it has {found}: convert it with `{command}`")]
+    Convertible { found: &'static str, command: &'static str },
+    #[error(transparent)]
+    Foreign(#[from] ForeignFormat),
+    #[error("its section {0:?} is not valid base64")]
+    Base64(String),
     #[error("its section {0:?} has no end: a part of the file is missing")]
     Cut(String),
     #[error("it is binary, not PEM: convert it with `{0}`")]

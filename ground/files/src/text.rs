@@ -27,6 +27,22 @@ pub fn text(mut bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<String>, Refused>
     }
 }
 
+/// Like [`text`], but also decodes UTF-16, which Windows PowerShell writes. `None` if the bytes are not text.
+pub fn decode_text(bytes: &[u8]) -> Option<Zeroizing<String>> {
+    if !is_utf16(bytes) {
+        return text(bytes.to_vec().into()).ok();
+    }
+    let (units, []) = bytes.as_chunks() else { return None };
+    let is_big_endian = matches!(bytes, [0xfe, 0xff, ..] | [0, ..]);
+    let unit = if is_big_endian { u16::from_be_bytes } else { u16::from_le_bytes };
+    // Reserved in full: a buffer that grows leaves copies of a secret behind.
+    let mut decoded = Zeroizing::new(String::with_capacity(3 * units.len()));
+    for character in char::decode_utf16(units.iter().copied().map(unit)) {
+        decoded.push(character.ok()?);
+    }
+    text(std::mem::take(&mut *decoded).into_bytes().into()).ok()
+}
+
 fn without_marks(mut bytes: &[u8]) -> &[u8] {
     while let Some(rest) = bytes.strip_prefix(MARK.as_bytes()) {
         bytes = rest;
@@ -60,6 +76,11 @@ mod tests {
             text.encode_utf16().flat_map(bytes).collect()
         };
         assert_eq!(read("\u{feff}\u{feff}a\r\n".as_bytes()).unwrap(), "a\r\n");
+        for (text, big) in
+            [("\u{feff}pé", false), ("\u{feff}pé", true), ("pé", false), ("pé", true)]
+        {
+            assert_eq!(decode_text(&utf16(text, big)).unwrap().as_str(), "pé");
+        }
         assert_eq!(read(b"").unwrap(), "");
         for (bytes, why) in [
             (utf16("\u{feff}1234\r\n", false), "iconv -f UTF-16"),

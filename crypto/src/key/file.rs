@@ -1,0 +1,42 @@
+//! Reads keys in the formats of other programs, and converts them to what `Key::import` takes.
+//!
+//! Only the command line uses this. The cluster itself accepts one format for each algorithm.
+
+mod asn1;
+mod decoded;
+mod json;
+mod openssh;
+
+use terms::Algorithm;
+use zeroize::Zeroizing;
+
+pub use self::asn1::from_der;
+pub use self::decoded::{DecodedKey, KeyFileError, KeyUsage};
+pub use self::json::from_jwk;
+pub use self::openssh::from_openssh;
+use super::ecdsa::Curve;
+
+/// How an age identity begins.
+pub const AGE_PREFIX: &str = "AGE-SECRET-KEY-1";
+
+/// The X25519 key of one age identity.
+pub fn from_age(identity: &str) -> Result<DecodedKey, KeyFileError> {
+    let damaged = KeyFileError::Damaged("age identity");
+    let decoded = bech32::decode(identity).ok().filter(|_| identity.starts_with(AGE_PREFIX));
+    let seed = decoded.map(|(_, seed)| Zeroizing::new(seed));
+    seed.and_then(|seed| DecodedKey::from_seed(Algorithm::X25519, &seed, None)).ok_or(damaged)
+}
+
+/// Bytes without a header: the scalar of an EC key, or an Ed25519 seed followed by its public key,
+/// as Go and libsodium store it.
+pub fn from_bare(algorithm: Algorithm, bytes: &[u8]) -> Option<DecodedKey> {
+    match bytes.split_at_checked(algorithm.material().bytes.into())? {
+        (scalar, []) if Curve::of(algorithm).is_some() => {
+            DecodedKey::from_scalar(algorithm, scalar, None)
+        }
+        (seed, public) if algorithm == Algorithm::Ed25519 => {
+            DecodedKey::from_seed(algorithm, seed, Some(public))
+        }
+        _ => None,
+    }
+}

@@ -1,0 +1,112 @@
+//! A key that was read from a file and checked, or the reason why it cannot be imported.
+
+use terms::{Algorithm, KeyFormat};
+
+use crate::SecretBytes;
+use crate::der::Reader;
+use crate::key::ecdsa::sec1;
+use crate::key::pkcs8::pkcs8;
+use crate::key::{Key, secret};
+
+/// Key material, and what its file says about it.
+#[derive(Debug)]
+pub struct DecodedKey {
+    /// PKCS#8 DER of a private key, otherwise the raw bytes.
+    pub material: SecretBytes,
+    /// Always known for a private key. An EC key has the ECDSA algorithm of its curve.
+    pub algorithm: Option<Algorithm>,
+    pub usage: KeyUsage,
+}
+
+/// The use to which a file restricts its key.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum KeyUsage {
+    Unspecified,
+    /// Encryption or key agreement.
+    Encryption,
+    PssSignatures,
+}
+
+/// Never contains key material. `FILE` in a command stands for the file.
+#[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
+pub enum KeyFileError {
+    #[error("its {0} is damaged or inconsistent")]
+    Damaged(&'static str),
+    #[error("it is {0}, which Strongroom does not support")]
+    Unsupported(&'static str),
+    #[error("it is an RSA key of {0} bits; the size must be 2048, 3072 or 4096 bits")]
+    RsaSize(usize),
+    #[error("it is an EC key, but not a valid one on P-256, P-384, P-521 or secp256k1")]
+    Curve,
+    #[error(
+        "it is an EC key with neither a curve name nor a public key: convert it with \
+         `openssl pkey -in FILE -ec_param_enc named_curve -out PEM`"
+    )]
+    UnnamedCurve,
+    #[error("it is a key of {0} that is damaged or lacks its seed")]
+    NoSeed(Algorithm),
+    #[error("it is {0}; an import needs the private key")]
+    Public(&'static str),
+    #[error("it has {0} keys: put the one to import in a file of its own")]
+    KeyCount(usize),
+    #[error("its JWK must have the member `{0}`, in base64url")]
+    JwkMember(&'static str),
+    #[error(
+        "it is an OpenSSH key that has a passphrase or is not Ed25519: convert a copy with \
+         `install -m 600 FILE PEM && ssh-keygen -p -N '' -m PKCS8 -f PEM`"
+    )]
+    OpenSsh,
+}
+
+impl DecodedKey {
+    /// Bytes about which nothing is known.
+    pub fn raw(bytes: &[u8]) -> Self {
+        Self { material: secret(bytes), algorithm: None, usage: KeyUsage::Unspecified }
+    }
+
+    pub(super) fn from_seed(
+        algorithm: Algorithm,
+        seed: &[u8],
+        public: Option<&[u8]>,
+    ) -> Option<Self> {
+        let key = Key::import(algorithm, &secret(seed)).ok()?;
+        let derived = key.public().ok()?;
+        Self::from_key(&key).filter(|_| public.is_none_or(|public| public == derived.raw()))
+    }
+
+    pub(super) fn from_scalar(
+        algorithm: Algorithm,
+        scalar: &[u8],
+        point: Option<&[u8]>,
+    ) -> Option<Self> {
+        Self::from_pkcs8(algorithm, &pkcs8(algorithm, &sec1(scalar, point))?)
+    }
+
+    pub(super) fn from_pkcs1(der: &[u8]) -> Result<Self, KeyFileError> {
+        const DAMAGED: KeyFileError = KeyFileError::Damaged("RSA key");
+        let mut numbers = Reader::of_sequence(der).ok_or(DAMAGED)?;
+        let (Some(version), Some(modulus @ [first, ..])) = (numbers.unsigned(), numbers.unsigned())
+        else {
+            return Err(DAMAGED);
+        };
+        if !version.is_empty() {
+            return Err(KeyFileError::Unsupported("an RSA key with more than two primes"));
+        }
+        let algorithm = match 8 * modulus.len() - first.leading_zeros() as usize {
+            2048 => Algorithm::Rsa2048,
+            3072 => Algorithm::Rsa3072,
+            4096 => Algorithm::Rsa4096,
+            bits => return Err(KeyFileError::RsaSize(bits)),
+        };
+        pkcs8(algorithm, der).and_then(|der| Self::from_pkcs8(algorithm, &der)).ok_or(DAMAGED)
+    }
+
+    pub(super) fn from_pkcs8(algorithm: Algorithm, der: &[u8]) -> Option<Self> {
+        Self::from_key(&Key::from_pkcs8(algorithm, der)?)
+    }
+
+    fn from_key(key: &Key) -> Option<Self> {
+        let material = key.export(KeyFormat::Pkcs8)?;
+        Some(Self { material, algorithm: Some(key.algorithm()), usage: KeyUsage::Unspecified })
+    }
+}
