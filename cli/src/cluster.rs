@@ -21,7 +21,7 @@ pub enum Command {
     JoinTokens,
     /// Revoke a join token
     RevokeJoinToken {
-        /// The id of the join token
+        /// The id of the join token, or the token itself
         token: String,
     },
     /// List the nodes that wait for an approval
@@ -108,6 +108,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
             global.show(&all, |all| enrolment::tokens_table(&all.join_tokens))
         }
         Command::RevokeJoinToken { token } => {
+            let token = crate::token::secret::id_of(token);
             client()?.revoke_join_token(&token).await?;
             done(&format!("revoked the join token {token}"))
         }

@@ -66,7 +66,7 @@ pub enum Secret {
     Revoke {
         /// The name of the machine, or its id
         machine: String,
-        /// The id of the secret
+        /// The id of the secret, or the secret itself
         id: String,
     },
 }
@@ -127,6 +127,7 @@ impl Secret {
                 })
             }
             Self::Revoke { machine, id } => {
+                let id = crate::token::secret::id_of(id);
                 client.revoke_machine_secret(&machine, &id).await?;
                 notice(format!("revoked {id}"));
                 Ok(())

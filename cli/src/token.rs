@@ -2,6 +2,7 @@
 
 mod remarks;
 mod revoke;
+pub(crate) mod secret;
 mod which;
 
 use clap::{Args, Subcommand};

@@ -4,7 +4,7 @@ use std::io::{self, IsTerminal};
 
 use clap::Args;
 use client::{Client, Place};
-use wire::{Time, Token, TokenRole};
+use wire::{Code, Time, Token, TokenRole};
 
 use super::remarks::{PATIENCE, is_last_maker, roles};
 use super::which::{Which, locate};
@@ -37,11 +37,22 @@ impl Revoke {
                 notice(format!("warning: {last}"));
             }
         }
-        if let Err(error) = client.revoke_token(&id).await {
+        if let Err(error) = client.revoke_token(&id).await
+            && !self.revoke_as_holder(client, &id, &error).await
+        {
             return Err(locate(error, &id, client).await);
         }
         notice(format!("revoked {id}"));
         Ok(())
+    }
+
+    /// A token may revoke itself, so a leaked one needs neither a role nor the right `--namespace`.
+    async fn revoke_as_holder(&self, client: &Client, id: &str, error: &client::Error) -> bool {
+        let Some(Ok(holder)) = self.which.secret().map(|it| client.with_token(it)) else {
+            return false;
+        };
+        matches!(error.code(), Some(Code::NotFound | Code::Forbidden | Code::Unauthenticated))
+            && holder.revoke_token(id).await.is_ok()
     }
 }
 

@@ -6,12 +6,13 @@ use wire::{Time, Token};
 use zeroize::Zeroizing;
 
 use super::remarks::is_alive;
+use super::secret::Secret;
 use crate::output::some_of;
 use crate::{Failure, Global, survey, tip};
 
 #[derive(Args, Debug)]
 pub struct Which {
-    /// The id of the token, or its name
+    /// The id of the token, its name, or the token itself
     #[arg(value_name = "ID", required_unless_present = "own")]
     id: Option<String>,
     /// The token that this command uses; to revoke it takes no role
@@ -22,7 +23,16 @@ pub struct Which {
 impl Which {
     /// Whether only the list of tokens says which it is.
     pub(super) fn is_by_name(&self) -> bool {
-        self.id.as_deref().is_some_and(|id| !is_id(id))
+        self.id.as_deref().is_some_and(|it| plain_id(it).is_none() && Secret::find(it).is_none())
+    }
+
+    /// The token itself, if that was given.
+    pub(super) fn secret(&self) -> Option<&str> {
+        if let Secret::Token { text, .. } = Secret::find(self.id.as_deref()?)? {
+            Some(text)
+        } else {
+            None
+        }
     }
 
     pub(super) fn id(
@@ -31,9 +41,14 @@ impl Which {
         client: &Client,
         global: &Global,
     ) -> Result<String, Failure> {
-        match &self.id {
-            Some(asked) => find(tokens, asked, Time::now()),
-            None => own_id(client, global),
+        let Some(given) = &self.id else { return own_id(client, global) };
+        let mut ids =
+            Secret::find_all(given).map(|it| it.token_id()).collect::<Result<Vec<_>, _>>()?;
+        ids.dedup();
+        match ids[..] {
+            [] => find(tokens, plain_id(given).unwrap_or(given), Time::now()),
+            [id] => Ok(id.to_string()),
+            _ => Err(Failure::local("the argument contains several tokens: give one at a time")),
         }
     }
 }
@@ -58,6 +73,11 @@ pub(super) async fn locate(error: Error, asked: &str, client: &Client) -> Failur
     Failure::from(error).advised(|_| {
         some_of(&places).map(|places| format!("it is not in the namespace {own}: use {places}"))
     })
+}
+
+/// Takes an id, or the principal `token:<id>` as `whoami` and the audit log show it.
+fn plain_id(text: &str) -> Option<&str> {
+    Some(text.trim().trim_start_matches("token:")).filter(|id| is_id(id))
 }
 
 fn is_id(text: &str) -> bool {

@@ -1,0 +1,77 @@
+//! Recognizes a credential in an argument that expects an id. It must reach no URL and no message.
+
+use terms::TokenId;
+
+use crate::Failure;
+
+/// A credential, by the kind that its prefix shows.
+pub(crate) enum Secret<'a> {
+    Token { id: TokenId, text: &'a str },
+    Machine(TokenId),
+    Join(TokenId),
+    Jwt,
+}
+
+impl<'a> Secret<'a> {
+    /// Finds `<prefix>.<id>.<secret>` or a JWT, also within a header, an assignment or JSON.
+    pub(crate) fn find(argument: &'a str) -> Option<Self> {
+        Self::find_all(argument).next()
+    }
+
+    pub(super) fn find_all(argument: &'a str) -> impl Iterator<Item = Self> {
+        let words = argument.split(|it: char| !it.is_ascii_alphanumeric() && !"._-".contains(it));
+        words.filter_map(|text| {
+            let (prefix, rest) = text.split_once('.')?;
+            match (prefix, TokenId::parse(rest.split_once('.')?.0)) {
+                ("sr", Some(id)) => Some(Self::Token { id, text }),
+                ("srm", Some(id)) => Some(Self::Machine(id)),
+                ("sj", Some(id)) => Some(Self::Join(id)),
+                _ => prefix.starts_with("eyJ").then_some(Self::Jwt),
+            }
+        })
+    }
+
+    /// For another kind of credential, the error names the command that revokes it.
+    pub(crate) fn token_id(&self) -> Result<TokenId, Failure> {
+        let (kind, command) = match self {
+            Self::Token { id, .. } => return Ok(*id),
+            Self::Machine(id) => ("a machine secret", format!("machine secret revoke NAME {id}")),
+            Self::Join(id) => ("a join token", format!("cluster revoke-join-token {id}")),
+            Self::Jwt => ("a JWT", "credential refuse FILE".to_owned()),
+        };
+        Err(Failure::Unfit(format!(
+            "this is {kind}, not an API token; to revoke it, run `strongroom {command}`"
+        )))
+    }
+}
+
+/// The id within a credential. Any other argument is returned unchanged.
+pub(crate) fn id_of(argument: String) -> String {
+    match Secret::find(&argument) {
+        Some(Secret::Token { id, .. } | Secret::Machine(id) | Secret::Join(id)) => id.to_string(),
+        Some(Secret::Jwt) | None => argument,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_credential_is_found_in_what_was_pasted_and_is_not_repeated() {
+        let id = TokenId([0xab; 16]);
+        for around in ["#", "\u{feff}#\r\n", "Bearer #", "export T='#'", "{\"token\":\"#\"}"] {
+            let pasted = around.replace('#', &format!("sr.{id}.hid-_den"));
+            assert_eq!(Secret::find(&pasted).unwrap().token_id().unwrap(), id);
+        }
+        for (prefix, kind) in [("srm", "machine secret"), ("sj", "join token"), ("eyJh", "JWT")] {
+            let error = Secret::find(&format!("{prefix}.{id}.hidden"))
+                .unwrap()
+                .token_id()
+                .unwrap_err()
+                .to_string();
+            assert!(error.contains(kind) && !error.contains("hidden"), "{error}");
+        }
+        assert!(Secret::find("sr.deploy.prod").is_none());
+    }
+}
