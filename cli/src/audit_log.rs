@@ -1,8 +1,11 @@
 //! `audit`: reads, exports, verifies and prunes the audit log, and says who else gets it.
 
+mod batch;
 mod copies;
+mod csv;
 mod export;
 mod extent;
+mod filter;
 mod header;
 mod prune;
 mod replay;
@@ -18,6 +21,7 @@ use clap::{Args, Subcommand};
 use client::{Client, Place, Request};
 use wire::{AuditEntries, AuditEntry, AuditStatus, Time};
 
+use self::batch::describe_keys;
 use self::copies::from_any;
 use crate::output::{facts, notice, or_dash, rows, write};
 use crate::page::Page;
@@ -26,7 +30,11 @@ use crate::{Failure, Global, printable, tip, values};
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Show the size of the log, its last checkpoint and its copies
-    Status,
+    Status {
+        /// Exit with 2 unless the log is `ok`, every node has a complete copy, and no sink or witness fails
+        #[arg(long)]
+        check: bool,
+    },
     /// Print records as they are made, in JSON lines
     Tail {
         /// Begin behind this leaf; default: now
@@ -67,7 +75,7 @@ pub struct Search {
     /// The name or the id of a key
     #[arg(long)]
     key: Option<String>,
-    /// Such as `token:<id>`, `user:<issuer>/<subject>`, `machine:<name>` or `cluster`
+    /// Such as `token:<id>`, `user:<issuer>/<subject>`, `machine:<name>` or `cluster`; also a bare id or name
     #[arg(long)]
     principal: Option<String>,
     /// Such as `decrypt` or `disable_key`
@@ -96,7 +104,11 @@ pub struct Search {
 pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure> {
     let client = || global.client();
     match command {
-        Command::Status => global.show(&client()?.audit().await?, status),
+        Command::Status { check } => {
+            let log = client()?.audit().await?;
+            global.show(&log, status)?;
+            if check { check_status(&log) } else { Ok(()) }
+        }
         Command::Tail { after_leaf } => tail(&client()?, after_leaf).await,
         Command::Search(search) => global.show(&search.run(&client()?, global).await?, |found| {
             let row = |it: &AuditEntry| {
@@ -104,7 +116,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
                     it.leaf.to_string(),
                     it.at.to_string(),
                     it.action.clone(),
-                    keys(it),
+                    describe_keys(&it.keys),
                     ending(it),
                     it.principal.clone(),
                 ]
@@ -143,13 +155,23 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
 }
 
 impl Search {
-    /// Records have the id of a machine.
     async fn principal(&self, client: &Client) -> Result<Option<String>, Failure> {
-        let machine = self.principal.as_deref().and_then(|it| it.strip_prefix("machine:"));
-        Ok(match machine.filter(|name| terms::MachineId::parse(name).is_none()) {
-            Some(name) => Some(client.machine(name).await?.principal),
-            None => self.principal.clone(),
-        })
+        let Some(given) = &self.principal else { return Ok(None) };
+        filter::resolve_principal(client, given).await.map(Some)
+    }
+
+    async fn explain_empty_result(&self, client: &Client, principal: Option<&str>) {
+        if let Some(principal) = principal {
+            filter::warn_if_unknown_principal(client, principal).await;
+        }
+        if let Some(key) = &self.key {
+            filter::warn_if_unknown_key(client, key.trim()).await;
+        }
+        match self.action.as_deref() {
+            Some("encrypt") => notice("tip: the command `encrypt` is recorded as make_data_key"),
+            Some(action) => filter::warn_if_unknown_action(action),
+            None => {}
+        }
     }
 
     async fn run(&self, client: &Client, global: &Global) -> Result<AuditEntries, Failure> {
@@ -162,7 +184,7 @@ impl Search {
         let mut all = AuditEntries { entries: Vec::new(), next_page_token: None };
         while let left @ 1.. = self.limit.get().saturating_sub(all.entries.len()) {
             let query = [
-                ("key", self.key.clone()),
+                ("key", self.key.as_ref().map(|key| key.trim().to_owned())),
                 ("principal", principal.clone()),
                 ("action", self.action.clone()),
                 ("outcome", self.outcome.clone()),
@@ -177,13 +199,8 @@ impl Search {
             all.entries.extend(page.entries);
             all.next_page_token = page.next_page_token;
             if all.next_page_token.is_none() {
-                // No error: what the cluster does by itself has actions too, and a newer one has more.
-                if let Some(action) = self.action.as_ref().filter(|_| all.entries.is_empty())
-                    && action.parse::<terms::Action>().is_err()
-                {
-                    notice(format!(
-                        "warning: there is no action {action:?} among the calls of the API"
-                    ));
+                if all.entries.is_empty() {
+                    self.explain_empty_result(client, principal.as_deref()).await;
                 }
                 return Ok(all);
             }
@@ -241,6 +258,18 @@ async fn tail(client: &Client, after: Option<u64>) -> Result<(), Failure> {
     }
 }
 
+fn check_status(log: &AuditStatus) -> Result<(), Failure> {
+    let mut problems =
+        Vec::from_iter((log.state != "ok").then(|| format!("the audit log is {}", log.state)));
+    let nodes = log.nodes.iter().filter(|it| !it.complete);
+    problems.extend(nodes.map(|it| format!("node {} is down or lacks records", it.id)));
+    let sinks = log.sinks.iter().filter(|it| it.failure.is_some());
+    problems.extend(sinks.map(|it| format!("the sink {} is failing", it.id)));
+    let witnesses = log.witnesses.iter().filter(|it| it.failure.is_some());
+    problems.extend(witnesses.map(|it| format!("the witness {} is failing", it.name)));
+    if problems.is_empty() { Ok(()) } else { Err(Failure::Unfit(problems.join("; "))) }
+}
+
 fn status(log: &AuditStatus) -> Page {
     let lacking = log.nodes.iter().filter(|node| !node.complete).map(|node| {
         match node.missing.iter().map(|hole| hole.to.saturating_sub(hole.from)).sum() {
@@ -288,7 +317,7 @@ fn entry(it: &AuditEntry) -> Page {
         ("action", it.action.clone()),
         ("outcome", ending(it)),
         ("principal", it.principal.clone()),
-        ("keys", keys(it)),
+        ("keys", describe_keys(&it.keys)),
         ("aad", it.aad.clone().unwrap_or_default()),
         ("source", it.source.clone()),
         ("request id", it.request_id.clone()),
@@ -314,10 +343,31 @@ fn ending(entry: &AuditEntry) -> String {
         .map_or(entry.effective.clone(), |reason| format!("{} ({reason})", entry.effective))
 }
 
-fn keys(entry: &AuditEntry) -> String {
-    let named = |key: &wire::AuditKey| match (key.name.as_ref().unwrap_or(&key.id), key.version) {
-        (name, 0) => name.clone(),
-        (name, version) => format!("{name} v{version}"),
-    };
-    entry.keys.iter().map(named).collect::<Vec<_>>().join(", ")
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_check_fails_for_each_kind_of_problem() {
+        let healthy = json!({
+            "origin": "o", "size": 9, "minimum": 0, "checkpoint_size": 9, "log_key": "k",
+            "state": "ok", "copies": 1, "nodes": [{"id": 1, "complete": true, "missing": []}],
+            "sinks": [{"id": "siem", "position": 8, "lag": 1, "missed": 0, "failure": null}],
+            "witnesses": [{"name": "w", "url": "u", "vkey": "v", "size": 9, "failure": null}],
+        });
+        let check = |status| check_status(&serde_json::from_value(status).unwrap());
+        check(healthy.clone()).unwrap();
+        for (field, value) in [
+            ("/state", json!("degraded")),
+            ("/nodes/0/complete", json!(false)),
+            ("/sinks/0/failure", json!("refused")),
+            ("/witnesses/0/failure", json!("refused")),
+        ] {
+            let mut status = healthy.clone();
+            *status.pointer_mut(field).unwrap() = value;
+            assert_eq!(check(status).unwrap_err().code(), 2, "{field}");
+        }
+    }
 }

@@ -14,12 +14,12 @@ use indicatif::ProgressBar;
 use wire::{AuditEntry, AuditStatus, Bytes64};
 
 use super::copies::from_any;
+use super::csv;
 use super::header::{BESIDE_TILES, Header};
 use crate::Failure;
 use crate::output::notice;
 use crate::target::Target;
 
-const COLUMNS: &str = "leaf,at,action,outcome,effective,reason,principal,keys,aad,source,request_id,operation,details,namespace,policies\r\n";
 const TRIES: usize = 5;
 
 #[derive(Args, Debug)]
@@ -31,6 +31,9 @@ pub struct Export {
     /// A file for spreadsheets; it proves nothing
     #[arg(long, group = "form", value_name = "FILE", value_hint = ValueHint::FilePath)]
     csv: Option<PathBuf>,
+    /// Begin the CSV with a byte-order mark, which Excel needs to read it as UTF-8
+    #[arg(long, conflicts_with_all = ["jsonl", "tiles"])]
+    bom: bool,
     /// A new directory in the layout of c2sp.org/tlog-tiles, for `audit verify` and other tools. It begins with
     /// a whole tile of 256 leaves. Other tools need the newest tiles, so give no `--to` for them
     #[arg(long, group = "form", conflicts_with = "force", value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
@@ -114,7 +117,11 @@ impl Export {
         progress: &ProgressBar,
     ) -> Result<(), Failure> {
         let (mut target, mut next) = (Target::open(file, 0o600, self.force)?, header.from);
-        let mut text = if self.csv.is_some() { COLUMNS.to_owned() } else { json(header)? };
+        let mut text = if self.csv.is_some() { csv::HEADER.to_owned() } else { json(header)? };
+        if self.bom {
+            text.insert(0, '\u{feff}');
+        }
+        let mut is_ascii = true;
         let mut ahead = Ahead::default();
         while next < header.end {
             let mut entries = page(client, next, header.end).await?;
@@ -124,11 +131,15 @@ impl Export {
                 {
                     entry.effective.clone_from(&entry.outcome);
                 }
-                text += &if self.csv.is_some() { row(entry) } else { json(entry)? };
+                text += &if self.csv.is_some() { csv::row(entry) } else { json(entry)? };
             }
+            is_ascii &= text.is_ascii();
             target.write_all(std::mem::take(&mut text).as_bytes()).map_err(Failure::local)?;
             next += entries.len() as u64;
             progress.inc(entries.len() as u64);
+        }
+        if self.csv.is_some() && !self.bom && !is_ascii {
+            notice("tip: the file has non-ASCII text, which Excel shows correctly only with --bom");
         }
         target.finish().map_err(Failure::local)
     }
@@ -226,38 +237,4 @@ async fn fetch(client: &Client, tile: Tile) -> Result<Vec<u8>, client::Error> {
 
 fn json(value: &impl serde::Serialize) -> Result<String, Failure> {
     Ok(serde_json::to_string(value).map_err(Failure::local)? + "\n")
-}
-
-fn row(it: &AuditEntry) -> String {
-    let named = |key: &wire::AuditKey| match (key.name.as_ref().unwrap_or(&key.id), key.version) {
-        (name, 0) => name.clone(),
-        (name, version) => format!("{name}/{version}"),
-    };
-    let keys: Vec<_> = it.keys.iter().map(named).collect();
-    let details: Vec<_> =
-        it.details.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    let (reason, aad) =
-        (it.reason.as_deref().unwrap_or_default(), it.aad.as_deref().unwrap_or_default());
-    let texts = [
-        &*it.action,
-        &it.outcome,
-        &it.effective,
-        reason,
-        &it.principal,
-        &keys.join(" "),
-        aad,
-        &it.source,
-        &it.request_id,
-        &it.operation,
-        &details.join("; "),
-        &it.namespace,
-        &it.policies.join(" "),
-    ];
-    format!("{},{},{}\r\n", it.leaf, it.at, texts.map(cell).join(","))
-}
-
-/// Callers choose their request ids, and a spreadsheet must not take one for a formula.
-fn cell(text: &str) -> String {
-    let guard = if text.starts_with(['=', '+', '-', '@', '\t', '\r']) { "'" } else { "" };
-    format!("\"{guard}{}\"", text.replace('"', "\"\""))
 }

@@ -138,7 +138,7 @@ impl Verify {
 
 fn witness(vkey: &str) -> Result<Verifier, &'static str> {
     Verifier::parse_witness(vkey.trim())
-        .ok_or("expected `name+id+key` of a cosigner, of type 0x04 or 0x06")
+        .ok_or("expected `name+id+key` of a cosigner, of type 0x01, 0x04 or 0x06")
 }
 
 fn read<T>(file: &Path, parse: impl FnOnce(&str) -> Option<T>, what: &str) -> Result<T, Failure> {
