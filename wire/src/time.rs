@@ -16,7 +16,8 @@ pub struct Time(pub u64);
 
 // In milliseconds. It prints in the largest unit that divides it, in days from two days on. So `"24h"` and
 // `"90d"` print as written.
-/// A duration such as `24h`, `90d` or `1h30m`. The units are `ms`, `s`, `m`, `h`, `d` and `w`.
+/// A duration such as `24h`, `90d` or `1h30m`. The units are `ms`, `s`, `m`, `h`, `d`, `w`, `mo` (30 days)
+/// and `y` (365 days). They can also be words, as in `90 days`.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "openapi", schema(value_type = String))]
@@ -29,11 +30,22 @@ pub struct TimeError;
 
 /// The text is not a duration.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
-#[error("not a duration such as \"30s\", \"24h\" or \"90d\"")]
+#[error(
+    "not a duration such as \"30s\", \"24h\" or \"90d\": use whole numbers with ms, s, m (minutes), h, d, w, mo (30 days) or y (365 days)"
+)]
 pub struct SpanError;
 
-const UNITS: [(&str, u64); 6] =
-    [("w", 7 * DAY), ("d", DAY), ("h", HOUR), ("ms", 1), ("m", MINUTE), ("s", SECOND)];
+/// There are no capitals, because `1M` is a month in some programs and a minute in others.
+const UNITS: [(&[&str], u64); 8] = [
+    (&["ms"], 1),
+    (&["s", "sec", "secs", "second", "seconds"], SECOND),
+    (&["m", "min", "mins", "minute", "minutes"], MINUTE),
+    (&["h", "hr", "hrs", "hour", "hours"], HOUR),
+    (&["d", "day", "days"], DAY),
+    (&["w", "week", "weeks"], 7 * DAY),
+    (&["mo", "month", "months"], 30 * DAY),
+    (&["y", "yr", "yrs", "year", "years"], 365 * DAY),
+];
 const SECOND: u64 = 1_000;
 const MINUTE: u64 = 60 * SECOND;
 const HOUR: u64 = 60 * MINUTE;
@@ -124,10 +136,14 @@ impl FromStr for Span {
             let digits = rest.find(|c: char| !c.is_ascii_digit()).ok_or(SpanError)?;
             let number: u64 = rest[..digits].parse().map_err(|_| SpanError)?;
             rest = &rest[digits..];
+            rest = rest.strip_prefix(' ').unwrap_or(rest);
             let letters = rest.find(|c: char| !c.is_ascii_lowercase()).unwrap_or(rest.len());
-            let (_, unit) =
-                UNITS.iter().find(|(name, _)| *name == &rest[..letters]).ok_or(SpanError)?;
+            let (_, unit) = UNITS
+                .iter()
+                .find(|(names, _)| names.contains(&&rest[..letters]))
+                .ok_or(SpanError)?;
             rest = &rest[letters..];
+            rest = rest.strip_prefix(' ').unwrap_or(rest);
             let part = number.checked_mul(*unit).ok_or(SpanError)?;
             total = total.checked_add(part).ok_or(SpanError)?;
         }
@@ -167,6 +183,10 @@ mod tests {
             ("1h30m", 5_400_000, "90m"),
             ("1500ms", 1_500, "1500ms"),
             ("60s", 60_000, "1m"),
+            ("1y", 365 * DAY, "365d"),
+            ("6mo", 180 * DAY, "180d"),
+            ("1 year 2 days", 367 * DAY, "367d"),
+            ("30min", 1_800_000, "30m"),
             ("0s", 0, "0s"),
         ];
         for (text, ms, canonical) in table {
@@ -175,7 +195,7 @@ mod tests {
             assert_eq!(span.to_string(), canonical);
             assert_eq!(canonical.parse::<Span>().unwrap(), span);
         }
-        for wrong in ["", "h", "24", "24 h", "-1h", "1y", "1H", "99999999999999999999d", "1.5h"] {
+        for wrong in ["", "h", "24", "2 4h", "-1h", "1M", "1H", "99999999999999999999d", "1.5h"] {
             assert_eq!(wrong.parse::<Span>(), Err(SpanError), "{wrong}");
         }
     }

@@ -26,7 +26,7 @@ const BASE64: &str =
 /// From 1970 on.
 const TIME: &str = r"^(19[7-9]\d|[2-9]\d{3})-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?Z$";
 /// With so many digits it stays within 64 bits of milliseconds, as long as nobody tries hard.
-const SPAN: &str = "^([0-9]{1,8}(s|m|h|d|w)|[0-9]{1,19}ms){1,6}$";
+const SPAN: &str = "^(([0-9]{1,8} ?(s|m|h|d|w|mo|y|(sec|second|min|minute|hr|hour|day|week|month|yr|year)s?)|[0-9]{1,19} ?ms) ?){1,6}$";
 const PLAIN_NAME: &str = "^[a-z0-9][a-z0-9-]{0,62}$";
 const ID: &str = "^[0-9a-f]{32}$";
 /// Audiences, scopes and the like of one issuer.
