@@ -5,20 +5,27 @@
 //! what a failed `decrypt` has written there is authentic but incomplete.
 
 use std::fs;
+use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueHint};
 use crypto::SecretBytes;
 use crypto::stream::{self, StreamHeader};
 use indicatif::ProgressBar;
+use terms::limits::PLAINTEXT_MAX;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
-use wire::{Bytes64, DataKeyRequest, Decrypt as DecryptBody};
+use wire::{Bytes64, DataKeyRequest, Decrypt as DecryptBody, Scheme};
 
+use crate::choice::one_of;
 use crate::output::warn_if_compromised;
-use crate::source;
 use crate::target::{STANDARD, Target, descriptor};
-use crate::{Failure, Global};
+use crate::{Failure, Global, brought, source};
+
+/// Enough for the longest ciphertext of the API, in base64 and UTF-16.
+const API_INPUT_MAX: u64 = 4 * PLAINTEXT_MAX as u64;
+/// An RSA ciphertext has no header, and is as long as the modulus.
+const RSA_CIPHERTEXT_BYTES: [usize; 3] = [256, 384, 512];
 
 #[derive(Args, Debug)]
 pub struct Encrypt {
@@ -40,6 +47,9 @@ pub struct Decrypt {
     /// The additional authenticated data that was given to `encrypt`
     #[arg(long, default_value = "")]
     aad: String,
+    /// The padding of an RSA ciphertext; default: rsa-oaep-sha256
+    #[arg(long, value_parser = one_of!(Scheme), requires = "key", hide_possible_values = true)]
+    scheme: Option<Scheme>,
     /// Decrypt even if the key or the version is compromised
     #[arg(long)]
     accept_compromised: bool,
@@ -82,31 +92,62 @@ pub(crate) async fn encrypt(encrypt: Encrypt, global: &Global) -> Result<(), Fai
 }
 
 pub(crate) async fn decrypt(decrypt: Decrypt, global: &Global) -> Result<(), Failure> {
-    let Decrypt { key, aad, accept_compromised, files } = decrypt;
+    let Decrypt { key, aad, scheme, accept_compromised, files } = decrypt;
     let (mut source, bar) = source::open(&files.input)?;
     let client = global.client()?;
+    let has_key = key.is_some();
     let read = tokio::task::spawn_blocking(move || {
-        StreamHeader::read(&mut source).map(|header| (header, source))
+        read_ciphertext(&mut source, has_key).map(|read| (read, source))
     });
     let read = read.await.map_err(Failure::local)?;
-    let (header, mut source) = read.map_err(|error| source::unread(&files.input, error))?;
+    let ((ciphertext, header), mut source) =
+        read.map_err(|error| source::unread(&files.input, error))?;
     // Only the owner may read the plaintext.
     let target = files.create(0o600)?;
-    let ciphertext = Bytes64(header.wrapped_key().to_vec());
     let aad = aad.into_bytes().into();
-    let body = DecryptBody { ciphertext, aad, accept_compromised, ..DecryptBody::default() };
+    let body =
+        DecryptBody { ciphertext, aad, scheme, accept_compromised, ..DecryptBody::default() };
     let opened = match &key {
         Some(key) => client.decrypt(key, &body).await?,
         None => client.decrypt_any(&body).await.map_err(with_other_causes)?,
     };
     warn_if_compromised(opened.compromised, &opened.key);
-    let data_key = SecretBytes::from_zeroizing(opened.plaintext.into_zeroizing());
+    let plaintext = SecretBytes::from_zeroizing(opened.plaintext.into_zeroizing());
     transfer(target, bar, move |target, bar| {
-        stream::decrypt(&header, &data_key, &mut source, target, |done| bar.set_position(done))
+        let Some(header) = header else {
+            return plaintext.expose(|bytes| target.write_all(bytes)).map_err(Failure::local);
+        };
+        stream::decrypt(&header, &plaintext, &mut source, target, |done| bar.set_position(done))
             .map(drop)
             .map_err(Failure::local)
     })
     .await
+}
+
+/// Reads what the cluster must decrypt: the data key in the header of a file, or a whole ciphertext
+/// of the API, which has no such header.
+fn read_ciphertext(
+    source: &mut impl Read,
+    has_key: bool,
+) -> Result<(Bytes64, Option<StreamHeader>), Box<dyn std::error::Error + Send + Sync>> {
+    // The output of `data-key` has the plaintext key beside the ciphertext.
+    let mut bytes = zeroize::Zeroizing::new(Vec::new());
+    source.take(stream::MAGIC.len() as u64).read_to_end(&mut bytes)?;
+    if *bytes == stream::MAGIC {
+        let header = StreamHeader::read(&mut bytes.as_slice().chain(source))?;
+        return Ok((Bytes64(header.wrapped_key().to_vec()), Some(header)));
+    }
+    source.take(API_INPUT_MAX).read_to_end(&mut bytes)?;
+    let ciphertext = brought::decode_bytes(&bytes, "ciphertext");
+    let may_be_rsa = RSA_CIPHERTEXT_BYTES.contains(&ciphertext.0.len());
+    if crypto::Header::parse(&ciphertext.0).is_ok() || (may_be_rsa && has_key) {
+        return Ok((ciphertext, None));
+    }
+    if ciphertext.0.starts_with(stream::MAGIC) {
+        return Err("it is an encrypted file in base64: decode it with `base64 -di FILE`".into());
+    }
+    let tip = if may_be_rsa { "; an RSA ciphertext needs --key" } else { "" };
+    Err(format!("{}, nor a single ciphertext of its API{tip}", stream::StreamError::Foreign).into())
 }
 
 /// The cluster does not tell these apart from a wrong ciphertext.
