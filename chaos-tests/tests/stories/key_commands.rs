@@ -1,5 +1,7 @@
 //! The commands for keys of every kind, as people type them on a real cluster.
 
+mod input;
+
 use std::fs;
 
 use chaos_tests::dev_cluster::{DevCluster, Plan};
