@@ -31,7 +31,8 @@ USES: list[tuple[tuple[str, ...], list[Check]]] = [
     (("aes", "chacha20"), [encryption.aead]),
     (("hmac",), [signatures.macs]),
     (("rsa",), [signatures.signatures, certificates.x509_by, encryption.oaep, transfer.wrapping]),
-    (("ecdsa", "ed25519", "ml-dsa"), [signatures.signatures, certificates.x509_by]),
+    (("ecdsa",), [signatures.signatures, signatures.low_s, certificates.x509_by]),
+    (("ed25519", "ml-dsa"), [signatures.signatures, certificates.x509_by]),
     (("ecdh", "x25519"), [agreement.agreement]),
     (("ml-kem", "x-wing"), [agreement.encapsulation]),
 ]

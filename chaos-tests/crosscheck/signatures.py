@@ -6,6 +6,7 @@ import hmac
 from dataclasses import replace
 from typing import Any, get_args
 
+import coincurve
 from Crypto.Hash import SHA512
 from Crypto.Signature import eddsa
 from cryptography.exceptions import InvalidSignature
@@ -40,6 +41,20 @@ def signatures(trial: Trial, key: Key) -> None:
         for one, result in zip(asked, trial.client.verify_batch(key.name, asked), strict=True):
             what = f"{key.name} verifies {one.scheme}, {one.encoding}, {one.context!r}, digest {one.digest!r}"
             trial.same(what, (result.valid, result.problem), (is_valid, None))
+
+
+def low_s(trial: Trial, key: Key) -> None:
+    """ECDSA signatures have a low S, as libsecp256k1 requires. The cluster still verifies a high S."""
+    pair = load(key.algorithm, key.material)
+    order = pair.private.curve.group_order
+    for made in done(trial.client.sign_batch(key.name, [Sign(MESSAGE)] * 32)):
+        r, s = decode_dss_signature(made.signature)
+        trial.same(f"S of {key.name} is low", s <= order // 2, True)
+        high = encode_dss_signature(r, order - s)
+        if key.algorithm == "ecdsa-secp256k1":
+            verdicts = [coincurve.PublicKey(pair.raw).verify(it, MESSAGE) for it in (made.signature, high)]
+            trial.same("libsecp256k1 on low and high S", verdicts, [True, False])
+    trial.same(f"{key.name} verifies a high S", trial.client.verify(key.name, MESSAGE, signature=high).valid, True)
 
 
 def macs(trial: Trial, key: Key) -> None:

@@ -1,6 +1,7 @@
 //! ECDSA (FIPS 186-5), and the private keys of its curves, which ECDH shares.
 //!
-//! Signatures are randomized, and `s` is not normalized to the lower half.
+//! Signatures are randomized. Both `(r, s)` and `(r, n - s)` are valid, but libsecp256k1 and other strict
+//! verifiers accept only the lower `s`. So signing always emits that one, and verification accepts both.
 
 use aws_lc_rs::digest::{self, Digest};
 use aws_lc_rs::encoding::AsBigEndian;
@@ -22,6 +23,8 @@ pub(super) struct Curve {
     signing: &'static EcdsaSigningAlgorithm,
     raw: &'static EcdsaVerificationAlgorithm,
     der: &'static EcdsaVerificationAlgorithm,
+    /// The group order `n` in hexadecimal, as long as a scalar.
+    order: &'static str,
 }
 
 static CURVES: [Curve; 4] = [
@@ -31,6 +34,7 @@ static CURVES: [Curve; 4] = [
         signing: &signature::ECDSA_P256_SHA256_FIXED_SIGNING,
         raw: &signature::ECDSA_P256_SHA256_FIXED,
         der: &signature::ECDSA_P256_SHA256_ASN1,
+        order: "ffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551",
     },
     Curve {
         algorithms: &[Algorithm::EcdsaP384, Algorithm::EcdhP384],
@@ -38,6 +42,8 @@ static CURVES: [Curve; 4] = [
         signing: &signature::ECDSA_P384_SHA384_FIXED_SIGNING,
         raw: &signature::ECDSA_P384_SHA384_FIXED,
         der: &signature::ECDSA_P384_SHA384_ASN1,
+        order: "ffffffffffffffffffffffffffffffffffffffffffffffffc7634d81f4372ddf58\
+                1a0db248b0a77aecec196accc52973",
     },
     Curve {
         algorithms: &[Algorithm::EcdsaP521, Algorithm::EcdhP521],
@@ -45,6 +51,8 @@ static CURVES: [Curve; 4] = [
         signing: &signature::ECDSA_P521_SHA512_FIXED_SIGNING,
         raw: &signature::ECDSA_P521_SHA512_FIXED,
         der: &signature::ECDSA_P521_SHA512_ASN1,
+        order: "01ffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffffff\
+                fa51868783bf2f966b7fcc0148f709a5d03bb5c9b8899c47aebb6fb71e91386409",
     },
     Curve {
         algorithms: &[Algorithm::EcdsaSecp256k1],
@@ -52,6 +60,7 @@ static CURVES: [Curve; 4] = [
         signing: &signature::ECDSA_P256K1_SHA256_FIXED_SIGNING,
         raw: &signature::ECDSA_P256K1_SHA256_FIXED,
         der: &signature::ECDSA_P256K1_SHA256_ASN1,
+        order: "fffffffffffffffffffffffffffffffebaaedce6af48a03bbfd25e8cd0364141",
     },
 ];
 
@@ -70,6 +79,16 @@ impl Curve {
         let mut reader = Reader::of_sequence(sec1)?;
         reader.unsigned().and_then(|_version| reader.take(der::OCTET_STRING))?;
         scalar(&EcdsaKeyPair::from_private_key_der(self.signing, sec1).ok()?)
+    }
+
+    /// Returns the smaller of `s` and `n - s`. A signature is public, so this need not take constant time.
+    fn low_s(&self, s: &[u8]) -> Vec<u8> {
+        let mut negated = hex::decode(self.order).expect("the order is hexadecimal");
+        let mut borrow = false;
+        for (digit, subtrahend) in negated.iter_mut().zip(s).rev() {
+            (*digit, borrow) = digit.borrowing_sub(*subtrahend, borrow);
+        }
+        negated.min(s.to_vec())
     }
 
     /// The library offers few pairs of curve and hash. ECDSA takes the leftmost bits of a digest as a
@@ -121,12 +140,11 @@ impl Private {
     ) -> Option<Vec<u8>> {
         let signature = self.pair.sign_digest(&self.curve.digest(scheme, signed)?).ok()?;
         let raw = signature.as_ref();
+        let (r, s) = raw.split_at(raw.len() / 2);
+        let s = self.curve.low_s(s);
         Some(match encoding {
-            Encoding::Raw | Encoding::Jws => raw.to_vec(),
-            Encoding::Der => {
-                let (r, s) = raw.split_at(raw.len() / 2);
-                der::sequence(&[&der::unsigned(r), &der::unsigned(s)])
-            }
+            Encoding::Raw | Encoding::Jws => [r, &s].concat(),
+            Encoding::Der => der::sequence(&[&der::unsigned(r), &der::unsigned(&s)]),
         })
     }
 }
