@@ -11,7 +11,7 @@ mod tests;
 
 use std::ops::Range;
 
-use terms::{Algorithm, Encoding, Family, Scheme};
+use terms::{Algorithm, Encoding, Family, Purpose, Scheme};
 use x509_parser::time::ASN1Time;
 
 pub use self::chain::Chain;
@@ -31,6 +31,14 @@ const SUBJECT_KEY_IDENTIFIER: &[u8] = b"\x55\x1d\x0e";
 const KEY_USAGE: &[u8] = b"\x55\x1d\x0f";
 const SUBJECT_ALTERNATIVE_NAME: &[u8] = b"\x55\x1d\x11";
 const BASIC_CONSTRAINTS: &[u8] = b"\x55\x1d\x13";
+const AUTHORITY_KEY_IDENTIFIER: &[u8] = b"\x55\x1d\x23";
+
+// Bits of `KeyUsage` (RFC 5280, 4.2.1.3).
+const DIGITAL_SIGNATURE: u8 = 0x80;
+const KEY_ENCIPHERMENT: u8 = 0x20;
+const DATA_ENCIPHERMENT: u8 = 0x10;
+const KEY_CERT_SIGN: u8 = 0x04;
+const CRL_SIGN: u8 = 0x02;
 
 /// The content of the `AlgorithmIdentifier` of a signature (RFC 4055, RFC 5758). Ed25519 and ML-DSA use
 /// that of their keys.
@@ -42,10 +50,14 @@ const SIGNATURES: [(Scheme, &[u8]); 4] = [
 ];
 
 /// A certificate request in PEM.
-pub fn csr(key: &Key, subject: &Subject) -> Result<String, CryptoError> {
+pub fn csr(key: &Key, purpose: Purpose, subject: &Subject) -> Result<String, CryptoError> {
     let signer = Signer::of(key)?;
-    let requested = alternative_names(subject).map(|names| {
-        let extensions = element(der::SET, &[&sequence(&[&names])]);
+    // A CA cannot tell from the public key that it also encrypts. Other usages are the CA's choice.
+    let usage = (purpose == Purpose::SignAndEncrypt).then(|| key_usage(purpose, false));
+    let extensions: Vec<u8> =
+        usage.into_iter().chain(alternative_names(subject)).flatten().collect();
+    let requested = (!extensions.is_empty()).then(|| {
+        let extensions = element(der::SET, &[&sequence(&[&extensions])]);
         sequence(&[&element(der::OID, &[EXTENSION_REQUEST]), &extensions])
     });
     let request = sequence(&[
@@ -61,6 +73,7 @@ pub fn csr(key: &Key, subject: &Subject) -> Result<String, CryptoError> {
 /// become `notBefore` and `notAfter`.
 pub fn self_signed(
     key: &Key,
+    purpose: Purpose,
     subject: &Subject,
     valid: Range<u64>,
     is_ca: bool,
@@ -72,15 +85,22 @@ pub fn self_signed(
         .ok_or(CryptoError::Malformed("a validity that is empty or ends after the year 9999"))?;
     let mut serial = [0; 16];
     crate::random(&mut serial)?;
+    // Positive, never zero, and always 16 bytes in DER.
+    serial[0] = (serial[0] & 0x7f) | 0x40;
 
-    // digitalSignature, and for a CA keyCertSign and cRLSign. The first byte counts unused bits.
-    let (constraints, usage) = if is_ca { (TRUE, [1, 0x86]) } else { (&[][..], [7, 0x80]) };
+    let constraints = if is_ca { TRUE } else { &[] };
     // RFC 7093, 2, method 1.
-    let key_id = element(der::OCTET_STRING, &[&crate::sha256(public.raw())[..20]]);
+    let key_id = &crate::sha256(public.raw())[..20];
     let extensions = sequence(&[
         &extension(BASIC_CONSTRAINTS, TRUE, &sequence(&[constraints])),
-        &extension(KEY_USAGE, TRUE, &element(der::BIT_STRING, &[&usage])),
-        &extension(SUBJECT_KEY_IDENTIFIER, &[], &key_id),
+        &key_usage(purpose, is_ca),
+        &extension(SUBJECT_KEY_IDENTIFIER, &[], &element(der::OCTET_STRING, &[key_id])),
+        // Optional when self-signed, but strict path validators require it of every end-entity certificate.
+        &extension(
+            AUTHORITY_KEY_IDENTIFIER,
+            &[],
+            &sequence(&[&element(der::primitive(0), &[key_id])]),
+        ),
         &alternative_names(subject).unwrap_or_default(),
     ]);
     let certificate = sequence(&[
@@ -127,6 +147,19 @@ fn signature_of(algorithm: Algorithm) -> Option<(Scheme, Vec<u8>)> {
         Some((_, content)) => Some((scheme, content.to_vec())),
         None => Some((scheme, identifier(algorithm)?)),
     }
+}
+
+fn key_usage(purpose: Purpose, is_ca: bool) -> Vec<u8> {
+    let mut bits = DIGITAL_SIGNATURE;
+    if purpose == Purpose::SignAndEncrypt {
+        bits |= KEY_ENCIPHERMENT | DATA_ENCIPHERMENT;
+    }
+    if is_ca {
+        bits |= KEY_CERT_SIGN | CRL_SIGN;
+    }
+    // DER counts the trailing zeros of named bits as unused.
+    let unused = u8::try_from(bits.trailing_zeros()).expect("a byte has 8 bits");
+    extension(KEY_USAGE, TRUE, &element(der::BIT_STRING, &[&[unused, bits]]))
 }
 
 fn alternative_names(subject: &Subject) -> Option<Vec<u8>> {

@@ -84,7 +84,8 @@ pub(crate) fn subject(bytes: &[u8]) -> bool {
     let alternatives: Vec<_> = alternatives.lines().map(str::to_owned).collect();
     let Ok(subject) = Subject::parse(name, &alternatives) else { return false };
     let key = Key::new(Algorithm::Ed25519, secret(&[7; 32]));
-    let certificate = x509::self_signed(&key, &subject, 0..1, false).expect("it can be signed");
+    let certificate = x509::self_signed(&key, terms::Purpose::SignVerify, &subject, 0..1, false)
+        .expect("it can be signed");
     Chain::parse_pem(&certificate).expect("and read");
     true
 }

@@ -21,7 +21,14 @@ fn subject() -> Subject {
 }
 
 fn certificate(name: &str) -> String {
-    self_signed(key(Algorithm::Ed25519), &Subject::parse(name, &[]).unwrap(), VALID, false).unwrap()
+    self_signed(
+        key(Algorithm::Ed25519),
+        Purpose::SignVerify,
+        &Subject::parse(name, &[]).unwrap(),
+        VALID,
+        false,
+    )
+    .unwrap()
 }
 
 fn shown(words: &str, pem: &str) -> String {
@@ -36,11 +43,11 @@ fn openssl_verifies_requests_and_certificates_and_reads_what_was_asked_for() {
     for (algorithm, key) in
         known_to_openssl().filter(|(algorithm, _)| algorithm.family() != Family::Ecdh)
     {
-        let request = csr(key, &subject()).unwrap();
+        let request = csr(key, Purpose::SignVerify, &subject()).unwrap();
         // Version 3.0 of `req -verify` succeeds whatever it finds. `x509 -req` does not.
         let issuer = File::of(openssl("genpkey -algorithm ED25519", b""));
         shown(&format!("x509 -req -signkey {issuer}"), &request);
-        let certificate = self_signed(key, &subject(), VALID, true).unwrap();
+        let certificate = self_signed(key, Purpose::SignVerify, &subject(), VALID, true).unwrap();
         let trusted = File::of(&certificate);
         shown(&format!("verify -x509_strict -check_ss_sig -CAfile {trusted}"), &certificate);
 
@@ -61,11 +68,43 @@ fn openssl_verifies_requests_and_certificates_and_reads_what_was_asked_for() {
 }
 
 #[test]
+fn a_certificate_passes_strict_verification_for_every_purpose_of_its_key() {
+    let signing = known_to_openssl().filter(|(algorithm, _)| algorithm.family() != Family::Ecdh);
+    let cases =
+        signing.map(|(_, key)| (key, Purpose::SignVerify, ["sslserver", "sslclient", "smimesign"]));
+    let rsa = key(Algorithm::Rsa2048);
+    let dual = (rsa, Purpose::SignAndEncrypt, ["smimesign", "smimeencrypt", "nssslserver"]);
+    for (key, purpose, uses) in cases.chain([dual]) {
+        for is_ca in [false, true] {
+            let pem = self_signed(key, purpose, &subject(), VALID, is_ca).unwrap();
+            let trusted = File::of(&pem);
+            for usage in uses {
+                shown(&format!("verify -x509_strict -purpose {usage} -CAfile {trusted}"), &pem);
+            }
+            assert!(shown("x509 -noout -text", &pem).contains("Authority Key Identifier"));
+            let der = Chain::parse_pem(&pem).unwrap().der;
+            let (_, parsed) = parse_x509_certificate(&der).unwrap();
+            assert!(parsed.raw_serial().len() == 16 && parsed.raw_serial()[0] < 0x80);
+        }
+    }
+    let request =
+        shown("req -noout -text", &csr(rsa, Purpose::SignAndEncrypt, &subject()).unwrap());
+    assert!(
+        request.contains("Digital Signature, Key Encipherment, Data Encipherment"),
+        "{request}"
+    );
+}
+
+#[test]
 fn every_key_that_signs_makes_a_certificate_of_its_own_and_no_other_key_does() {
     for (algorithm, key) in keys() {
         let signs = !algorithm.signing_schemes().is_empty();
-        let pem = self_signed(key, &subject(), VALID, false);
-        assert_eq!((pem.is_ok(), csr(key, &subject()).is_ok()), (signs, signs), "{algorithm}");
+        let pem = self_signed(key, Purpose::SignVerify, &subject(), VALID, false);
+        assert_eq!(
+            (pem.is_ok(), csr(key, Purpose::SignVerify, &subject()).is_ok()),
+            (signs, signs),
+            "{algorithm}"
+        );
         let Ok(pem) = pem else { continue };
         let (chain, public) = (Chain::parse_pem(&pem).unwrap(), key.public().unwrap());
         assert_eq!((&*chain.subject, chain.not_after), (NAME, VALID.end));
@@ -88,7 +127,9 @@ fn every_key_that_signs_makes_a_certificate_of_its_own_and_no_other_key_does() {
 #[test]
 fn a_validity_ends_between_its_start_and_the_year_9999() {
     let ends = |end| {
-        let pem = self_signed(key(Algorithm::Ed25519), &subject(), 1..end, false).ok()?;
+        let pem =
+            self_signed(key(Algorithm::Ed25519), Purpose::SignVerify, &subject(), 1..end, false)
+                .ok()?;
         Some(Chain::parse_pem(&pem).unwrap().not_after)
     };
     // The last second of 2049, the first of 2050, and the last of 9999.

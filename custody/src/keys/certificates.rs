@@ -71,8 +71,9 @@ impl Job for CsrItem {
         self.subject().map(drop)
     }
 
-    fn run(&self, _: &Usable, key: &Key) -> Result<Output, Error> {
-        Ok(Output::public(x509::csr(key, &self.subject()?).map_err(check::failed)?.into_bytes()))
+    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+        let pem = x509::csr(key, usable.key.purpose, &self.subject()?);
+        Ok(Output::public(pem.map_err(check::failed)?.into_bytes()))
     }
 }
 
@@ -98,10 +99,11 @@ impl Job for SelfSigned<'_> {
         self.0.names.check(key)
     }
 
-    fn run(&self, _: &Usable, key: &Key) -> Result<Output, Error> {
+    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
         let Self(item, now) = self;
         let valid = (now.0 / 1_000).saturating_sub(BACKDATED_SECONDS)..now.plus(item.ttl).0 / 1_000;
-        let pem = x509::self_signed(key, &item.names.subject()?, valid, item.is_ca);
+        let pem =
+            x509::self_signed(key, usable.key.purpose, &item.names.subject()?, valid, item.is_ca);
         Ok(Output::public(pem.map_err(check::failed)?.into_bytes()))
     }
 }
