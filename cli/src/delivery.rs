@@ -1,16 +1,18 @@
 //! Where the bytes of an answer go: into the file of `--out` as they are, or with the whole answer to stdout.
 
+use std::fs::File;
 use std::io::Write;
+use std::os::fd::AsFd;
 use std::path::PathBuf;
 
 use clap::{Args, ValueHint};
 use serde::Serialize;
 use wire::SecretBase64;
 
-use crate::output::facts;
+use crate::output::{facts, notice};
 use crate::page::Page;
 use crate::target::Target;
-use crate::{Failure, Global};
+use crate::{Failure, Format, Global};
 
 #[derive(Args, Debug)]
 pub(crate) struct Out {
@@ -59,7 +61,14 @@ impl Delivery {
             Some(mut target) => {
                 target.write_all(bytes).and_then(|()| target.finish()).map_err(Failure::local)
             }
-            None => global.show(answer, |_| page),
+            None => {
+                if matches!(global.format, Format::Table) && stdout_is_file() {
+                    notice(
+                        "warning: the output file gets a table; for the bytes alone, use `--out FILE` or `--out -`",
+                    );
+                }
+                global.show(answer, |_| page)
+            }
         }
     }
 
@@ -77,6 +86,12 @@ impl Delivery {
         let page = facts(shown.into_iter().chain(rest));
         secret.expose(|bytes| self.deliver(global, bytes, answer, page))
     }
+}
+
+/// Scripts parse the table from pipes, but `sign FILE > FILE.sig` is almost always meant to get the bytes.
+fn stdout_is_file() -> bool {
+    let stdout = std::io::stdout().as_fd().try_clone_to_owned().map(File::from);
+    stdout.and_then(|file| file.metadata()).is_ok_and(|metadata| metadata.is_file())
 }
 
 /// What is told of an answer, with the key and the version that made it at the end.
