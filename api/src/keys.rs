@@ -129,9 +129,9 @@ pub(crate) async fn update(edge: Edge<Services>, call: Call) -> Answer {
 }
 
 pub(crate) async fn rotate(edge: Edge<Services>, call: Call) -> Answer {
-    call.no_body()?;
+    let wire::RotateKey { stage } = call.json_or_default()?;
     let name = call.key_name()?;
-    changed(edge.ask(&call.request, &RotateKey { name }).await)
+    changed(edge.ask(&call.request, &RotateKey { name, stage }).await)
 }
 
 pub(crate) async fn set_primary(edge: Edge<Services>, call: Call) -> Answer {

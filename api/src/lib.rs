@@ -23,6 +23,7 @@ mod conditional;
 mod door;
 mod headers;
 mod issuers;
+mod jwk;
 mod keys;
 mod kits;
 mod lifecycle;

@@ -1,12 +1,10 @@
 //! Public keys, the JWKS, and X.509.
 
-use std::collections::BTreeMap;
-
 use crypto::key::PublicKey;
 use crypto::x509::Chain;
 use edge::asks::{ListCertificates, MakeCsr, ShowPublicKey, SignCertificate, StoreCertificate};
-use edge::{CertificateItem, CsrItem, Edge, PublicVersion, Services, StoredChain};
-use terms::{Action, Algorithm, KeyUse, Purpose, Version};
+use edge::{CertificateItem, CsrItem, Edge, Services, StoredChain};
+use terms::{Action, Version};
 
 use crate::answer::Answer;
 use crate::call::Call;
@@ -14,7 +12,7 @@ use crate::call::number;
 use crate::problem::Refusal;
 use crate::reply::Reply;
 use crate::route::Parameter;
-use crate::{page, render};
+use crate::{jwk, page, render};
 
 pub(crate) const VERSION: Parameter =
     Parameter { name: "version", words: &[], describe: "the primary version when absent" };
@@ -34,36 +32,15 @@ pub(crate) async fn public_key(edge: Edge<Services>, call: Call) -> Answer {
             version: it.version.0,
             algorithm: it.algorithm.into(),
             pem: PublicKey::new(it.algorithm, it.raw.clone()).pem(),
-            jwk: jwk(&it),
+            jwk: jwk::render(&it),
             raw: it.raw.into(),
         })
     })
 }
 
 pub(crate) async fn jwks(edge: Edge<Services>, call: Call) -> Answer {
-    let keys = edge.published(&call.request.namespace)?.iter().map(jwk).collect();
+    let keys = edge.published(&call.request.namespace)?.iter().flat_map(jwk::set_entries).collect();
     Ok(Reply { max_age: Some(JWKS_SECONDS), ..Reply::json(&wire::Jwks { keys })? })
-}
-
-fn jwk(
-    PublicVersion { key, version, algorithm, purpose, raw }: &PublicVersion,
-) -> BTreeMap<String, String> {
-    let mut jwk = PublicKey::new(*algorithm, raw.clone()).jwk();
-    jwk.insert("kid".into(), format!("{key}:{version}"));
-    if *purpose != Purpose::SignAndEncrypt {
-        let signs = KeyUse::Sign.fits(*algorithm, *purpose);
-        jwk.insert("use".into(), if signs { "sig" } else { "enc" }.into());
-    }
-    // Where JOSE leaves no choice.
-    let named = [
-        (Algorithm::EcdsaP256, "ES256"),
-        (Algorithm::EcdsaP384, "ES384"),
-        (Algorithm::EcdsaP521, "ES512"),
-        (Algorithm::EcdsaSecp256k1, "ES256K"),
-        (Algorithm::Ed25519, "EdDSA"),
-    ];
-    jwk.extend(named.iter().filter(|it| it.0 == *algorithm).map(|it| ("alg".into(), it.1.into())));
-    jwk
 }
 
 pub(crate) async fn csr(edge: Edge<Services>, call: Call) -> Answer {

@@ -40,7 +40,10 @@ pub(crate) async fn verify(edge: Edge<Services>, call: Call) -> Answer {
             ))
         })?;
         Ok(VerifyItem {
-            signed: signed(wire::Sign { message, digest, scheme, encoding, context }, at)?,
+            signed: signed(
+                wire::Sign { message, digest, scheme, encoding, context }.with_version(None),
+                at,
+            )?,
             signature,
             version: item.version.map(Version),
             accept_compromised: item.accept_compromised,
@@ -49,7 +52,7 @@ pub(crate) async fn verify(edge: Edge<Services>, call: Call) -> Answer {
     form.json(edge.ask(&call.request, &Verify { name, items }).await?, verified, &call)
 }
 
-fn signed(item: wire::Sign, at: &str) -> Result<SignItem, Refusal> {
+fn signed(item: wire::SignRequest, at: &str) -> Result<SignItem, Refusal> {
     let what = match (item.message, item.digest) {
         (Some(message), None) => {
             limit(at, "message", message.0.len(), PLAINTEXT_MAX)?;
@@ -62,7 +65,13 @@ fn signed(item: wire::Sign, at: &str) -> Result<SignItem, Refusal> {
             )));
         }
     };
-    Ok(SignItem { what, scheme: item.scheme, encoding: item.encoding, context: item.context.0 })
+    Ok(SignItem {
+        what,
+        scheme: item.scheme,
+        encoding: item.encoding,
+        context: item.context.0,
+        version: item.version.map(Version),
+    })
 }
 
 fn alphabet(encoding: Option<Encoding>) -> &'static impl Engine {

@@ -3,6 +3,7 @@
 import json
 import os
 import ssl
+import subprocess
 import time
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
@@ -28,7 +29,7 @@ NAMES: dict[str, x509.GeneralName] = {
     "email:shop@shop.example": x509.RFC822Name("shop@shop.example"),
 }
 JOSE: dict[Algorithm, dict[str, Scheme]] = {
-    "rsa-2048": {"RS256": "rsa-pkcs1-sha256", "PS384": "rsa-pss-sha384"},
+    "rsa-2048": {"PS256": "rsa-pss-sha256", "RS256": "rsa-pkcs1-sha256", "PS384": "rsa-pss-sha384"},
     "ecdsa-p256": {"ES256": "ecdsa-sha256"},
     "ecdsa-p384": {"ES384": "ecdsa-sha384"},
     "ecdsa-p521": {"ES512": "ecdsa-sha512"},
@@ -80,16 +81,44 @@ def tokens(trial: Trial) -> None:
         key = trial.generated(algorithm)
         client.keys.update(key.name, labels={"jwks": "true"})
         kid = f"{key.name}:1"
-        jwk = _published(client.addresses[0], kid)
         for alg, scheme in schemes.items():
+            if algorithm.startswith("rsa") and alg != "PS256":
+                client.keys.update(key.name, labels={"jwt-alg": alg})
+            jwk = jwt.PyJWK(_published(client.addresses[0], kid))
+            trial.same(f"`jwt sign` with {alg}", jwt.decode(_jwt_sign(key), jwk, [alg])["sub"], "shop")
             signed = b".".join(url_safe(json.dumps(part).encode()) for part in [{"alg": alg, "kid": kid}, claims])
-            token = signed + b"." + client.sign(key.name, signed, scheme=scheme, encoding="jws").signature
-            trial.same(f"token of {alg}", jwt.decode(token, jwt.PyJWK(jwk, jwk.get("alg", alg)), [alg]), claims)
+            token = signed + b"." + client.sign(key.name, signed, encoding="jws").signature
+            trial.same(f"token of {alg}", jwt.decode(token, jwk, [alg]), claims)
             theirs = jwt.encode(claims, load(algorithm, key.material).private, alg).encode()
             signed, _, signature = theirs.rpartition(b".")
             result = client.verify(key.name, signed, signature=signature, scheme=scheme, encoding="jws")
             trial.same(f"{key.name} verifies a token of {alg}", result.valid, True)
         client.keys.update(key.name, labels={"jwks": None})
+
+
+def staged_rotation(trial: Trial) -> None:
+    """A JWKS that was fetched after staging verifies the tokens from before and after the promotion."""
+    key, address = trial.generated("rsa-2048"), trial.client.addresses[0]
+    trial.client.keys.update(key.name, labels={"jwks": "true"})
+    _cli("key", "rotate", key.name, "--stage")
+    cached = jwt.PyJWKSet([_published(address, f"{key.name}:{version}") for version in (1, 2)])
+    before = _jwt_sign(key)
+    trial.client.keys.set_primary(key.name, 2)
+    for token, version in [(before, 1), (_jwt_sign(key), 2), (_jwt_sign(key, "--version", "1"), 1)]:
+        kid = jwt.get_unverified_header(token)["kid"]
+        trial.same("kid", kid, f"{key.name}:{version}")
+        trial.same(f"token of {kid}", jwt.decode(token, cached[kid], ["PS256"])["sub"], "shop")
+    encryption = _published(address, f"{key.name}:2:enc")
+    trial.same("entry for encryption", (encryption["use"], encryption.get("alg")), ("enc", None))
+
+
+def _jwt_sign(key: Key, *options: str) -> str:
+    return _cli("jwt", "sign", "--key", key.name, *options, stdin='{"sub": "shop"}')
+
+
+def _cli(*arguments: str, stdin: str = "") -> str:
+    command = [os.environ["STRONGROOM_BIN"], *arguments]
+    return subprocess.check_output(command, input=stdin, text=True).strip()  # noqa: S603
 
 
 def _published(address: str, kid: str) -> dict[str, str]:

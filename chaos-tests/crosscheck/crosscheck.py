@@ -1,7 +1,8 @@
 """Compares a cluster with other implementations: every algorithm and scheme, both ways.
 
 It takes the cluster from STRONGROOM_ADDR, STRONGROOM_TOKEN and STRONGROOM_CACERT, and needs clients/python/src in
-PYTHONPATH. It leaves its keys there, and allows draft algorithms: use a cluster for development.
+PYTHONPATH and the program in STRONGROOM_BIN.
+It leaves its keys there, and allows draft algorithms: use a cluster for development.
 """
 
 import sys
@@ -77,6 +78,7 @@ def main() -> int:
             "hashes": signatures.digests,
             "chains": certificates.chain,
             "JWT": certificates.tokens,
+            "staged rotation": certificates.staged_rotation,
         }
         for name, part in parts.items():
             try:

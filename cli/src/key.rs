@@ -4,6 +4,7 @@ mod certificate;
 mod create;
 mod destroy;
 mod import;
+mod jwks;
 mod lifecycle;
 mod list;
 mod public;
@@ -38,8 +39,12 @@ pub enum Command {
     Rotate {
         /// The name of the key
         name: String,
+        /// Only add and publish the version; `key primary` starts to use it
+        #[arg(long)]
+        stage: bool,
     },
     /// Choose the version that encrypts and signs
+    #[command(alias = "set-primary")]
     Primary {
         /// The name of the key
         name: String,
@@ -60,6 +65,7 @@ pub enum Command {
     /// Report that somebody may know a key, or one version of it; this is final
     Compromise(lifecycle::Compromise),
     /// Schedule the destruction of a key, or of one version of it
+    #[command(visible_alias = "schedule-destruction")]
     Destroy(destroy::Destroy),
     /// Cancel a scheduled destruction
     CancelDestruction(Target),
@@ -80,6 +86,7 @@ pub enum Command {
     /// Print a certificate signing request, signed by a key
     Csr(certificate::Csr),
     /// Print or store the certificates of a key, or have it sign one for itself
+    #[command(alias = "certificates")]
     Certificate(certificate::Certificate),
 }
 
@@ -99,7 +106,12 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         Command::List(list) => return list.run(client, global).await,
         Command::Show { name } => return show::key(global, &client.key(&name).await?),
         Command::Versions { name } => return show::versions(global, client.versions(&name).await?),
-        Command::Rotate { name } => return show::key(global, &client.rotate_key(&name).await?),
+        Command::Rotate { name, stage: true } => {
+            return show::key(global, &client.stage_version(&name).await?);
+        }
+        Command::Rotate { name, stage: false } => {
+            return show::key(global, &client.rotate_key(&name).await?);
+        }
         Command::Primary { name, version } => {
             return show::key(global, &client.set_primary(&name, version).await?);
         }

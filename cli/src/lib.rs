@@ -31,6 +31,7 @@ mod grant;
 mod help;
 mod issuer;
 mod jwt;
+mod jwt_sign;
 mod kek;
 mod key;
 pub mod kit;
@@ -112,6 +113,9 @@ pub enum Command {
     Sign(signing::Sign),
     /// Check a signature; ends with 2 if it is not valid
     Verify(signing::Verify),
+    /// Create JSON Web Tokens
+    #[command(subcommand)]
+    Jwt(jwt_sign::Command),
     /// Compute the MAC of a file or a pipe
     Mac(signing::Mac),
     /// Check a MAC; ends with 2 if it is not valid
@@ -213,6 +217,7 @@ pub fn run(command: Command, global: Global) -> Running {
             Command::DataKeyPair(pair) => agreement::data_key_pair(pair, &global).await,
             Command::Sign(sign) => signing::sign(sign, &global).await,
             Command::Verify(verify) => signing::verify(verify, &global).await,
+            Command::Jwt(jwt_sign::Command::Sign(sign)) => sign.run(&global).await,
             Command::Mac(mac) => signing::mac(mac, &global).await,
             Command::VerifyMac(verify) => signing::verify_mac(verify, &global).await,
             Command::Hash(hash) => signing::hash(hash, &global).await,

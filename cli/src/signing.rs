@@ -27,6 +27,9 @@ const SIGNATURE_TEXT_MAX: usize = 8 << 10;
 pub struct Sign {
     #[command(flatten)]
     signed: Signed,
+    /// The version that signs; default: the primary one
+    #[arg(long, value_name = "NUMBER")]
+    version: Option<u32>,
     #[command(flatten)]
     out: Out,
 }
@@ -129,9 +132,11 @@ struct Of<'a, T> {
     of: Option<&'static str>,
 }
 
-pub(crate) async fn sign(Sign { signed, out }: Sign, global: &Global) -> Result<(), Failure> {
+pub(crate) async fn sign(sign: Sign, global: &Global) -> Result<(), Failure> {
+    let Sign { signed, version, out } = sign;
     let (client, delivery) = (global.client()?, out.for_anybody()?);
-    let made = client.sign(&signed.key, &signed.item(&client).await?).await?;
+    let item = signed.item(&client).await?.with_version(version);
+    let made = client.sign_with(&signed.key, &item).await?;
     let bytes = if signed.encoding == Some(Encoding::Jws) {
         made.signature.clone().into_bytes()
     } else {
@@ -218,7 +223,7 @@ impl Signed {
         };
         let scheme = match self.scheme {
             Some(scheme) => scheme,
-            None => default_scheme(&client.key(&self.key).await?)?,
+            None => default_scheme(&client.key(&self.key).await?, self.encoding)?,
         };
         let digest = large.digest(hash_of(scheme)?)?;
         Ok(wire::Sign { digest: Some(digest), scheme: Some(scheme), ..item })
@@ -229,8 +234,14 @@ fn signs(scheme: Scheme) -> bool {
     Algorithm::ALL.iter().any(|algorithm| algorithm.signing_schemes().contains(&scheme))
 }
 
-fn default_scheme(key: &wire::Key) -> Result<Scheme, Failure> {
+fn default_scheme(key: &wire::Key, encoding: Option<Encoding>) -> Result<Scheme, Failure> {
     let wire::Key { name, algorithm, .. } = key;
+    let label = key.labels.get(Scheme::JWT_LABEL).filter(|_| encoding == Some(Encoding::Jws));
+    if let Some(scheme) = label.and_then(|name| Scheme::from_rsa_jws(name))
+        && matches!(algorithm, Word::Known(known) if known.signing_schemes().contains(&scheme))
+    {
+        return Ok(scheme);
+    }
     match algorithm {
         Word::Known(known) => known.signing_schemes().first().copied().ok_or_else(|| {
             Failure::Unfit(format!("{name} does not sign: its algorithm is {algorithm}"))

@@ -4,6 +4,7 @@
 //! it. A new field of an ask is left out where it says nothing (`serde(default, skip_serializing_if)`), so
 //! that a leader of an older release serves all that it knows; what is new in an answer has a default.
 
+mod about;
 mod table;
 
 use access::{Access, Listed, Shown};
@@ -28,6 +29,7 @@ use terms::{
 use trust::KitStatement;
 use zeroize::Zeroizing;
 
+use self::about::{giving, making, place_of_token};
 use crate::forwarded;
 use crate::node::{Answering, Ask, Kind, Serving};
 use crate::recipient::{
@@ -35,24 +37,6 @@ use crate::recipient::{
     used,
 };
 use crate::services::Services;
-
-fn making(new: &NewKey) -> About {
-    About {
-        making: Some((new.algorithm, new.purpose, new.traits.export)),
-        ..About::from(&new.name)
-    }
-}
-
-fn giving(place: Place, roles: &[TokenRole]) -> About {
-    About { giving: roles.iter().copied().collect(), ..place.into() }
-}
-
-/// A token with roles of the cluster alone is no business of `default`, which may be frozen.
-fn place_of_token(new: &wire::CreateToken, is_confined: bool) -> Place {
-    let is_wide = |role: &TokenRole| domain::usual_scope(*role) == terms::Scope::Cluster;
-    let is_of_cluster = !is_confined && !new.roles.is_empty() && new.roles.iter().all(is_wide);
-    if is_of_cluster { Place::Cluster } else { Place::Namespace }
-}
 
 table::asks! {
     not_forwarded {
@@ -96,8 +80,11 @@ table::asks! {
         };
     UpdateKey { name: KeyName, patch: KeyPatch, life: LifePatch } Change(name) -> Changed<SeenKey> =
         |services, invocation| services.keys.update_key(invocation, name, patch, *life);
-    RotateKey { name: KeyName } Change(name) -> Changed<SeenKey> =
-        |services, invocation| services.keys.rotate_key(invocation, name);
+    RotateKey { name: KeyName, #[serde(default, skip_serializing_if = "std::ops::Not::not")] stage: bool }
+        Change(name) -> Changed<SeenKey> = |services, invocation| async {
+            let keys = &services.keys;
+            if *stage { keys.stage_version(invocation, name).await } else { keys.rotate_key(invocation, name).await }
+        };
     SetPrimary { name: KeyName, version: Version } Change(name) -> Changed<SeenKey> =
         |services, invocation| services.keys.set_primary(invocation, name, *version);
     ActivateKey { name: KeyName } Change(name) -> Changed<SeenKey> =

@@ -27,7 +27,8 @@ impl Caller<'_> {
     }
 
     pub fn rotate(&self, key: &str) -> Result<SeenKey, Error> {
-        self.send(&asks::RotateKey { name: key_name(key) }).map(|rotated| rotated.value)
+        self.send(&asks::RotateKey { name: key_name(key), stage: false })
+            .map(|rotated| rotated.value)
     }
 
     pub fn encrypt(&self, key: &str) -> Result<Used, Error> {

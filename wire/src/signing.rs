@@ -29,6 +29,40 @@ pub struct Sign {
     pub context: Bytes64,
 }
 
+impl Sign {
+    /// Chooses the version that signs; `None` is the primary one.
+    pub fn with_version(self, version: Option<u32>) -> SignRequest {
+        let Self { message, digest, scheme, encoding, context } = self;
+        SignRequest { message, digest, scheme, encoding, context, version }
+    }
+}
+
+/// What to sign: a `message` or its `digest`.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[non_exhaustive]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Sign))]
+pub struct SignRequest {
+    /// At most 64 KiB. Sign the digest of more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub message: Option<Bytes64>,
+    /// By the hash of the scheme. `ed25519` and `ml-dsa` take none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub digest: Option<Bytes64>,
+    /// The default of the algorithm when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheme: Option<Scheme>,
+    /// `der` for ECDSA and `raw` for all others when absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encoding: Option<Encoding>,
+    /// At most 255 bytes, for `ml-dsa` and `ed25519ph`.
+    #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
+    pub context: Bytes64,
+    /// The version that signs; the primary one when absent. It must be allowed to sign.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<u32>,
+}
+
 /// A signature.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]

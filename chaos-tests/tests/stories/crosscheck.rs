@@ -1,9 +1,11 @@
 //! Other implementations agree with a cluster on every algorithm and scheme: `crosscheck/`.
 
+mod signing_manual;
+
 use std::path::Path;
 use std::time::Duration;
 
-use chaos_tests::dev_cluster::{DevCluster, Plan};
+use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
 use chaos_tests::newcomer::{run_within, said};
 use chaos_tests::requirements::tool;
 use chaos_tests::tours::address;
@@ -21,7 +23,7 @@ async fn other_implementations_agree_both_ways() {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut check = Command::new(python);
     check.arg("-B").arg(here.join("crosscheck/crosscheck.py"));
-    check.env("PYTHONPATH", here.join("../clients/python/src"));
+    check.env("PYTHONPATH", here.join("../clients/python/src")).env("STRONGROOM_BIN", binary());
     check.env("STRONGROOM_ADDR", address(&cluster)).env("STRONGROOM_CACERT", &cluster.ca);
     let output = run_within(CROSSCHECK_MAX, check.env("STRONGROOM_TOKEN", &cluster.token)).await;
     let said = said(&output);

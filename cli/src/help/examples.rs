@@ -39,7 +39,7 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         ],
     ),
     ("key show", &["strongroom key show orders -o yaml"]),
-    ("key rotate", &["strongroom key rotate orders"]),
+    ("key rotate", &["strongroom key rotate orders", "strongroom key rotate tokens --stage"]),
     (
         "key destroy",
         &["strongroom key destroy orders --after 7d", "strongroom key destroy orders --version 2"],
@@ -127,6 +127,7 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
             "strongroom sign --key tokens --encoding jws -o json < claims",
         ],
     ),
+    ("jwt sign", &["strongroom jwt sign --key tokens --ttl 15m claims.json"]),
     ("verify", &["strongroom verify --key releases app.tar --signature-file app.tar.sig"]),
     ("mac", &["strongroom mac --key webhooks body.json --out body.mac"]),
     ("verify-mac", &["strongroom verify-mac --key webhooks body.json --mac-file body.mac"]),

@@ -9,6 +9,7 @@ use crate::page::{Page, Table};
 use crate::{Failure, Global};
 
 pub(super) fn key(global: &Global, key: &Key) -> Result<(), Failure> {
+    super::jwks::warn(key);
     global.show(key, page)
 }
 

@@ -1,7 +1,7 @@
 //! The steps in the life of a key or a version between its creation and its destruction.
 
 use http::Method;
-use wire::{CompromiseRequest, Key, SetPrimary, Version};
+use wire::{CompromiseRequest, Key, RotateKey, SetPrimary, Version};
 
 use super::{Call, key_path, version_path};
 use crate::Client;
@@ -23,6 +23,11 @@ impl Client {
     /// This is final.
     pub fn compromise_key(&self, name: &str, body: &CompromiseRequest) -> Call<'_, Key> {
         self.value(self.posting(key_path(name, "/compromise"), body))
+    }
+
+    /// Adds a version without making it primary. [`Client::set_primary`] completes the rotation.
+    pub fn stage_version(&self, name: &str) -> Call<'_, Key> {
+        self.value(self.posting(key_path(name, "/rotate"), &RotateKey { stage: true }))
     }
 
     /// Chooses the version that protects.

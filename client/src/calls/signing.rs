@@ -1,8 +1,8 @@
 //! Signatures, MACs, hashes and public keys.
 
 use wire::{
-    Digest, HashRequest, Jwks, Mac, MakeMac, PublicKey, Sign, Signature, Verified, Verify,
-    VerifyMac,
+    Digest, HashRequest, Jwks, Mac, MakeMac, PublicKey, Sign, SignRequest, Signature, Verified,
+    Verify, VerifyMac,
 };
 
 use super::{Call, Results, key_path, using};
@@ -14,6 +14,21 @@ impl Client {
     }
 
     pub fn sign_batch(&self, key: &str, batch: Vec<Sign>) -> Call<'_, Results<Signature>> {
+        let path = key_path(key, "/sign");
+        Box::pin(async move { self.batch(&path, batch).await })
+    }
+
+    /// Signs with the version that [`Sign::with_version`] chose.
+    pub fn sign_with(&self, key: &str, item: &SignRequest) -> Call<'_, Signature> {
+        self.value(using(key, "/sign", item))
+    }
+
+    /// Signs a batch in which each item may choose its version.
+    pub fn sign_batch_with(
+        &self,
+        key: &str,
+        batch: Vec<SignRequest>,
+    ) -> Call<'_, Results<Signature>> {
         let path = key_path(key, "/sign");
         Box::pin(async move { self.batch(&path, batch).await })
     }

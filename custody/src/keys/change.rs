@@ -29,7 +29,7 @@ impl Report {
 }
 
 /// Any change of a key, answered with whatever its receipt is.
-struct Any(KeyChange);
+pub(super) struct Any(pub(super) KeyChange);
 
 impl Asks for Any {
     type Group = KeyChange;
@@ -191,7 +191,7 @@ fn check_unused(sight: &Sight<'_>, name: &KeyName, version: Option<Version>) -> 
     }
 }
 
-fn read<T: domain::ReceiptOf>(done: Changed<Receipt>) -> Result<Changed<T>, Error> {
+pub(super) fn read<T: domain::ReceiptOf>(done: Changed<Receipt>) -> Result<Changed<T>, Error> {
     done.try_map(|receipt| {
         T::read(receipt).map_err(|_| Error::Internal("the receipt is of another change".into()))
     })

@@ -4,7 +4,7 @@ use decision::{Error, Invocation, ReadKeys, Seen, Sight};
 use domain::{Key, KeyVersion, view};
 use serde::{Deserialize, Serialize};
 use terms::limits::PUBLISHED_VERSIONS_MAX;
-use terms::{Algorithm, KeyName, Namespace, Operation, Purpose, State, Time, Version};
+use terms::{Algorithm, KeyName, Namespace, Operation, Purpose, Scheme, State, Time, Version};
 
 use super::find::{state_at, version_of};
 use super::{Keys, named};
@@ -16,6 +16,9 @@ pub struct PublicVersion {
     pub algorithm: Algorithm,
     pub purpose: Purpose,
     pub raw: Vec<u8>,
+    /// Set if a label overrides the default scheme for JWS.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jws_scheme: Option<Scheme>,
 }
 
 impl Keys {
@@ -72,5 +75,12 @@ fn public(key: &Key, held: &KeyVersion, now: Time) -> Result<PublicVersion, Erro
     let refusal = || Error::WrongState(state.refusal(&format!("version {version}")));
     let raw = wrapping::public_key(key.algorithm, wrapped.ok_or_else(refusal)?)?.raw().to_vec();
     let Key { algorithm, purpose, .. } = *key;
-    Ok(PublicVersion { key: key.name.clone(), version, algorithm, purpose, raw })
+    Ok(PublicVersion {
+        key: key.name.clone(),
+        version,
+        algorithm,
+        purpose,
+        raw,
+        jws_scheme: key.jws_scheme(),
+    })
 }

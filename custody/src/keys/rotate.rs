@@ -1,11 +1,11 @@
-//! A new version of a key, which new uses take from then on.
+//! A new version of a key, which becomes primary at once or is staged.
 
 use decision::{ChangeKeys, Changed, Error, Invocation, Sight, TRIES, active_epoch};
-use domain::{KekEpoch, Key, RotateKey, Wrapped};
+use domain::{KekEpoch, Key, KeyChange, RotateKey, StageVersion, Wrapped};
 use terms::KeyName;
 use wrapping::Bound;
 
-use super::change::{again, target};
+use super::change::{Any, again, read, target};
 use super::{Keys, SeenKey, named};
 
 impl Keys {
@@ -13,6 +13,24 @@ impl Keys {
         &self,
         invocation: &Invocation,
         name: &KeyName,
+    ) -> Result<Changed<SeenKey>, Error> {
+        self.add_version(invocation, name, KeyChange::from).await
+    }
+
+    /// Adds a version that is published but not yet primary.
+    pub async fn stage_version(
+        &self,
+        invocation: &Invocation,
+        name: &KeyName,
+    ) -> Result<Changed<SeenKey>, Error> {
+        self.add_version(invocation, name, |rotation| StageVersion(rotation).into()).await
+    }
+
+    async fn add_version(
+        &self,
+        invocation: &Invocation,
+        name: &KeyName,
+        change: fn(RotateKey) -> KeyChange,
     ) -> Result<Changed<SeenKey>, Error> {
         let (mut last, mut revision) = (Error::OutcomeUnknown, invocation.precondition.first());
         let look = |sight: &Sight<'_>| Ok((named(sight, name)?, active_epoch(sight)?));
@@ -24,13 +42,13 @@ impl Keys {
             } else {
                 self.fresh(&key, &epoch).await?
             };
-            let change = RotateKey {
+            let rotation = RotateKey {
                 target: target(invocation, name, revision),
                 from: key.latest(),
                 wrapped,
             };
-            match self.lane.propose(invocation, permit, change).await? {
-                Ok(done) => return self.changed_key(done),
+            match self.lane.propose(invocation, permit, Any(change(rotation))).await? {
+                Ok(done) => return self.changed_key(read(done)?),
                 Err(reject) => last = again(invocation, reject, &mut revision)?,
             }
         }

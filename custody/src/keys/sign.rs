@@ -24,6 +24,9 @@ pub struct SignItem {
     pub scheme: Option<Scheme>,
     pub encoding: Option<Encoding>,
     pub context: Vec<u8>,
+    /// The version that signs; the primary one by default. Verification uses [`VerifyItem::version`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<Version>,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -44,7 +47,10 @@ impl SignItem {
     }
 
     fn form(&self, key: &domain::Key) -> Result<(Scheme, Encoding), Error> {
-        let scheme = check::one_of("scheme", key, key.algorithm.signing_schemes(), self.scheme)?;
+        // A JWS must use the algorithm that the key's JWK announces.
+        let announced = || key.jws_scheme().filter(|_| self.encoding == Some(Encoding::Jws));
+        let scheme = self.scheme.or_else(announced);
+        let scheme = check::one_of("scheme", key, key.algorithm.signing_schemes(), scheme)?;
         Ok((scheme, check::one_of("encoding", key, key.algorithm.encodings(), self.encoding)?))
     }
 }
@@ -55,7 +61,7 @@ impl Job for SignItem {
     }
 
     fn choice(&self) -> Choice {
-        Choice::default()
+        Choice::of(self.version)
     }
 
     fn bytes(&self) -> usize {

@@ -5,6 +5,7 @@ mod import_export;
 mod limits;
 mod lists;
 mod rotation;
+mod staging;
 mod states;
 mod support;
 mod uses;

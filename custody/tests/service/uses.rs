@@ -77,7 +77,7 @@ pub(crate) fn process(
     })
 }
 
-fn sign_item() -> SignItem {
+pub(crate) fn sign_item() -> SignItem {
     let what = Signable::Message(PLAINTEXT.to_vec());
-    SignItem { what, scheme: None, encoding: None, context: Vec::new() }
+    SignItem { what, scheme: None, encoding: None, context: Vec::new(), version: None }
 }

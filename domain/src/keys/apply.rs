@@ -2,11 +2,12 @@
 
 use terms::{Operation, Version};
 
-use super::change::{KeyChange, Target};
-use super::life::LifePatch;
-use super::state::Wrapped;
+use super::change::{KeyChange, RotateKey, Target};
+use super::life::{LifePatch, Staging};
+use super::state::{Key, KeyVersion};
 use super::step::Step;
 use super::write::version_allowed;
+use super::{place as at, view};
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 
 impl<R: Records> Applying<'_, R> {
@@ -17,7 +18,11 @@ impl<R: Records> Applying<'_, R> {
             KeyChange::CreateKeyWith(it) => self.create_key_with(&it.key, &it.life),
             KeyChange::UpdateKey(it) => self.update_key(&it.target, &it.patch, &unchanged),
             KeyChange::AmendKey(it) => self.update_key(&it.target, &it.patch, &it.life),
-            KeyChange::RotateKey(it) => self.rotate_key(&it.target, it.from, &it.wrapped),
+            KeyChange::RotateKey(it) => {
+                let key = self.key_to_rotate(it)?;
+                self.take_next_version(key, &it.wrapped)
+            }
+            KeyChange::StageVersion(it) => self.stage_version(&it.0),
             KeyChange::SetPrimary(it) => self.set_primary(&it.target, it.version),
             KeyChange::TakeStep(it) => self.step(&it.target, it.version, &it.step),
             KeyChange::EnableKey(it) => self.step(&it.target, None, &Step::Enable),
@@ -45,20 +50,24 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    fn rotate_key(
-        &mut self,
-        target: &Target,
-        from: Version,
-        wrapped: &Wrapped,
-    ) -> Result<Receipt, Stop> {
+    fn stage_version(&mut self, rotation: &RotateKey) -> Result<Receipt, Stop> {
+        let mut key = self.key_to_rotate(rotation)?;
+        let (next, wrapped) = (key.latest().next(), rotation.wrapped.clone());
+        self.add_version(key.id, KeyVersion::new(next, Some(wrapped), self.now, self.revision))?;
+        self.draft.put(at::staged(key.id, next), &Staging::Waiting);
+        key.life.latest = Some(next);
+        self.changed(key)
+    }
+
+    fn key_to_rotate(&mut self, RotateKey { target, from, .. }: &RotateKey) -> Result<Key, Stop> {
         let key = self.target_for(target, Operation::Rotate)?;
         if key.traits.is_imported() {
             return Err(Reject::not_rotated().into());
         }
-        if key.latest() != from {
+        if key.latest() != *from {
             return Err(Reject::StaleVersion { current: key.latest() }.into());
         }
-        self.take_next_version(key, wrapped)
+        Ok(key)
     }
 
     fn set_primary(&mut self, target: &Target, version: Version) -> Result<Receipt, Stop> {
@@ -79,7 +88,16 @@ impl<R: Records> Applying<'_, R> {
             return Err(Reject::WrongState(why).into());
         }
         key.life.latest = Some(key.latest());
-        key.life.retirement.not_before = self.now;
+        let is_staged =
+            view::staged_version(&self.draft, &key)?.is_some_and(|it| it.version == version);
+        if is_staged {
+            self.draft.put(at::staged(key.id, version), &Staging::Promoted { at: self.now });
+            key.schedule_rotation(self.now);
+        }
+        // A regular rotation must not postpone the retirement of older versions, or none would retire.
+        if !is_staged || version != key.primary.next() {
+            key.life.retirement.not_before = self.now;
+        }
         key.make_primary(version);
         self.changed(key)
     }

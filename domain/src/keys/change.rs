@@ -8,7 +8,7 @@ use terms::{
 };
 
 use super::given;
-use super::life::{Imported, LIFE_FORMAT, LifePatch};
+use super::life::{Imported, LIFE_FORMAT, LifePatch, STAGING_FORMAT};
 use super::state::{Key, KeyVersion, Traits, Wrapped};
 use super::step::Step;
 use crate::machine::{Receipt, changes};
@@ -36,6 +36,7 @@ changes! {
         ImportMaterial -> Key,
         RestoreKey -> Key,
         StoreChain -> (KeyId, KeyVersion),
+        StageVersion -> Key,
     }
 }
 
@@ -62,6 +63,7 @@ impl KeyChange {
             | Self::ImportMaterial(_)
             | Self::RestoreKey(_)
             | Self::StoreChain(_) => LIFE_FORMAT,
+            Self::StageVersion(_) => STAGING_FORMAT,
         }
     }
 
@@ -86,6 +88,7 @@ impl KeyChange {
             | Self::UpdateKey(_)
             | Self::RotateKey(_)
             | Self::EnableKey(_)
+            | Self::StageVersion(_)
             | Self::EnableVersion(_) => false,
         }
     }
@@ -112,6 +115,7 @@ impl KeyChange {
             | Self::EnableVersion(_)
             | Self::DisableVersion(_)
             | Self::ScheduleVersionDestruction(_)
+            | Self::StageVersion(_)
             | Self::CancelVersionDestruction(_) => false,
         }
     }
@@ -125,6 +129,7 @@ impl KeyChange {
             Self::UpdateKey(it) => (&it.target, None),
             Self::AmendKey(it) => (&it.target, None),
             Self::RotateKey(it) => (&it.target, None),
+            Self::StageVersion(it) => (&it.0.target, None),
             Self::EnableKey(it) => (&it.target, None),
             Self::DisableKey(it) => (&it.target, None),
             Self::ScheduleKeyDestruction(it) => (&it.target, None),
@@ -315,3 +320,7 @@ pub struct StoreChain {
     pub version: Version,
     pub chain: Vec<u8>,
 }
+
+/// Adds a version without making it primary. [`SetPrimary`] completes the rotation.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct StageVersion(pub RotateKey);

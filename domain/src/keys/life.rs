@@ -8,6 +8,9 @@ use crate::machine::Principal;
 /// The first format with all of this, and with every algorithm.
 pub const LIFE_FORMAT: u16 = 4;
 
+/// The first format in which a version can be staged.
+pub const STAGING_FORMAT: u16 = 5;
+
 /// The default is what a key of an older format means, and is not stored.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Life {
@@ -72,6 +75,13 @@ pub struct Retirement {
     /// When a version that was primary by choice was last replaced. None counts as replaced before.
     pub not_before: Time,
     pub next_at: Option<Time>,
+}
+
+/// The record of a version that was added before it became primary.
+#[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
+pub(crate) enum Staging {
+    Waiting,
+    Promoted { at: Time },
 }
 
 /// Of all that the versions of a key protect.

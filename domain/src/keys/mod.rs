@@ -30,14 +30,14 @@ pub use change::{
     AmendKey, BeginImport, CancelKeyDestruction, CancelVersionDestruction, CreateKey,
     CreateKeyWith, DisableKey, DisableVersion, EnableKey, EnableVersion, ImportMaterial, KeyChange,
     KeyPatch, RestoreKey, RotateKey, ScheduleKeyDestruction, ScheduleVersionDestruction,
-    SetPrimary, StoreChain, TakeStep, Target, UpdateKey,
+    SetPrimary, StageVersion, StoreChain, TakeStep, Target, UpdateKey,
 };
-#[cfg(test)]
-pub(crate) use life::Sweep;
 pub use life::{
     Compromise, Edit, Imported, KeyRules, LIFE_FORMAT, Life, LifePatch, Limits, Phase, Retirement,
-    Transition,
+    STAGING_FORMAT, Transition,
 };
+#[cfg(test)]
+pub(crate) use life::{Staging, Sweep};
 pub use progress::Progress;
 pub use remains::{Deletion, Remains};
 pub use renewal::NextVersion;

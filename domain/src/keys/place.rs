@@ -29,6 +29,10 @@ pub(crate) fn versions(id: KeyId) -> Vec<u8> {
     key_of(tables::VERSION, &[&id.0])
 }
 
+pub(crate) fn staged(id: KeyId, version: Version) -> Vec<u8> {
+    key_of(tables::STAGED, &[&id.0, &version.0.to_be_bytes()])
+}
+
 pub(crate) fn transitions(id: KeyId) -> Vec<u8> {
     key_of(tables::TRANSITIONS, &[&id.0])
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use terms::{
-    Algorithm, Epoch, Export, KeyId, KeyName, Label, Namespace, Origin, Protection, Purpose,
-    Revision, Span, State, Time, Version,
+    Algorithm, Epoch, Export, Family, KeyId, KeyName, Label, Namespace, Origin, Protection,
+    Purpose, Revision, Scheme, Span, State, Time, Version,
 };
 
 use super::life::{Imported, Life, Phase};
@@ -164,6 +164,12 @@ impl Key {
         self.algorithm.has_public_key()
             && self.state.destroyed_at().is_none()
             && self.has_label("jwks", "true")
+    }
+
+    /// The scheme that the label `jwt-alg` chooses for an RSA key.
+    pub fn jws_scheme(&self) -> Option<Scheme> {
+        let (_, name) = self.labels.iter().find(|label| label.0.as_str() == Scheme::JWT_LABEL)?;
+        Scheme::from_rsa_jws(name.as_str()).filter(|_| self.algorithm.family() == Family::Rsa)
     }
 
     pub fn has_label(&self, name: &str, value: &str) -> bool {

@@ -3,7 +3,7 @@
 use terms::limits::{CHAIN_MAX, CHAIN_PART_BYTES, PUBLISHED_KEYS_MAX};
 use terms::{KeyId, Namespace, Revision, Time, Version};
 
-use super::life::{LIFE_FORMAT, Sweep, Transition};
+use super::life::{LIFE_FORMAT, Staging, Sweep, Transition};
 use super::place::{self as at, Due};
 use super::remains::Deletion;
 use super::settings::KeySettings;
@@ -80,6 +80,14 @@ pub fn version(
     v: Version,
 ) -> Result<Option<KeyVersion>, Broken> {
     read(records, &at::version(id, v))
+}
+
+/// The latest version, if it was staged and has never been primary.
+pub fn staged_version(records: &impl Records, key: &Key) -> Result<Option<KeyVersion>, Broken> {
+    match read(records, &at::staged(key.id, key.latest()))? {
+        Some(Staging::Waiting) => version(records, key.id, key.latest()),
+        Some(Staging::Promoted { .. }) | None => Ok(None),
+    }
 }
 
 /// Versions of a key in order, from the one after `after`.

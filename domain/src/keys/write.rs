@@ -3,7 +3,7 @@
 use terms::limits::PUBLISHED_KEYS_MAX;
 use terms::{KeyId, Namespace, Operation, Span, State, Time, Version};
 
-use super::life::{LIFE_FORMAT, Phase, Transition};
+use super::life::{LIFE_FORMAT, Phase, Staging, Transition};
 use super::place::{self as at, Due, WHOLE};
 use super::remains::Deletion;
 use super::state::{Key, KeyVersion, Wrapped};
@@ -131,7 +131,10 @@ impl<R: Records> Applying<'_, R> {
             Some(after)
                 if successor <= key.primary && key.state.word().allows(Operation::Maintain) =>
             {
-                let replaced_at = self.version_of(key, successor)?.created_at;
+                let replaced_at = match read(&self.draft, &at::staged(key.id, successor))? {
+                    Some(Staging::Promoted { at }) => at,
+                    Some(Staging::Waiting) | None => self.version_of(key, successor)?.created_at,
+                };
                 Ok(Some(replaced_at.max(retirement.not_before).plus(after)))
             }
             Some(_) | None => Ok(None),

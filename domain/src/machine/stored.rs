@@ -152,4 +152,5 @@ stored! {
     Issuer::IssuerChange::PutIssuer,
     Issuer::IssuerChange::DeleteIssuer,
     Issuer::IssuerChange::NoteKeys,
+    Key::KeyChange::StageVersion,
 }

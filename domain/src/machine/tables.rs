@@ -86,6 +86,7 @@ pub(crate) const REFUSED: u8 = 76;
 pub(crate) const SIGHTING: u8 = 77;
 pub(crate) const KEY_COUNT: u8 = 78;
 pub(crate) const SINGLING: u8 = 79;
+pub(crate) const STAGED: u8 = 80;
 
 /// The key of a record: its table, then parts of fixed length, or text that ends it.
 pub(crate) fn key_of(table: u8, parts: &[&[u8]]) -> Vec<u8> {

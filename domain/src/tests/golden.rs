@@ -111,6 +111,7 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 76 => again::<crate::RefusedCredential>,
                 77 => again::<crate::Sighting>,
                 79 => again::<terms::Scope>,
+                80 => again::<crate::Staging>,
                 other => panic!("table {other} is not known here"),
             },
             name: hex::encode(record),
@@ -265,6 +266,12 @@ fn the_life_of_keys_is_the_golden_one() {
     let (replica, told) = super::life::life();
     compare("commands-life.txt", commands(told));
     compare("records-life.txt", records(replica));
+}
+
+#[test]
+fn key_changes_of_format_5_are_the_golden_ones() {
+    let files = ["commands-keys-5.txt", "leaves-keys-5.txt", "records-keys-5.txt"];
+    compare_audited(super::key_format_5::history(), files);
 }
 
 #[test]

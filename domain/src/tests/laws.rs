@@ -251,6 +251,7 @@ fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
         Change::Key(change) => match change {
             KeyChange::CreateKey(new) => vec![&mut new.wrapped],
             KeyChange::RotateKey(it) => vec![&mut it.wrapped],
+            KeyChange::StageVersion(it) => vec![&mut it.0.wrapped],
             KeyChange::CreateKeyWith(it) => vec![&mut it.key.wrapped],
             KeyChange::BeginImport(it) => vec![&mut it.import_key.wrapped],
             KeyChange::ImportMaterial(it) => vec![&mut it.wrapped],

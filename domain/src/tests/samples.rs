@@ -397,13 +397,13 @@ fn the_life_has_one_of_every_change_and_all_are_accepted() {
         commands_of_founding(),
         super::trail::life().1,
         super::life::life().1,
+        super::key_format_5::history().1,
         super::access_changes::life().1,
-    ]
-    .concat();
-    for (command, outcome) in commands.iter().zip(&outcomes) {
+    ];
+    for (command, outcome) in commands.iter().flatten().zip(&outcomes) {
         assert!(outcome.is_ok(), "{outcome:?}: {command:?}");
     }
-    let names: BTreeSet<_> = commands.iter().map(|command| name(&command.change)).collect();
+    let names: BTreeSet<_> = commands.iter().flatten().map(|it| name(&it.change)).collect();
     assert_eq!(names.len(), Change::NAMES.len(), "{names:?}");
 }
 

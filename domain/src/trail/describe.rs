@@ -139,6 +139,7 @@ fn of_change(change: &Change) -> Details {
         }
         Change::Key(KeyChange::UpdateKey(it)) => of_patch(&it.patch),
         Change::Key(KeyChange::AmendKey(it)) => [of_patch(&it.patch), of_life(&it.life)].concat(),
+        Change::Key(KeyChange::StageVersion(it)) => vec![("staged", text(it.0.from.next()))],
         Change::Key(KeyChange::BeginImport(it)) => vec![("import_id", text(it.import_key.id))],
         Change::Key(KeyChange::ImportMaterial(it)) => vec![
             ("import_id", text(it.import_key)),

@@ -84,6 +84,24 @@ impl Scheme {
     /// Those with which key material may be sent to a cluster.
     pub const IMPORT: &[Self] = &[Self::HpkeX25519, Self::RsaOaepSha256, Self::RsaAesKwp];
 
+    /// The label that chooses the JWS algorithm of an RSA key.
+    pub const JWT_LABEL: &str = "jwt-alg";
+
+    /// The JWS algorithms of RSA keys (RFC 7518) with their schemes, the default first.
+    pub const RSA_JWS: [(&str, Self); 6] = [
+        ("PS256", Self::RsaPssSha256),
+        ("PS384", Self::RsaPssSha384),
+        ("PS512", Self::RsaPssSha512),
+        ("RS256", Self::RsaPkcs1Sha256),
+        ("RS384", Self::RsaPkcs1Sha384),
+        ("RS512", Self::RsaPkcs1Sha512),
+    ];
+
+    /// The scheme of an RSA JWS algorithm such as `RS256`.
+    pub fn from_rsa_jws(name: &str) -> Option<Self> {
+        Self::RSA_JWS.iter().find(|(known, _)| *known == name).map(|(_, scheme)| *scheme)
+    }
+
     /// The hash whose digest a signature scheme signs. `None` where it needs the whole message.
     pub const fn digest(self) -> Option<HashAlgorithm> {
         match self {

@@ -1,0 +1,23 @@
+//! What policies learn about requests that create keys or give roles.
+
+use custody::NewKey;
+use decision::{About, Place};
+use terms::TokenRole;
+
+pub(super) fn making(new: &NewKey) -> About {
+    About {
+        making: Some((new.algorithm, new.purpose, new.traits.export)),
+        ..About::from(&new.name)
+    }
+}
+
+pub(super) fn giving(place: Place, roles: &[TokenRole]) -> About {
+    About { giving: roles.iter().copied().collect(), ..place.into() }
+}
+
+/// A token with roles of the cluster alone is no business of `default`, which may be frozen.
+pub(super) fn place_of_token(new: &wire::CreateToken, is_confined: bool) -> Place {
+    let is_wide = |role: &TokenRole| domain::usual_scope(*role) == terms::Scope::Cluster;
+    let is_of_cluster = !is_confined && !new.roles.is_empty() && new.roles.iter().all(is_wide);
+    if is_of_cluster { Place::Cluster } else { Place::Namespace }
+}
