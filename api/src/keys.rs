@@ -125,7 +125,7 @@ pub(crate) async fn show(edge: Edge<Services>, call: Call) -> Answer {
 pub(crate) async fn update(edge: Edge<Services>, call: Call) -> Answer {
     let body = call.json()?;
     let (life, patch, name) = (life_patch(&body), key_patch(body)?, call.key_name()?);
-    changed(edge.ask(&call.request, &UpdateKey { name, patch, life }).await)
+    changed(edge.ask(&call.request, &UpdateKey { name, patch, life, accept_exposure: None }).await)
 }
 
 pub(crate) async fn rotate(edge: Edge<Services>, call: Call) -> Answer {

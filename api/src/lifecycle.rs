@@ -47,6 +47,13 @@ pub(crate) async fn compromise_version(edge: Edge<Services>, call: Call) -> Answ
     )
 }
 
+pub(crate) async fn accept_exposure(edge: Edge<Services>, call: Call) -> Answer {
+    let (name, wire::AcceptExposure { reason }) = (call.key_name()?, call.json()?);
+    let (patch, life) = Default::default();
+    let ask = asks::UpdateKey { name, patch, life, accept_exposure: Some(reason) };
+    keys::changed(edge.ask(&call.request, &ask).await)
+}
+
 fn report(call: &Call) -> Result<Report, Refusal> {
     let wire::CompromiseRequest { reason, occurred_at } = call.json()?;
     Ok(Report { reason, occurred_at: occurred_at.map(render::date) })

@@ -159,6 +159,8 @@ fn of_keys(table: Table<Services>) -> Table<Services> {
             .answers::<wire::Key>(), lifecycle::deactivate_key)
         .on(post("/v1/keys/{name}/compromise", Action::CompromiseKey, "Mark a key as compromised, for good")
             .takes::<wire::CompromiseRequest>().answers::<wire::Key>(), lifecycle::compromise_key)
+        .on(post("/v1/keys/{name}/accept-exposure", Action::UpdateKey, "Keep a key as it is after a lost HSM, a restore or a recovery")
+            .named("accept_key_exposure").takes::<wire::AcceptExposure>().answers::<wire::Key>(), lifecycle::accept_exposure)
         .on(post("/v1/keys/{name}/primary", Action::SetPrimary, "Choose the version that protects")
             .takes::<wire::SetPrimary>().answers::<wire::Key>(), keys::set_primary)
         // Versions

@@ -72,6 +72,7 @@ fn rendered(status: ClusterStatus) -> wire::ClusterStatus {
         backups: status.backups.map(backups),
         exposures: status.exposures.into_iter().map(exposure).collect(),
         installation: status.installation.map(installation),
+        exposed_keys: status.exposed_keys.into_iter().map(key_to_rotate).collect(),
         keys_to_rotate: status.left_out.into_iter().map(key_to_rotate).collect(),
         last_destruction: status.destroyed.map(|(at, remains)| wire::LastDestruction {
             at: render::time(at),

@@ -30,7 +30,7 @@ pub enum Command {
     Approve(Approve),
     /// Remove a node permanently
     Remove(Remove),
-    /// Remove a node permanently; with `--hsm-lost`, also rotate every key that its HSM could open
+    /// Remove a node permanently; with `--hsm-lost`, also rotate the encryption keys that its HSM could open
     Evict(Evict),
     /// List the key versions that the lost HSM of a node can still open with a copy of the log
     Exposed {

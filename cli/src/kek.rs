@@ -134,7 +134,7 @@ pub(crate) fn earlier_epochs(cluster: &ClusterStatus) -> page::Page {
 pub(crate) fn exposure(one: &Exposure) -> String {
     let Exposure { node, name, at, versions, keys, rotated, .. } = one;
     let rotation = match one.rotated_at {
-        Some(at) => format!("all affected keys that can be rotated were rotated by {at}"),
+        Some(at) => format!("automatic rotation finished at {at}"),
         None => format!("{rotated} of {} checked for rotation", count(*keys, "key")),
     };
     format!(

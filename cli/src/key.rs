@@ -64,6 +64,16 @@ pub enum Command {
     Deactivate(lifecycle::Deactivate),
     /// Report that somebody may know a key, or one version of it; this is final
     Compromise(lifecycle::Compromise),
+    /// Keep a key as it is after a lost HSM, a restore or a recovery; `status` stops listing it
+    ///
+    /// In policies this is the action `update_key`.
+    AcceptExposure {
+        /// The name of the key
+        name: String,
+        /// Why the risk is acceptable, in one line
+        #[arg(long, value_name = "TEXT")]
+        reason: String,
+    },
     /// Schedule the destruction of a key, or of one version of it
     #[command(visible_alias = "schedule-destruction")]
     Destroy(destroy::Destroy),
@@ -114,6 +124,10 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         }
         Command::Primary { name, version } => {
             return show::key(global, &client.set_primary(&name, version).await?);
+        }
+        Command::AcceptExposure { name, reason } => {
+            let body = wire::AcceptExposure { reason };
+            return show::key(global, &client.accept_exposure(&name, &body).await?);
         }
         Command::Destroy(destroy) => return destroy.run(client, global).await,
         Command::Update(update) => return update.run(client, global).await,

@@ -108,7 +108,7 @@ fn nodes(nodes: &[NodeStatus]) -> Table {
 fn succession(before: &Succession) -> String {
     let Succession { cause, from_cluster_id, from_index, at, keys, rotated, .. } = before;
     let how_far = match before.rotated_at {
-        Some(at) => format!("all keys rotated at {at}"),
+        Some(at) => format!("automatic rotation finished at {at}"),
         None => format!("{rotated} of {} rotated", count(*keys, "key")),
     };
     format!("{cause} from {from_cluster_id} up to index {from_index} at {at}, {how_far}")

@@ -46,9 +46,16 @@ impl Evict {
             return Remove { node, force, yes }.run(client).await;
         }
         let Member { id, name, .. } = find(client, &node).await?;
-        confirm(&format!("Remove {name} and rotate every key that its HSM could open?"), yes)?;
+        confirm(
+            &format!("Remove {name} and rotate the encryption keys that its HSM could open?"),
+            yes,
+        )?;
         client.evict_lost(id, force).await?;
         tell_seen_tokens(client, id).await;
+        notice(
+            "asymmetric, MAC, imported and deterministic keys are exposed too, but are not rotated: \
+             `strongroom status` lists them for their owners",
+        );
         notice(format!("removed {name}; `cluster exposed {id}` lists what its HSM can open"));
         Ok(())
     }

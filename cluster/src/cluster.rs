@@ -15,6 +15,7 @@ use crate::ca::{Authorities, CertificateOptions, Certificates, Naming, Vetting};
 use crate::condition::{Condition, Warnings};
 use crate::expired::Expired;
 use crate::exposures::Exposures;
+use crate::follow_ups::FollowUps;
 use crate::formats::Formats;
 use crate::installation::{Outcasts, Scaling, Takeover, Unattended};
 use crate::introduction::Introducer;
@@ -204,6 +205,7 @@ impl ClusterServices {
             backups.clone(),
         );
         let overview = Overview {
+            follow_ups: FollowUps::new(lane.clone()),
             lane: lane.clone(),
             roster: roster.clone(),
             surveyor: surveyor.clone(),
@@ -324,6 +326,7 @@ impl ClusterServices {
         let expired = Expired::new(lane);
         let mut tasks = vec![
             tokio::spawn(until(stop, reconciler.keep())),
+            tokio::spawn(until(stop, self.overview.follow_ups.clone().publish_metric())),
             tokio::spawn(until(stop, fitness.keep())),
             tokio::spawn(until(stop, log_clock.keep())),
             tokio::spawn(until(stop, self.condition.clone().warn_of_doubts())),

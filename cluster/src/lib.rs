@@ -13,6 +13,7 @@ mod condition;
 mod delegates;
 mod expired;
 mod exposures;
+mod follow_ups;
 mod formats;
 mod founding;
 mod identity;

@@ -41,6 +41,8 @@ meters::metrics! {
     KEK_DAMAGED_VERSIONS: Gauge = "strongroom_kek_damaged_versions";
     /// Key versions that a lost HSM can open with a copy of the log, summed over all lost HSMs.
     EXPOSED_VERSIONS: Gauge = "strongroom_exposed_versions";
+    /// Keys, up to 100, that a lost HSM exposes and whose owners have neither marked them compromised nor accepted it.
+    EXPOSED_KEYS: Gauge = "strongroom_exposed_keys";
     /// The number of keys when the cluster was restored or recovered.
     SUCCESSION_KEYS: Gauge = "strongroom_succession_keys";
     /// How many keys the leader has rotated since the cluster was restored or recovered.

@@ -15,6 +15,7 @@ use terms::{
 
 use crate::backup::{BackupView, ScheduledBackups};
 use crate::exposures::ExposureView;
+use crate::follow_ups::FollowUps;
 use crate::formats::{FormatSwitch, Formats, held_up};
 use crate::installation::{InstallationStatus, Unattended};
 use crate::kek::{Damaged, Departing, KitSummary, Outgoing, departing, kit_summaries, outgoing};
@@ -23,10 +24,9 @@ use crate::protocol::{NodeRecovery, Waits};
 use crate::roster::Roster;
 use crate::surveyor::{FAN_OUT, NodeView, Surveyor};
 
-const LEFT_OUT_SHOWN: usize = 100;
-
 #[derive(Clone, Debug)]
 pub struct Overview {
+    pub(crate) follow_ups: FollowUps,
     pub(crate) lane: Lane,
     pub(crate) roster: Arc<Roster>,
     pub(crate) surveyor: Surveyor,
@@ -78,6 +78,9 @@ pub struct ClusterStatus {
     /// When material was last destroyed, and where it still is.
     #[serde(default)]
     pub destroyed: Option<(Time, Remains)>,
+    /// Exposed keys that are neither compromised nor accepted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exposed_keys: Vec<(Namespace, String)>,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]
@@ -118,7 +121,6 @@ struct Found {
     wraps: u64,
     now: Time,
     policy: KekPolicy,
-    left_out: Vec<Key>,
     deletion: Option<Deletion>,
 }
 
@@ -143,7 +145,7 @@ impl Overview {
         let kits = kit_summaries(&self.roster.pinned(), &found.kits, &found.escrow);
         let last_backup = backups.as_ref().and_then(|backups| backups.last);
         let last_backup = last_backup.map(|(_, last)| last.index);
-        let named = |key: &Key| (key.namespace.clone(), key.name.to_string());
+        let follow_ups = self.follow_ups.list().await?;
         let value = ClusterStatus {
             cluster: found.cluster.id,
             lineage: found.cluster.lineage,
@@ -162,7 +164,8 @@ impl Overview {
             backups,
             installation: self.unattended.status()?,
             audit: None,
-            left_out: found.left_out.iter().map(named).collect(),
+            left_out: follow_ups.to_rotate,
+            exposed_keys: follow_ups.exposed,
             destroyed: found
                 .deletion
                 .map(|last| (last.at, self.remains_of(last.revision, &keeps, last_backup))),
@@ -221,7 +224,6 @@ fn find(view: &Sight<'_>, damaged: &BTreeSet<(KeyId, Version)>) -> Result<Found,
         wraps: view::wraps(view, cluster.active_epoch)?.all,
         now: view::now(view)?,
         policy: view::kek_policy(view)?,
-        left_out: view::left_out(view, LEFT_OUT_SHOWN)?,
         deletion: view::last_deletion(view)?,
         cluster,
     })

@@ -56,6 +56,7 @@ pub mod view {
     pub use crate::issuers::view::*;
     pub use crate::joins::view::*;
     pub use crate::kek::view::*;
+    pub use crate::keys::follow_up::key_follow_up;
     pub use crate::keys::view::*;
     pub use crate::kits::view::*;
     pub use crate::members::view::*;

@@ -78,8 +78,16 @@ table::asks! {
             seen.value.remains = services.cluster.overview.remains(&seen.value.key).await;
             Ok(seen)
         };
-    UpdateKey { name: KeyName, patch: KeyPatch, life: LifePatch } Change(name) -> Changed<SeenKey> =
-        |services, invocation| services.keys.update_key(invocation, name, patch, *life);
+    /// `accept_exposure` replaces the patches. It has no action of its own, which 0.2.0 could not read in the log.
+    UpdateKey {
+        name: KeyName, patch: KeyPatch, life: LifePatch,
+        #[serde(default, skip_serializing_if = "Option::is_none")] accept_exposure: Option<String>
+    } Change(name) -> Changed<SeenKey> = |services, invocation| async {
+        match accept_exposure {
+            Some(reason) => services.keys.accept_exposure(invocation, name, reason).await,
+            None => services.keys.update_key(invocation, name, patch, *life).await,
+        }
+    };
     RotateKey { name: KeyName, #[serde(default, skip_serializing_if = "std::ops::Not::not")] stage: bool }
         Change(name) -> Changed<SeenKey> = |services, invocation| async {
             let keys = &services.keys;

@@ -51,12 +51,15 @@ pub struct ClusterStatus {
     /// Up to 100 keys that the rotation after a restore or a lost HSM left to their owners.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys_to_rotate: Vec<KeyToRotate>,
+    /// Up to 100 keys that a lost HSM exposes, and that their owners must mark compromised or accept.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exposed_keys: Vec<KeyToRotate>,
     /// Absent when nothing was destroyed in format 4 or later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_destruction: Option<LastDestruction>,
 }
 
-/// An imported or deterministic key that needs a new version.
+/// A key that the cluster left to its owner after a restore, a recovery or a lost HSM.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyToRotate {

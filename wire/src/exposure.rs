@@ -19,7 +19,7 @@ pub struct Exposure {
     pub keys: u64,
     /// How many of these keys the leader has checked, and rotated where necessary.
     pub rotated: u64,
-    /// Since when no key has an exposed primary version.
+    /// When the leader finished. It skips the keys in `keys_to_rotate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotated_at: Option<Time>,
 }

@@ -40,6 +40,15 @@ pub struct Compromise {
     pub reason: String,
 }
 
+/// Keeps a key as it is, despite every lost HSM, restore and recovery so far.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct AcceptExposure {
+    /// One line of at most 256 bytes, for the audit log.
+    pub reason: String,
+}
+
 /// How to rotate a key.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]

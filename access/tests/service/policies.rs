@@ -36,8 +36,13 @@ fn a_condition_on_a_label_follows_each_change_of_the_key() {
     for team in [Some("a"), Some("b"), Some("a"), None] {
         let label = (Label::name("team").unwrap(), team.map(|it| Label::value(it).unwrap()));
         let patch = KeyPatch { labels: [label].into(), ..KeyPatch::default() };
-        root.send(&asks::UpdateKey { name: key_name("k"), patch, life: LifePatch::default() })
-            .unwrap();
+        root.send(&asks::UpdateKey {
+            name: key_name("k"),
+            patch,
+            life: LifePatch::default(),
+            accept_exposure: None,
+        })
+        .unwrap();
         assert_eq!(caller.encrypt("k").err(), (team != Some("a")).then_some(Error::Forbidden));
     }
 }
@@ -205,7 +210,12 @@ fn a_policy_only_key_ignores_roles_and_wider_permits_but_not_wider_forbids() {
     let (root, caller) = setup(&node);
     let set_policy_only = |caller: &Caller<'_>, value| {
         let life = LifePatch { policy_only: Edit::Set(value), ..LifePatch::default() };
-        caller.send(&asks::UpdateKey { name: key_name("k"), patch: KeyPatch::default(), life })
+        caller.send(&asks::UpdateKey {
+            name: key_name("k"),
+            patch: KeyPatch::default(),
+            life,
+            accept_exposure: None,
+        })
     };
     permit_only_when(&root, &caller, "encrypt", "true");
     caller.encrypt("k").unwrap();

@@ -130,6 +130,7 @@ fn of_others(schema: &str, field: &str) -> Option<Value> {
         ("CompromiseRequest" | "Compromise", "reason") => {
             json!("A copy was found in a public repository")
         }
+        ("AcceptExposure", "reason") => json!("The HSM was found in its safe"),
         ("RandomRequest", "bytes") => json!(32),
         ("ScheduleDestruction", "after") => json!("30d"),
         (_, "period" | "kek_rotation_period") => json!("90d"),

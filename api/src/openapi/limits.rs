@@ -76,7 +76,7 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         ("Derive", "context") | ("DataKeyPairRequest", "aad") => bytes(AAD_MAX),
         ("Derive", "bits") => json!({"minimum": 8, "maximum": DERIVED_BITS_MAX, "multipleOf": 8}),
         ("Wrap", "key_material") => bytes(KEY_MATERIAL_MAX),
-        ("CompromiseRequest", "reason") => line(1, REASON_MAX),
+        ("CompromiseRequest" | "AcceptExposure", "reason") => line(1, REASON_MAX),
         ("Import", "import_id") => json!({"pattern": ID}),
         // These may be 0.
         (_, "version" | "decrypt_from" | "protect_from")

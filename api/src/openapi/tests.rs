@@ -40,7 +40,7 @@ const CONTRACT: &str = "
     POST /v1/keys/{name}/encrypt  POST /v1/keys/{name}/decrypt  POST /v1/decrypt
     POST /v1/keys/{name}/reencrypt  POST /v1/keys/{name}/data-key  POST /v1/random
     POST /v1/keys/{name}/activate  POST /v1/keys/{name}/suspend  POST /v1/keys/{name}/deactivate
-    POST /v1/keys/{name}/compromise  POST /v1/keys/{name}/primary
+    POST /v1/keys/{name}/compromise  POST /v1/keys/{name}/primary  POST /v1/keys/{name}/accept-exposure
     POST /v1/keys/{name}/versions/{version}/activate  POST /v1/keys/{name}/versions/{version}/suspend
     POST /v1/keys/{name}/versions/{version}/deactivate
     POST /v1/keys/{name}/versions/{version}/compromise

@@ -126,6 +126,12 @@ fn requests() -> Vec<Row> {
             &["malformed"],
             "colour",
         ),
+        row(
+            "an acceptance without a reason",
+            post("/v1/keys/mine/accept-exposure", &json!({"reason": ""})),
+            &["invalid_argument"],
+            "reason",
+        ),
         row("a missing field", post("/v1/keys", &json!({})), &["malformed"], "name"),
         row("a wrong type", post("/v1/keys", &json!({"name": 5})), &["malformed"], ""),
         row(

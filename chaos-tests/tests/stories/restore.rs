@@ -1,6 +1,8 @@
 //! A cluster is backed up while it works, and everything of it is lost: nodes, disks, slots. What is left is
 //! the backup with its key, shares of the recovery kit, an operator's key and a list of tombstones.
 
+mod exposed_keys;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -183,6 +183,7 @@ def states(new: Callable[..., Ask]) -> None:
     key("activate_key")
     key("activate_version", version=1)
     key("rotate_key")
+    key("accept_key_exposure", {"reason": "tour"})
     key("set_primary", {"version": 1})
     key("suspend_version", version=2)
     key("deactivate_version", version=2)

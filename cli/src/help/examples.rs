@@ -60,6 +60,7 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
         "key compromise",
         &["strongroom key compromise orders --version 2 --reason leaked --occurred-at 3d"],
     ),
+    ("key accept-exposure", &["strongroom key accept-exposure releases --reason INC-1234"]),
     ("key primary", &["strongroom key primary orders --version 2"]),
     (
         "key public-key",

@@ -12,17 +12,34 @@ pub(super) fn lines(cluster: &ClusterStatus) -> Vec<String> {
         .flat_map(|node| of_node(node).into_iter().map(|line| about(node, &line)));
     let epochs = cluster.kek.outgoing.iter().filter_map(damaged);
     let exposures = cluster.exposures.iter().map(kek::exposure);
-    nodes.chain(epochs).chain(exposures).chain(to_rotate(&cluster.keys_to_rotate)).collect()
+    let keys = exposed_keys(cluster).into_iter().chain(to_rotate(&cluster.keys_to_rotate));
+    nodes.chain(epochs).chain(exposures).chain(keys).collect()
+}
+
+/// The line about exposed keys, for which `status --check` fails.
+pub(crate) fn exposed_keys(cluster: &ClusterStatus) -> Option<String> {
+    let names = key_names(&cluster.exposed_keys)?;
+    Some(format!(
+        "EXPOSED KEYS: a lost HSM can open versions that are still trusted; run `key rotate` and \
+         `key compromise --version`, or `key accept-exposure`, for each of: {names}"
+    ))
 }
 
 fn to_rotate(keys: &[KeyToRotate]) -> Option<String> {
+    let names = key_names(keys)?;
+    Some(format!(
+        "asymmetric, MAC, imported and deterministic keys were not rotated after a recovery or a lost HSM; \
+         unless they run `key accept-exposure`, their owners must do that: {names}"
+    ))
+}
+
+fn key_names(keys: &[KeyToRotate]) -> Option<String> {
     let named = |KeyToRotate { namespace, name }: &KeyToRotate| match namespace.as_str() {
         "default" => name.clone(),
         _ => format!("{namespace}/{name}"),
     };
     let names: Vec<_> = keys.iter().map(named).collect();
-    let why = "imported and deterministic keys were not rotated after a restore or a lost HSM";
-    (!names.is_empty()).then(|| format!("{why}; their owners must do that: {}", names.join(", ")))
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 /// Only what the nodes themselves warn of.

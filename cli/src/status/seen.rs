@@ -47,6 +47,11 @@ impl Seen {
 
     /// Fails unless the cluster serves, and would still serve after the loss of a node.
     pub(super) fn check(&self) -> Result<(), Failure> {
+        if let Self::Whole(cluster) = self
+            && let Some(line) = crate::overview::attention::exposed_keys(cluster)
+        {
+            return Err(Failure::Unfit(line));
+        }
         match self {
             Self::Whole(cluster) if cluster.survives.nodes > 0 => Ok(()),
             Self::Whole(_) => {

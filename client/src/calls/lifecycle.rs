@@ -1,7 +1,7 @@
 //! The steps in the life of a key or a version between its creation and its destruction.
 
 use http::Method;
-use wire::{CompromiseRequest, Key, RotateKey, SetPrimary, Version};
+use wire::{AcceptExposure, CompromiseRequest, Key, RotateKey, SetPrimary, Version};
 
 use super::{Call, key_path, version_path};
 use crate::Client;
@@ -23,6 +23,11 @@ impl Client {
     /// This is final.
     pub fn compromise_key(&self, name: &str, body: &CompromiseRequest) -> Call<'_, Key> {
         self.value(self.posting(key_path(name, "/compromise"), body))
+    }
+
+    /// Keeps a key as it is, despite every lost HSM, restore and recovery so far.
+    pub fn accept_exposure(&self, name: &str, body: &AcceptExposure) -> Call<'_, Key> {
+        self.value(self.posting(key_path(name, "/accept-exposure"), body))
     }
 
     /// Adds a version without making it primary. [`Client::set_primary`] completes the rotation.

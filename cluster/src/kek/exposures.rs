@@ -40,7 +40,11 @@ pub(crate) async fn rotate(renewal: &Renewal, node: NodeId, until: Instant) -> R
     }
     if upto.is_none() {
         let keys = exposure.rotation.passed;
-        tracing::info!(node = node.0, keys, "no key is used that the lost slot could open");
+        tracing::info!(
+            node = node.0,
+            keys,
+            "finished rotating exposed keys; `status` lists those left to their owners"
+        );
     }
     Ok(())
 }

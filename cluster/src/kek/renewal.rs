@@ -2,7 +2,7 @@
 //!
 //! Keys are taken in the order of their ids, some at a time, no faster than blobs may be wrapped. Keys
 //! of the cluster itself are left as they are: what they signed would be void. So are those whose
-//! callers a new version would break: imported and deterministic ones.
+//! callers a new version would break: see [`Key::is_left_to_owner`].
 
 use decision::{Error, Lane};
 use domain::{Asks, Change, KekEpoch, Key, NextVersion, ReceiptOf, Records, Reject, view};
@@ -54,7 +54,7 @@ impl Renewal {
     ) -> Result<Vec<NextVersion>, Error> {
         let rotates = |key: &Key| {
             let callers = key.namespace != Namespace::system();
-            callers && key.may_protect_again() && !key.is_rotated_by_its_owner()
+            callers && key.may_protect_again() && !key.is_left_to_owner()
         };
         let keys: Vec<Key> = keys.into_iter().filter(rotates).collect();
         self.pace.take(rate, keys.len()).await;

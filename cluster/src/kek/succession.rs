@@ -31,7 +31,10 @@ pub(crate) async fn rotate(renewal: &Renewal, until: Instant) -> Result<(), Erro
     }
     show(&last, passed);
     if upto.is_none() {
-        tracing::info!(keys = last.rotation.passed, "every key has a version of this cluster");
+        tracing::info!(
+            keys = last.rotation.passed,
+            "finished rotating keys; `status` lists those left to their owners"
+        );
     }
     Ok(())
 }

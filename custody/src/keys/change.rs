@@ -2,9 +2,9 @@
 
 use decision::{ChangeKeys, Changed, Error, Invocation, Sight, TRIES};
 use domain::{
-    AmendKey, Asks, CancelKeyDestruction, CancelVersionDestruction, Change, DisableKey,
-    DisableVersion, EnableKey, EnableVersion, KeyChange, KeyPatch, LifePatch, Receipt, Reject,
-    ScheduleKeyDestruction, ScheduleVersionDestruction, SetPrimary, Step, TakeStep, Target,
+    AcceptExposure, AmendKey, Asks, CancelKeyDestruction, CancelVersionDestruction, Change,
+    DisableKey, DisableVersion, EnableKey, EnableVersion, KeyChange, KeyPatch, LifePatch, Receipt,
+    Reject, ScheduleKeyDestruction, ScheduleVersionDestruction, SetPrimary, Step, TakeStep, Target,
     UpdateKey, view,
 };
 use serde::{Deserialize, Serialize};
@@ -68,6 +68,18 @@ impl Keys {
         self.changed_key(read(self.change(invocation, name, &look, &change).await?)?)
     }
 
+    /// Records that the owner keeps the key despite the lost HSMs, restores and recoveries so far.
+    pub async fn accept_exposure(
+        &self,
+        invocation: &Invocation,
+        name: &KeyName,
+        reason: &str,
+    ) -> Result<Changed<SeenKey>, Error> {
+        check_reason(reason)?;
+        let change = |target| AcceptExposure { target, reason: reason.to_owned() }.into();
+        self.changed_key(read(self.change(invocation, name, &|_| Ok(()), &change).await?)?)
+    }
+
     pub async fn set_primary(
         &self,
         invocation: &Invocation,
@@ -105,10 +117,7 @@ impl Keys {
         step: Step,
     ) -> Result<Changed<Receipt>, Error> {
         if let Step::Compromise { reason, .. } = &step {
-            check::length("reason", reason.len(), REASON_MAX)?;
-            if reason.is_empty() || !is_plain_line(reason) {
-                return Err(Error::Invalid("`reason` is one line of visible text".into()));
-            }
+            check_reason(reason)?;
         }
         let change = |target| match (&step, version) {
             (Step::Enable, None) => EnableKey { target }.into(),
@@ -170,6 +179,14 @@ impl Keys {
         }
         Err(Error::RevisionMismatch)
     }
+}
+
+fn check_reason(reason: &str) -> Result<(), Error> {
+    check::length("reason", reason.len(), REASON_MAX)?;
+    if reason.is_empty() || !is_plain_line(reason) {
+        return Err(Error::Invalid("`reason` is one line of visible text".into()));
+    }
+    Ok(())
 }
 
 /// It guards against a mistake, so a use that comes between this look and the commit is of no matter.

@@ -175,7 +175,13 @@ fn destruction_waits_for_its_delay_and_respects_deletion_protection() {
     root.create_key(NewKey { deletion_protection: true, ..new_key("k") }).unwrap();
     root.transition("k", ScheduleDestruction).assert_code("wrong_state");
     let patch = KeyPatch { deletion_protection: Some(false), ..KeyPatch::default() };
-    root.send(&asks::UpdateKey { name: key_name("k"), patch, life: LifePatch::default() }).unwrap();
+    root.send(&asks::UpdateKey {
+        name: key_name("k"),
+        patch,
+        life: LifePatch::default(),
+        accept_exposure: None,
+    })
+    .unwrap();
 
     let too_soon = Span(DAY.0 - 1);
     root.send(&asks::ScheduleKeyDestruction {

@@ -38,7 +38,12 @@ impl KeyRequests for Caller<'_> {
     }
 
     fn update(&self, key: &str, life: LifePatch) -> Result<SeenKey, Error> {
-        let request = asks::UpdateKey { name: key_name(key), patch: KeyPatch::default(), life };
+        let request = asks::UpdateKey {
+            name: key_name(key),
+            patch: KeyPatch::default(),
+            life,
+            accept_exposure: None,
+        };
         self.send(&request).map(|updated| updated.value)
     }
 

@@ -23,6 +23,7 @@ impl<R: Records> Applying<'_, R> {
                 self.take_next_version(key, &it.wrapped)
             }
             KeyChange::StageVersion(it) => self.stage_version(&it.0),
+            KeyChange::AcceptExposure(it) => self.accept_exposure(&it.target),
             KeyChange::SetPrimary(it) => self.set_primary(&it.target, it.version),
             KeyChange::TakeStep(it) => self.step(&it.target, it.version, &it.step),
             KeyChange::EnableKey(it) => self.step(&it.target, None, &Step::Enable),

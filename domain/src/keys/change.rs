@@ -37,6 +37,7 @@ changes! {
         RestoreKey -> Key,
         StoreChain -> (KeyId, KeyVersion),
         StageVersion -> Key,
+        AcceptExposure -> Key,
     }
 }
 
@@ -64,6 +65,7 @@ impl KeyChange {
             | Self::RestoreKey(_)
             | Self::StoreChain(_) => LIFE_FORMAT,
             Self::StageVersion(_) => STAGING_FORMAT,
+            Self::AcceptExposure(_) => 5,
         }
     }
 
@@ -89,6 +91,7 @@ impl KeyChange {
             | Self::RotateKey(_)
             | Self::EnableKey(_)
             | Self::StageVersion(_)
+            | Self::AcceptExposure(_)
             | Self::EnableVersion(_) => false,
         }
     }
@@ -116,6 +119,7 @@ impl KeyChange {
             | Self::DisableVersion(_)
             | Self::ScheduleVersionDestruction(_)
             | Self::StageVersion(_)
+            | Self::AcceptExposure(_)
             | Self::CancelVersionDestruction(_) => false,
         }
     }
@@ -130,6 +134,7 @@ impl KeyChange {
             Self::AmendKey(it) => (&it.target, None),
             Self::RotateKey(it) => (&it.target, None),
             Self::StageVersion(it) => (&it.0.target, None),
+            Self::AcceptExposure(it) => (&it.target, None),
             Self::EnableKey(it) => (&it.target, None),
             Self::DisableKey(it) => (&it.target, None),
             Self::ScheduleKeyDestruction(it) => (&it.target, None),
@@ -324,3 +329,11 @@ pub struct StoreChain {
 /// Adds a version without making it primary. [`SetPrimary`] completes the rotation.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct StageVersion(pub RotateKey);
+
+/// The owner keeps the key as it is, despite every lost HSM, restore and recovery so far.
+#[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
+pub struct AcceptExposure {
+    pub target: Target,
+    /// For the audit log only.
+    pub reason: String,
+}

@@ -8,6 +8,7 @@ mod change;
 mod create;
 mod dates;
 mod destroy;
+pub(crate) mod follow_up;
 mod given;
 mod import_key;
 mod life;
@@ -27,11 +28,12 @@ mod wear;
 mod write;
 
 pub use change::{
-    AmendKey, BeginImport, CancelKeyDestruction, CancelVersionDestruction, CreateKey,
-    CreateKeyWith, DisableKey, DisableVersion, EnableKey, EnableVersion, ImportMaterial, KeyChange,
-    KeyPatch, RestoreKey, RotateKey, ScheduleKeyDestruction, ScheduleVersionDestruction,
+    AcceptExposure, AmendKey, BeginImport, CancelKeyDestruction, CancelVersionDestruction,
+    CreateKey, CreateKeyWith, DisableKey, DisableVersion, EnableKey, EnableVersion, ImportMaterial,
+    KeyChange, KeyPatch, RestoreKey, RotateKey, ScheduleKeyDestruction, ScheduleVersionDestruction,
     SetPrimary, StageVersion, StoreChain, TakeStep, Target, UpdateKey,
 };
+pub use follow_up::FollowUp;
 pub use life::{
     Compromise, Edit, Imported, KeyRules, LIFE_FORMAT, Life, LifePatch, Limits, Phase, Retirement,
     STAGING_FORMAT, Transition,

@@ -57,6 +57,9 @@ pub(crate) fn sweep() -> Vec<u8> {
 pub(crate) fn left_out(id: KeyId) -> Vec<u8> {
     key_of(tables::LEFT_OUT, &[&id.0])
 }
+pub(crate) fn acceptance(id: KeyId) -> Vec<u8> {
+    key_of(tables::ACCEPTANCE, &[&id.0])
+}
 pub(crate) fn deletion() -> Vec<u8> {
     vec![tables::DELETION]
 }

@@ -37,6 +37,8 @@ impl<R: Records> Applying<'_, R> {
     }
 
     /// Writes down which of the `passed` keys after `progress` needed a version that only their owners may give.
+    ///
+    /// Only nodes of 0.2.0 read these records. Later ones use [`crate::view::key_follow_up`].
     pub(crate) fn note_left_out(
         &mut self,
         progress: &Progress,

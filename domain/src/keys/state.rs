@@ -184,10 +184,22 @@ impl Key {
 
     /// Whether a new version would break its callers: they hold the same material elsewhere, or look things
     /// up by what it always gave.
-    pub fn is_rotated_by_its_owner(&self) -> bool {
+    ///
+    /// `apply` depends on this, so it must never change. See [`Self::is_left_to_owner`].
+    pub(crate) fn is_rotated_by_its_owner(&self) -> bool {
         self.traits.is_imported()
             || self.algorithm.is_deterministic()
             || self.purpose == Purpose::Derive
+    }
+
+    /// Whether others rely on a particular version: they pinned its public key, or they check its MACs.
+    pub fn has_relying_parties(&self) -> bool {
+        self.algorithm.has_public_key() || self.purpose == Purpose::Mac
+    }
+
+    /// Whether the leader skips this key when it rotates keys after a recovery or a lost HSM.
+    pub fn is_left_to_owner(&self) -> bool {
+        self.is_rotated_by_its_owner() || self.has_relying_parties()
     }
 }
 

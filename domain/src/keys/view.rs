@@ -126,6 +126,7 @@ pub fn published(records: &impl Records, namespace: &Namespace) -> Result<Vec<Ke
 }
 
 /// Keys that a restore or a lost HSM left to their owners to rotate.
+#[cfg(test)]
 pub fn left_out(records: &impl Records, limit: usize) -> Result<Vec<Key>, Broken> {
     let found = records.scan(&[tables::LEFT_OUT], None, limit)?;
     let key = |record: &[u8]| key_by_id(records, at::parse_key_name(record)?);

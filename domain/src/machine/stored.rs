@@ -153,4 +153,5 @@ stored! {
     Issuer::IssuerChange::DeleteIssuer,
     Issuer::IssuerChange::NoteKeys,
     Key::KeyChange::StageVersion,
+    Key::KeyChange::AcceptExposure,
 }

@@ -87,6 +87,7 @@ pub(crate) const SIGHTING: u8 = 77;
 pub(crate) const KEY_COUNT: u8 = 78;
 pub(crate) const SINGLING: u8 = 79;
 pub(crate) const STAGED: u8 = 80;
+pub(crate) const ACCEPTANCE: u8 = 81;
 
 /// The key of a record: its table, then parts of fixed length, or text that ends it.
 pub(crate) fn key_of(table: u8, parts: &[&[u8]]) -> Vec<u8> {

@@ -112,6 +112,7 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 77 => again::<crate::Sighting>,
                 79 => again::<terms::Scope>,
                 80 => again::<crate::Staging>,
+                81 => again::<crate::keys::follow_up::Acceptance>,
                 other => panic!("table {other} is not known here"),
             },
             name: hex::encode(record),

@@ -262,6 +262,7 @@ fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
             | KeyChange::AmendKey(_)
             | KeyChange::TakeStep(_)
             | KeyChange::SetPrimary(_)
+            | KeyChange::AcceptExposure(_)
             | KeyChange::StoreChain(_)
             | KeyChange::EnableKey(_)
             | KeyChange::DisableKey(_)

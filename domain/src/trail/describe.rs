@@ -104,6 +104,8 @@ impl Change {
             && let Step::Compromise { reason, .. } = &it.step
         {
             texts.push(("reason".into(), reason));
+        } else if let Self::Key(KeyChange::AcceptExposure(it)) = self {
+            texts.push(("reason".into(), &it.reason));
         } else if let Self::Access(AccessChange::CreateToken(it)) = self {
             texts.push(("name".into(), &it.name));
         } else if let Self::Access(AccessChange::IssueToken(it)) = self
@@ -140,6 +142,7 @@ fn of_change(change: &Change) -> Details {
         Change::Key(KeyChange::UpdateKey(it)) => of_patch(&it.patch),
         Change::Key(KeyChange::AmendKey(it)) => [of_patch(&it.patch), of_life(&it.life)].concat(),
         Change::Key(KeyChange::StageVersion(it)) => vec![("staged", text(it.0.from.next()))],
+        Change::Key(KeyChange::AcceptExposure(_)) => vec![("exposure", text("accepted"))],
         Change::Key(KeyChange::BeginImport(it)) => vec![("import_id", text(it.import_key.id))],
         Change::Key(KeyChange::ImportMaterial(it)) => vec![
             ("import_id", text(it.import_key)),

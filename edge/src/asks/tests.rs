@@ -56,6 +56,7 @@ fn a_field_of_a_later_release_is_refused_wherever_it_is() {
         name: name(),
         patch: KeyPatch::default(),
         life: LifePatch::default(),
+        accept_exposure: None,
     });
     refuses_what_it_does_not_know(&ListKeys { filter: KeyFilter::default(), page: page() });
     refuses_what_it_does_not_know(&DecryptAny {
@@ -97,6 +98,7 @@ fn the_end_of_a_rotation_reaches_the_leader() {
             name: KeyName::new("k").unwrap(),
             patch: patch.clone(),
             life: LifePatch::default(),
+            accept_exposure: None,
         };
         let read: UpdateKey = crate::encoding::decode(&crate::encoding::encode(&ask)).unwrap();
         assert_eq!(read.patch, patch);

@@ -286,6 +286,10 @@ impl Succeeded {
             "the cluster {} stands, on one node: start `strongroom server`, then let others join",
             self.cluster_id
         ));
+        say(format_args!(
+            "the leader will rotate the symmetric encryption keys. Asymmetric, MAC, imported and \
+             deterministic keys stay as they are: `strongroom status` lists them for their owners"
+        ));
         if self.token.is_some() {
             say(format_args!(
                 "tokens, sessions, machines' secrets and issuers are dropped; policies, machines and the \

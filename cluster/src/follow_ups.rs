@@ -1,0 +1,118 @@
+//! Lists the keys that wait for their owners after a restore, a recovery or a lost HSM.
+//!
+//! Finding them takes a scan of all keys, so each node remembers the candidates. It scans again after
+//! another incident, and when the KEK changes, since keys created before that may be exposed too.
+
+use std::sync::{Arc, Mutex};
+
+use decision::{Error, Lane};
+use domain::{FollowUp, view};
+use terms::{Epoch, KeyId, LongWait, Namespace};
+
+use crate::lock::lock;
+use crate::metrics::EXPOSED_KEYS;
+
+const LISTED_MAX: usize = 100;
+const SCAN_PAGE: usize = 256;
+const METRIC_INTERVAL: LongWait = LongWait::from_secs(5);
+
+/// Clones share the candidates.
+#[derive(Clone, Debug)]
+pub(crate) struct FollowUps {
+    lane: Lane,
+    candidates: Arc<Mutex<Candidates>>,
+}
+
+/// Up to [`LISTED_MAX`] keys of each kind.
+#[derive(Debug, Default)]
+pub(crate) struct KeyLists {
+    pub(crate) to_rotate: Vec<(Namespace, String)>,
+    pub(crate) exposed: Vec<(Namespace, String)>,
+}
+
+#[derive(Debug, Default)]
+struct Candidates {
+    /// The number of incidents and the active epoch when the scan began.
+    scanned_at: (usize, Option<Epoch>),
+    keys: Vec<(KeyId, FollowUp)>,
+}
+
+impl FollowUps {
+    pub(crate) fn new(lane: Lane) -> Self {
+        Self { lane, candidates: Arc::default() }
+    }
+
+    pub(crate) async fn publish_metric(self) {
+        loop {
+            match self.list().await {
+                Ok(lists) => EXPOSED_KEYS.set(lists.exposed.len()),
+                Err(error) => tracing::warn!(%error, "cannot count the exposed keys"),
+            }
+            tokio::time::sleep(METRIC_INTERVAL.duration()).await;
+        }
+    }
+
+    pub(crate) async fn list(&self) -> Result<KeyLists, Error> {
+        let now @ (incidents, _) = self.lane.replica().read(|view| {
+            let incidents = view::exposures(view)?.len() + view::successions(view)?.len();
+            Ok::<_, Error>((incidents, view::cluster(view)?.map(|it| it.active_epoch)))
+        })?;
+        if incidents == 0 {
+            return Ok(KeyLists::default());
+        }
+        let this = self.clone();
+        let task = tokio::task::spawn_blocking(move || {
+            let mut candidates = lock(&this.candidates);
+            if candidates.scanned_at != now {
+                *candidates = Candidates { scanned_at: now, keys: this.scan()? };
+            }
+            this.recheck(&mut candidates.keys)
+        });
+        task.await.map_err(|error| Error::Internal(error.to_string()))?
+    }
+
+    /// Returns every key that the leader skips. It takes a view per page, so that `apply` can go on.
+    fn scan(&self) -> Result<Vec<(KeyId, FollowUp)>, Error> {
+        let unchecked = FollowUp { needs_rotation: true, is_exposed: true };
+        let (mut found, mut after) = (Vec::new(), None);
+        loop {
+            let mut page =
+                self.lane.replica().read(|view| view::all_keys(view, after.as_ref(), SCAN_PAGE))?;
+            found.extend(
+                page.iter().filter(|key| key.is_left_to_owner()).map(|key| (key.id, unchecked)),
+            );
+            after = page.pop();
+            if after.is_none() {
+                return Ok(found);
+            }
+        }
+    }
+
+    /// Reads as many candidates as it takes to fill the lists, and drops those that are resolved.
+    fn recheck(&self, candidates: &mut Vec<(KeyId, FollowUp)>) -> Result<KeyLists, Error> {
+        let (replica, mut lists) = (self.lane.replica(), KeyLists::default());
+        for (id, last) in &mut *candidates {
+            let may_be_listed = (last.needs_rotation && lists.to_rotate.len() < LISTED_MAX)
+                || (last.is_exposed && lists.exposed.len() < LISTED_MAX);
+            if !may_be_listed {
+                continue;
+            }
+            let Some(key) = replica.read(|view| view::key_by_id(view, *id))? else { continue };
+            let current = replica.read(|view| view::key_follow_up(view, &key))?;
+            for (list, is_open) in [
+                (&mut lists.to_rotate, current.needs_rotation),
+                (&mut lists.exposed, current.is_exposed),
+            ] {
+                if is_open && list.len() < LISTED_MAX {
+                    list.push((key.namespace.clone(), key.name.to_string()));
+                }
+            }
+            // Cancelling the destruction would open the question again.
+            if key.state.destroy_at().is_none() {
+                *last = current;
+            }
+        }
+        candidates.retain(|(_, follow_up)| *follow_up != FollowUp::default());
+        Ok(lists)
+    }
+}

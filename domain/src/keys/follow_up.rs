@@ -1,0 +1,80 @@
+//! What the owner of a key must still decide after a restore, a recovery or a lost HSM.
+//!
+//! The answer is derived from the key's versions rather than stored, so it is also right for an incident
+//! that happened under an older format. Only the owner's acceptance is a record.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use terms::{Namespace, NodeId, Operation, Version};
+
+use super::change::Target;
+use super::state::{Key, KeyVersion};
+use super::{place as at, view};
+use crate::exposures::view::{exposed_at, exposures};
+use crate::machine::records::read;
+use crate::machine::{Applying, Broken, Receipt, Records, Stop};
+use crate::succession::view::successions;
+
+/// The open decisions about a key that the leader does not rotate.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub struct FollowUp {
+    /// The primary version dates from before the incident.
+    pub needs_rotation: bool,
+    /// A lost HSM can open a version that is still trusted.
+    pub is_exposed: bool,
+}
+
+/// The incidents that a key's owner has accepted. A later one needs a new decision.
+#[derive(Debug, Default, Deserialize, Serialize)]
+pub(crate) struct Acceptance {
+    lost_hsms: BTreeSet<NodeId>,
+    successions: u64,
+}
+
+/// Returns the open decisions about a key. System keys have none, because no command changes them.
+pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, Broken> {
+    let is_compromised = key.life.phase.compromise().is_some();
+    if key.namespace == Namespace::system() || !key.is_left_to_owner() || is_compromised {
+        return Ok(FollowUp::default());
+    }
+    let accepted: Acceptance = read(records, &at::acceptance(key.id))?.unwrap_or_default();
+    let mut lost = exposures(records)?;
+    lost.retain(|exposure| !accepted.lost_hsms.contains(&exposure.node));
+    let successions = successions(records)?;
+    let succession = successions.last().filter(|_| successions.len() as u64 > accepted.successions);
+    let is_exposed =
+        |held: &KeyVersion| exposed_at(records, &lost, key.id, held).map(|at| at.is_some());
+
+    let mut follow_up = FollowUp::default();
+    let primary = view::version(records, key.id, key.primary)?;
+    if let Some(primary) = primary.filter(|it| it.wrapped.is_some() && key.may_protect_again()) {
+        let is_inherited = succession.is_some_and(|it| primary.created_at <= it.at);
+        follow_up.needs_rotation = is_inherited || is_exposed(&primary)?;
+        follow_up.is_exposed = primary.phase.compromise().is_none() && is_exposed(&primary)?;
+    }
+    // Rotation is not enough for these: a forgery made with a replaced version still verifies.
+    if key.has_relying_parties() && !lost.is_empty() {
+        for version in (1..=key.latest().0).map(Version) {
+            if let Some(held) = view::version(records, key.id, version)?
+                && held.phase.compromise().is_none()
+                && is_exposed(&held)?
+            {
+                return Ok(FollowUp { is_exposed: true, ..follow_up });
+            }
+        }
+    }
+    Ok(follow_up)
+}
+
+impl<R: Records> Applying<'_, R> {
+    pub(super) fn accept_exposure(&mut self, target: &Target) -> Result<Receipt, Stop> {
+        let key = self.target_for(target, Operation::Update)?;
+        let acceptance = Acceptance {
+            lost_hsms: exposures(&self.draft)?.iter().map(|exposure| exposure.node).collect(),
+            successions: successions(&self.draft)?.len() as u64,
+        };
+        self.draft.put(at::acceptance(key.id), &acceptance);
+        self.changed(key)
+    }
+}
