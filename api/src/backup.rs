@@ -1,7 +1,7 @@
 //! `/v1/cluster/backup` and `/v1/cluster/tombstones`.
 
 use axum::body::Body;
-use domain::{Forbidden, Tombstone};
+use domain::{Forbidden, Phase, Tombstone};
 use edge::asks::ListTombstones;
 use edge::{Backup, Edge, Forbidding, Services};
 use futures_util::stream;
@@ -31,18 +31,19 @@ pub(crate) async fn tombstones(edge: Edge<Services>, call: Call) -> Answer {
     let page = page::page(&call)?;
     let seen = edge.ask(&call.request, &ListTombstones { page }).await?;
     let index = seen.index;
-    Reply::seen(seen, |Forbidding { cluster, lineage, tombstones, last }| {
+    Reply::seen(seen, |Forbidding { cluster, lineage, tombstones, last, has_phases }| {
         Reply::json(&wire::Tombstones {
+            version: has_phases.then_some(wire::Tombstones::VERSION),
             index,
             cluster_id: cluster.to_string(),
             lineage_id: lineage.to_string(),
-            tombstones: tombstones.into_iter().map(rendered).collect(),
+            tombstones: tombstones.iter().map(rendered).collect(),
             next_page_token: page::token(last),
         })
     })
 }
 
-fn rendered(tombstone: Tombstone) -> wire::Tombstone {
+fn rendered(tombstone: &Tombstone) -> wire::Tombstone {
     let (state, destroy_at) = match tombstone.forbidden {
         Forbidden::Disabled => (wire::TombstoneState::Disabled, None),
         Forbidden::DestructionScheduled { at } => {
@@ -51,5 +52,13 @@ fn rendered(tombstone: Tombstone) -> wire::Tombstone {
         Forbidden::Destroyed => (wire::TombstoneState::Destroyed, None),
     };
     let version = tombstone.version.map(|version| version.0);
-    wire::Tombstone { key_id: tombstone.key.to_string(), version, state, destroy_at }
+    wire::Tombstone {
+        key_id: tombstone.key.to_string(),
+        version,
+        state,
+        destroy_at,
+        compromised: tombstone.final_phase.as_ref().and_then(render::compromise),
+        deactivated: tombstone.final_phase == Some(Phase::Deactivated),
+        still_processes: tombstone.still_processes,
+    }
 }

@@ -100,7 +100,7 @@ fn usage(Usage { all, last, .. }: Usage) -> wire::Usage {
     wire::Usage { uses: all.uses, bytes: all.bytes, last_used_at: last.map(time) }
 }
 
-fn compromise(phase: &Phase) -> Option<wire::Compromise> {
+pub(crate) fn compromise(phase: &Phase) -> Option<wire::Compromise> {
     let Compromise { at, occurred_at, reason } = phase.compromise()?;
     Some(wire::Compromise {
         at: time(*at),

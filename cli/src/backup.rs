@@ -38,7 +38,7 @@ pub enum Command {
         #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
         out: PathBuf,
     },
-    /// Write a signed list of all disabled and destroyed keys, which `restore` applies
+    /// Write a signed list of all compromised, disabled and destroyed keys, which `restore` applies
     Tombstones(Tombstones),
 }
 
@@ -173,10 +173,15 @@ async fn sign_tombstones(tombstones: Tombstones, global: &Global) -> Result<(), 
     let written = target.write_all(signed.to_text().as_bytes());
     written.and_then(|()| target.finish()).map_err(Failure::local)?;
     notice(format!(
-        "{} keys and versions are disabled or destroyed at index {}",
+        "{} keys and versions are restricted, disabled or destroyed at index {}",
         forbidden.tombstones.len(),
         forbidden.index
     ));
+    if forbidden.version.is_none() {
+        notice(
+            "warning: an older node answered, so the list has compromised keys as merely disabled: write it again after the upgrade",
+        );
+    }
     if let Ok(operators) = client.operators().await {
         let signed =
             |key: &&OperatorKey| operators.operators.iter().any(|it| it.0 == key.public().0);

@@ -24,6 +24,9 @@ pub struct Forbidding {
     pub tombstones: Vec<Tombstone>,
     /// Where the next page begins, if there is more.
     pub last: Option<String>,
+    /// Whether the tombstones have their final phases. A leader of 0.2.0 omits them.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_phases: bool,
 }
 
 impl WholeState {
@@ -46,7 +49,13 @@ impl WholeState {
                 let after = after.as_ref().map(|(namespace, name)| (namespace, *name));
                 let (tombstones, last) = view::tombstones(view, after, page.size)?;
                 let last = last.map(|(namespace, name)| format!("{namespace}/{name}"));
-                Ok(Forbidding { cluster: cluster.id, lineage: cluster.lineage, tombstones, last })
+                Ok(Forbidding {
+                    cluster: cluster.id,
+                    lineage: cluster.lineage,
+                    tombstones,
+                    last,
+                    has_phases: true,
+                })
             })
             .await
     }

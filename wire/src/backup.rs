@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 use terms::words;
 
-use crate::{NodeId, Time};
+use crate::{Compromise, NodeId, Time};
 
 /// Whom to encrypt a backup for.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
@@ -42,6 +42,9 @@ pub struct BackupStatus {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Tombstones {
+    /// 2 if the list records compromises, deactivations and suspensions. Absent in version 1.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<u32>,
     /// The list is complete up to this log entry.
     pub index: u64,
     pub cluster_id: String,
@@ -50,6 +53,11 @@ pub struct Tombstones {
     /// Present when more follow: the `page_token` of the next page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
+}
+
+impl Tombstones {
+    /// The newest version of the list.
+    pub const VERSION: u32 = 2;
 }
 
 /// A key, or one version of a key, that must not be used.
@@ -63,6 +71,13 @@ pub struct Tombstone {
     pub state: TombstoneState,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destroy_at: Option<Time>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub compromised: Option<Compromise>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deactivated: bool,
+    /// It is only compromised, deactivated or else suspended: `state` is `disabled` for readers of version 1.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub still_processes: bool,
 }
 
 words! {

@@ -2,6 +2,7 @@
 //! the backup with its key, shares of the recovery kit, an operator's key and a list of tombstones.
 
 mod exposed_keys;
+mod side_effects;
 
 use std::collections::BTreeMap;
 use std::fs;

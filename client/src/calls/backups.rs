@@ -25,7 +25,10 @@ impl Client {
                     return Err(Error::Local("the nodes belong to different clusters".to_owned()));
                 }
                 // The first page sets the index: what was forbidden then is on one of the pages.
-                Some(all) => all.tombstones.append(&mut next.tombstones),
+                Some(all) => {
+                    all.version = all.version.min(next.version);
+                    all.tombstones.append(&mut next.tombstones);
+                }
                 None => all = Some(next),
             }
             if page.page_token.is_none() {

@@ -40,7 +40,7 @@ impl Step {
 }
 
 /// What a key and a version have in common.
-pub(super) struct Standing<'a> {
+pub(crate) struct Standing<'a> {
     state: &'a mut KeyState,
     phase: &'a mut Phase,
     has_material: bool,
@@ -67,6 +67,13 @@ impl Standing<'_> {
                 })));
             }
             Step::Activate | Step::Deactivate | Step::Compromise { .. } => {}
+        }
+    }
+
+    /// Restores a final phase from a tombstone. The first report of a compromise stays.
+    pub(crate) fn end_in(mut self, phase: &Phase) {
+        if self.phase.compromise().is_none() && self.state.destroyed_at().is_none() {
+            self.enter(phase.clone());
         }
     }
 
@@ -105,14 +112,14 @@ impl Standing<'_> {
 }
 
 impl KeyVersion {
-    pub(super) fn standing(&mut self) -> Standing<'_> {
+    pub(crate) fn standing(&mut self) -> Standing<'_> {
         let has_material = self.wrapped.is_some();
         Standing { state: &mut self.state, phase: &mut self.phase, has_material }
     }
 }
 
 impl Key {
-    pub(super) fn standing(&mut self) -> Standing<'_> {
+    pub(crate) fn standing(&mut self) -> Standing<'_> {
         let has_material = !self.life.awaits_import;
         Standing { state: &mut self.state, phase: &mut self.life.phase, has_material }
     }

@@ -15,7 +15,7 @@ use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop};
 const TRANSITIONS_MAX: usize = 16;
 
 impl<R: Records> Applying<'_, R> {
-    pub(super) fn knows_life(&self) -> Result<bool, Stop> {
+    pub(crate) fn knows_life(&self) -> Result<bool, Stop> {
         Ok(self.cluster()?.format >= LIFE_FORMAT)
     }
 

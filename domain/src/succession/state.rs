@@ -7,7 +7,7 @@ use terms::{ClusterId, Epoch, KeyId, NodeId, Revision, Time, TokenId, Version};
 use thiserror::Error;
 
 use crate::access::Token;
-use crate::keys::Progress;
+use crate::keys::{Phase, Progress};
 use crate::machine::{Broken, Reject};
 use crate::members::Member;
 
@@ -84,11 +84,17 @@ pub struct Tombstones {
 }
 
 /// A key, or one version of it, that may not be used.
-#[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Tombstone {
     pub key: KeyId,
     pub version: Option<Version>,
     pub forbidden: Forbidden,
+    /// Set if it was deactivated or compromised, which `enable` must not undo.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_phase: Option<Phase>,
+    /// It was not disabled: `forbidden` only stands in for its final phase, or else for a suspension.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub still_processes: bool,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]

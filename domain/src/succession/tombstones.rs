@@ -20,7 +20,10 @@ impl<R: Records> Applying<'_, R> {
     ) -> Result<(), Stop> {
         // A list that is as new as the records or newer is the truth; an older one only warns.
         let current = tombstones.index >= plan.index;
-        for Tombstone { key, version, forbidden } in &tombstones.list {
+        for stone @ Tombstone { key, version, forbidden, .. } in &tombstones.list {
+            if self.knows_life()? && self.restore_lifecycle(stone)? {
+                continue;
+            }
             // What is not in the records was made after them.
             let Some(found) = view::key_by_id(&self.draft, *key)? else { continue };
             match version {
@@ -38,6 +41,44 @@ impl<R: Records> Applying<'_, R> {
             self.cancel_unnamed(records, &named)?;
         }
         Ok(())
+    }
+
+    /// Restores a compromise, deactivation or suspension. Returns whether that satisfies the tombstone.
+    fn restore_lifecycle(&mut self, stone: &Tombstone) -> Result<bool, Stop> {
+        let Some(mut key) = view::key_by_id(&self.draft, stone.key)? else { return Ok(true) };
+        let suspends = |state| stone.still_processes && state == KeyState::Enabled;
+        let state = match stone.version {
+            None => {
+                let before = key.clone();
+                match &stone.final_phase {
+                    Some(phase) => key.standing().end_in(phase),
+                    None if suspends(key.state) => key.state = KeyState::Suspended,
+                    None => {}
+                }
+                if key != before {
+                    self.changed(key.clone())?;
+                }
+                key.state
+            }
+            Some(version) => {
+                let Some(mut held) = view::version(&self.draft, key.id, version)? else {
+                    return Ok(true);
+                };
+                let before = held.clone();
+                match &stone.final_phase {
+                    Some(phase) => held.standing().end_in(phase),
+                    None if suspends(held.state) => held.state = KeyState::Suspended,
+                    None => {}
+                }
+                if held != before {
+                    self.version_changed(&key, held.clone())?;
+                    self.changed(key)?;
+                }
+                held.state
+            }
+        };
+        Ok(stone.still_processes
+            && matches!(state, KeyState::Suspended | KeyState::Deactivated | KeyState::Compromised))
     }
 
     fn bury_key(&mut self, key: Key, as_of: Forbidden, current: bool) -> Result<(), Stop> {

@@ -1,9 +1,9 @@
 //! Questions about successions, and about what a restore must not bring back.
 
-use terms::{KeyName, Namespace};
+use terms::{KeyId, KeyName, Namespace, Operation, Version};
 
 use super::state::{Forbidden, Succession, Tombstone};
-use crate::keys::{self, Key, KeyState};
+use crate::keys::{self, Key, KeyState, Phase};
 use crate::machine::records::{parse, table};
 use crate::machine::{Broken, Records, tables};
 
@@ -27,16 +27,14 @@ pub fn tombstones(
     let (mut tombstones, mut last) = (Vec::new(), None);
     for (record, bytes) in &found {
         let key: Key = parse(record, bytes)?;
-        let forbidden = forbidden_by(key.state);
-        let whole = forbidden.map(|forbidden| Tombstone { key: key.id, version: None, forbidden });
-        tombstones.extend(whole);
+        tombstones.extend(tombstone(key.id, None, key.state, &key.life.phase));
         // With the key everything of it is destroyed.
-        if forbidden != Some(Forbidden::Destroyed) {
-            for version in keys::view::versions(records, key.id, None, usize::MAX)? {
-                let too_old = (version.version < key.decrypt_from()).then_some(Forbidden::Disabled);
-                let Some(forbidden) = forbidden_by(version.state).or(too_old) else { continue };
-                let version = Some(version.version);
-                tombstones.push(Tombstone { key: key.id, version, forbidden });
+        if key.state.destroyed_at().is_none() {
+            for held in keys::view::versions(records, key.id, None, usize::MAX)? {
+                let is_too_old = held.version < key.decrypt_from()
+                    && held.state.word().allows(Operation::Disable);
+                let state = if is_too_old { KeyState::Disabled } else { held.state };
+                tombstones.extend(tombstone(key.id, Some(held.version), state, &held.phase));
             }
         }
         last = Some((key.namespace, key.name));
@@ -45,14 +43,23 @@ pub fn tombstones(
 }
 
 /// Released programs read the list too, so a state that they do not know stands as a stricter one.
-fn forbidden_by(state: KeyState) -> Option<Forbidden> {
-    match state {
-        KeyState::Enabled | KeyState::PendingImport | KeyState::PreActive => None,
-        KeyState::Disabled
-        | KeyState::Suspended
-        | KeyState::Deactivated
-        | KeyState::Compromised => Some(Forbidden::Disabled),
-        KeyState::DestructionScheduled { at } => Some(Forbidden::DestructionScheduled { at }),
-        KeyState::Destroyed { .. } => Some(Forbidden::Destroyed),
-    }
+fn tombstone(
+    key: KeyId,
+    version: Option<Version>,
+    state: KeyState,
+    phase: &Phase,
+) -> Option<Tombstone> {
+    let final_phase =
+        matches!(phase, Phase::Deactivated | Phase::Compromised(_)).then(|| phase.clone());
+    let (forbidden, still_processes) = match state {
+        KeyState::Enabled | KeyState::PreActive => return None,
+        KeyState::PendingImport if final_phase.is_none() => return None,
+        KeyState::Disabled | KeyState::PendingImport => (Forbidden::Disabled, false),
+        KeyState::Suspended | KeyState::Deactivated | KeyState::Compromised => {
+            (Forbidden::Disabled, true)
+        }
+        KeyState::DestructionScheduled { at } => (Forbidden::DestructionScheduled { at }, false),
+        KeyState::Destroyed { .. } => (Forbidden::Destroyed, false),
+    };
+    Some(Tombstone { key, version, forbidden, final_phase, still_processes })
 }

@@ -417,7 +417,8 @@ fn tombstones_keep_a_restored_cluster_as_strict() {
     let list = view::tombstones(&replica.records, None, 99).unwrap().0;
     let tombstones = Some(Tombstones { cluster: None, index: replica.index, list });
     restored.succeed(&Plan { tombstones, ..plan(&restored) }).unwrap();
-    assert_eq!([restored.key("k").state, restored.version("k", V1).state], [KeyState::Disabled; 2]);
+    assert_eq!(restored.key("k").state, KeyState::Compromised);
+    assert_eq!(restored.version("k", V1).state, KeyState::Disabled);
 }
 
 #[test]

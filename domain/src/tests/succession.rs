@@ -19,7 +19,13 @@ use crate::{
 const N4: NodeId = NodeId(4);
 
 fn stone(name: &str, version: Option<Version>, forbidden: Forbidden) -> Tombstone {
-    Tombstone { key: new_key(name).id, version, forbidden }
+    Tombstone {
+        key: new_key(name).id,
+        version,
+        forbidden,
+        final_phase: None,
+        still_processes: false,
+    }
 }
 
 fn newer(list: &[Tombstone]) -> impl Fn(&Replica) -> Plan + '_ {

@@ -4,7 +4,11 @@ use terms::{KeyName, Namespace};
 
 use super::changes::*;
 use super::replica::*;
-use crate::{Change, DisableVersion, Forbidden, ScheduleVersionDestruction, Tombstone, view};
+use super::trail::audited;
+use crate::{
+    Change, DisableVersion, Forbidden, Plan, ScheduleVersionDestruction, Step, TakeStep, Tombstone,
+    Tombstones, view,
+};
 
 fn all(replica: &Replica, page: usize) -> Vec<Tombstone> {
     let (mut all, mut after) = (Vec::new(), None::<(Namespace, KeyName)>);
@@ -44,7 +48,7 @@ fn all_that_is_forbidden_is_named_and_nothing_else() {
     let at = replica.now.plus(DAY);
     let stone = |name: &str, version, forbidden| {
         let key = replica.key(name).id;
-        Tombstone { key, version, forbidden }
+        Tombstone { key, version, forbidden, final_phase: None, still_processes: false }
     };
     let expected = [
         stone("disabled", None, Forbidden::Disabled),
@@ -55,5 +59,34 @@ fn all_that_is_forbidden_is_named_and_nothing_else() {
     ];
     for page in [1, 2, 5, 100] {
         assert_eq!(all(&replica, page), expected, "in pages of {page} keys");
+    }
+}
+
+#[test]
+fn a_restore_reproduces_the_state_and_phase_of_keys_and_versions() {
+    let compromise = || Step::Compromise { occurred_at: None, reason: "leaked".into() };
+    let schedule = Step::ScheduleDestruction { at: audited().now.plus(DAY) };
+    for steps in [
+        vec![Step::Suspend],
+        vec![Step::Deactivate],
+        vec![compromise()],
+        vec![Step::Deactivate, Step::Disable],
+        vec![compromise(), Step::Disable],
+        vec![compromise(), schedule],
+    ] {
+        for version in [None, Some(V1)] {
+            let (mut backup, mut live) = (audited(), audited());
+            for step in &steps {
+                live.ok(TakeStep { target: target("k"), version, step: step.clone() });
+            }
+            let tombstones =
+                Some(Tombstones { cluster: None, index: live.index, list: all(&live, 9) });
+            backup.succeed(&Plan { tombstones, ..plan(&backup) }).unwrap();
+            let lifecycle = |replica: &Replica| {
+                let (key, held) = (replica.key("k"), replica.version("k", V1));
+                (key.state, key.life.phase, held.state, held.phase)
+            };
+            assert_eq!(lifecycle(&backup), lifecycle(&live), "{steps:?} of {version:?}");
+        }
     }
 }

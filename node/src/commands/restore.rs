@@ -12,7 +12,10 @@ use crypto::backup::Identities;
 use crypto::kit::KitPrivate;
 use crypto::sign::OperatorPublic;
 use crypto::signed::{Signed, TOMBSTONES};
-use domain::{Cause, Cluster, Forbidden, KekEpoch, Records, Tombstone, Tombstones, view};
+use domain::{
+    Cause, Cluster, Compromise, Forbidden, KekEpoch, LIFE_FORMAT, Phase, Records, Tombstone,
+    Tombstones, view,
+};
 use hsm::{NodeKeys, Slot};
 use raft_store::backup::{Reader, Summary};
 use terms::{KeyId, KitId, Lineage, Time, Version};
@@ -89,7 +92,7 @@ async fn succeed(config: Config, restore: Restore) -> Result<(), Failed> {
     let tombstones = tombstones.map(|file| read_tombstones(&file, &backup.cluster)).transpose()?;
     match &tombstones {
         None => say(format_args!(
-            "without --tombstones, what was destroyed or revoked after the backup is as the backup has it"
+            "without --tombstones, what was compromised, destroyed or revoked after the backup is as the backup has it"
         )),
         Some(list) if list.index < backup.summary.index => say(format_args!(
             "the list of tombstones (index {}) is older than the backup: it forbids, and allows nothing",
@@ -152,6 +155,7 @@ fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombstones, String>
     if Lineage::parse(&list.lineage_id) != Some(cluster.lineage) {
         return Err(wrong("it is about another lineage".into()));
     }
+    check_tombstone_version(&list, cluster).map_err(wrong)?;
     let malformed = || wrong("it does not say what is forbidden".into());
     let stones = list.tombstones.iter().map(|stone| {
         let forbidden = match (stone.state, stone.destroy_at) {
@@ -165,13 +169,43 @@ fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombstones, String>
             }
         };
         let key = KeyId::parse(&stone.key_id)?;
-        Some(Tombstone { key, version: stone.version.map(Version), forbidden })
+        let final_phase = match stone.compromised.clone() {
+            Some(wire::Compromise { at, occurred_at, reason }) => {
+                let (at, occurred_at) = (Time(at.0), occurred_at.map(|at| Time(at.0)));
+                Some(Phase::Compromised(Box::new(Compromise { at, occurred_at, reason })))
+            }
+            None => stone.deactivated.then_some(Phase::Deactivated),
+        };
+        let (version, still_processes) = (stone.version.map(Version), stone.still_processes);
+        Some(Tombstone { key, version, forbidden, final_phase, still_processes })
     });
     Ok(Tombstones {
         cluster: terms::ClusterId::parse(&list.cluster_id),
         index: list.index,
         list: stones.collect::<Option<_>>().ok_or_else(malformed)?,
     })
+}
+
+/// Rejects a list that is too new, and warns if a compromise would come back as merely disabled.
+fn check_tombstone_version(list: &wire::Tombstones, cluster: &Cluster) -> Result<(), String> {
+    let (version, newest) = (list.version.unwrap_or(1), wire::Tombstones::VERSION);
+    if version > newest {
+        return Err(format!(
+            "the list has version {version}, and this program reads up to {newest}: use a newer program"
+        ));
+    }
+    let cause = match version {
+        1 => "a version 1 list of tombstones",
+        _ if cluster.format < LIFE_FORMAT => "a backup from before format 4",
+        _ => return Ok(()),
+    };
+    if list.tombstones.iter().any(|stone| stone.state != TombstoneState::Destroyed) {
+        say(format_args!(
+            "warning: with {cause}, keys that were compromised or deactivated after the backup are \
+             only disabled: mark them again before you enable any key"
+        ));
+    }
+    Ok(())
 }
 
 fn combine(shares: &[PathBuf]) -> Result<Option<KitPrivate>, String> {
