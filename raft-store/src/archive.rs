@@ -64,6 +64,16 @@ impl<R: Read> Reader<R> {
         Ok(Self { source: BufReader::new(source), left: start..end.min(size), root })
     }
 
+    /// All stretches, the oldest first, without comparing them with the backup. They must not enter a replica.
+    pub fn unverified(mut self) -> io::Result<Vec<Stretch>> {
+        let mut stretches = Vec::new();
+        while !self.source.fill_buf()?.is_empty() {
+            stretches.push(self.read()?);
+        }
+        stretches.reverse();
+        Ok(stretches)
+    }
+
     fn verified(&mut self) -> io::Result<Option<Stretch>> {
         while !self.source.fill_buf()?.is_empty() {
             let stretch = self.read()?;

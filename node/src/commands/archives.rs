@@ -1,8 +1,12 @@
 //! `restore --audit`: the archives of the audit log that belong to a backup.
+//!
+//! A backup has the hash of each segment as it was then. An archive that ends earlier cannot be verified
+//! against that hash, so its records are saved to a file and stay out of the restored log.
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::io::Read;
+use std::io::{Read, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use cluster::Archive;
@@ -15,11 +19,15 @@ use super::backup;
 use super::shared::text;
 use crate::logging::say;
 
+const UNVERIFIED_FILE: &str = "audit-unverified.jsonl";
+
 pub(super) struct Archives {
     /// The first leaf in any of them.
     pub(super) oldest: u64,
     /// By the first leaves of their segments.
     files: BTreeMap<u64, PathBuf>,
+    /// Archives that end before the backup does, by the first leaves of their segments.
+    outdated: Vec<u64>,
     identities: Identities,
     head: AuditHead,
 }
@@ -50,22 +58,27 @@ impl Archives {
             fs::read_dir(&folder).map_err(|error| format!("{}: {error}", folder.display()))?;
         let mut found: Vec<_> =
             names.flatten().filter_map(|it| Archive::parse(it.file_name().to_str()?)).collect();
+        let is_right_folder = folder != given || !found.is_empty();
         found.retain(|it| (log.minimum >> level << level..size).contains(&it.first));
         // A complete one takes the place of a part.
         found.sort();
         let files = found.iter().map(|it| (it.first, folder.join(it.name()))).collect();
-        let mut all = Self { oldest: size, files, identities, head };
+        let mut all = Self { oldest: size, files, outdated: Vec::new(), identities, head };
         for (number, (first, file)) in (1..).zip(&all.files) {
             say(format_args!("verifying archive {number} of {}", found.len()));
-            for stretch in all.open(*first, records)? {
+            let mut stretches = all.open(*first, records)?.peekable();
+            if stretches.peek().is_none() {
+                all.outdated.push(*first);
+            }
+            for stretch in stretches {
                 let wrong =
                     |why| format!("{}: {why}. Move it away to restore without it", file.display());
                 all.oldest = all.oldest.min(stretch.map_err(wrong)?.first);
             }
         }
-        if all.oldest == size {
+        if all.files.is_empty() && !is_right_folder {
             return Err(format!(
-                "{}: no archive there is of cluster {} and complete, or as new as the backup",
+                "{}: it has no archive of cluster {}: name the folder of the scheduled backups, or omit --audit",
                 folder.display(),
                 log.cluster
             ));
@@ -76,10 +89,46 @@ impl Archives {
             String::new()
         };
         say(format_args!(
-            "the audit log is restored from leaf {}{pruned}",
+            "the restored audit log begins at leaf {}{pruned}",
             all.oldest.max(log.minimum)
         ));
         Ok(Some(all))
+    }
+
+    /// Writes the records of outdated archives into the directory, and reports the leaves that no archive has.
+    pub(super) fn save_unverified(
+        &self,
+        directory: &Path,
+        records: &impl Records,
+    ) -> Result<(), String> {
+        if self.outdated.is_empty() {
+            return Ok(());
+        }
+        let path = directory.join(UNVERIFIED_FILE);
+        let unwritten = |error| format!("{}: {error}", path.display());
+        let file =
+            fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&path);
+        let mut file = file.map_err(unwritten)?;
+        for first in &self.outdated {
+            let archive = self.files[first].display();
+            let damaged = |why| format!("{archive}: {why}. Move it away to restore without it");
+            let stretches =
+                self.open(*first, records)?.unverified().map_err(text).map_err(damaged)?;
+            for (index, encoded) in stretches.iter().flat_map(Stretch::leaves) {
+                let leaf = audit::Leaf::parse(encoded).map_err(text).map_err(damaged)?;
+                let entry = wire::AuditEntry::of(index, encoded, leaf, false);
+                let line = serde_json::to_string(&entry).map_err(text)? + "\n";
+                file.write_all(line.as_bytes()).map_err(unwritten)?;
+            }
+            let end = stretches.last().map_or(*first, Stretch::end);
+            let last = (first + (1 << self.head.segment_level)).min(self.head.tree.size()) - 1;
+            say(format_args!(
+                "warning: {archive} is older than the backup: leaves {end} to {last} are missing. Without \
+                 them its records cannot be verified, so they are saved in {} instead of the audit log",
+                path.display()
+            ));
+        }
+        file.sync_all().map_err(unwritten)
     }
 
     /// What does not read this time stays a hole, which is told.

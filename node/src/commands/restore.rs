@@ -122,6 +122,9 @@ async fn succeed(config: Config, restore: Restore) -> Result<(), Failed> {
         let records = &backup.records;
         let before = Predecessor { records, cause: Cause::Restored, term, index, last_term: term };
         let heir = decide(&config, &keys, &before, wanted, shares)?;
+        if let Some(archives) = &archives {
+            archives.save_unverified(&config.data_dir, records)?;
+        }
         let mut leaves = archives.as_ref().map(|it| it.stretches(records));
         seed_replica(&dir, &config, heir, records, leaves.as_mut().map(|it| it as _))
     });

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use wire::KeyState;
 
 use super::exposed_keys::{assert_only_the_data_key_is_rotated, create_keys};
-use crate::stories::auditor::typed;
+use crate::stories::auditor::{eventually, small_segments, typed, uses, with_uses};
 use crate::stories::support::until_status;
 
 fn new_recipient(cluster: &DevCluster) -> String {
@@ -70,4 +70,47 @@ async fn a_restore_keeps_pinned_keys_and_later_compromises() {
     .await;
     assert_only_the_data_key_is_rotated(&cluster).await;
     assert_eq!(cluster.status().await.exposed_keys, []);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn archives_that_are_older_than_the_backup_give_what_they_have() {
+    for (count, partial) in [(20, 0), (300, 256)] {
+        let mut cluster = with_uses(&Plan { nodes: 1, ..small_segments() }, count).await;
+        typed(&cluster, "key create archived", 0);
+        let (recipient, backups) = (new_recipient(&cluster), cluster.folder().join("backups"));
+        fs::create_dir(&backups).unwrap();
+        let schedule = format!(
+            "[backup]\ninterval = '1s'\nfolder = '{}'\nrecipients = ['{recipient}']\n",
+            backups.display()
+        );
+        cluster.reconfigure(0, |config| config + &schedule).await;
+        let archives = backups.join(format!("audit-{}", cluster.status().await.cluster_id));
+        // The oldest segment is written last.
+        let oldest = format!("audit-{:020}.{}", 0, if partial == 0 { "part.age" } else { "age" });
+        eventually("the archives", async || archives.join(&oldest).exists()).await;
+        cluster.reconfigure(0, |config| config.replace(&schedule, "")).await;
+        uses(&cluster, 5).await;
+        typed(&cluster, &format!("backup --recipient {recipient} --out backup"), 0);
+
+        let output = restore(&mut cluster, "--audit backups").await;
+        let saved =
+            fs::read_to_string(cluster.nodes[0].data_dir.join("audit-unverified.jsonl")).unwrap();
+        assert!(saved.contains("archived"), "{saved}");
+        let first_missing = partial + saved.lines().count();
+        assert!(
+            output.contains(&format!("older than the backup: leaves {first_missing} to")),
+            "{output}"
+        );
+        uses(&cluster, 1).await;
+        let copies = async || cluster.client().audit().await.unwrap().copies;
+        if partial > 0 {
+            typed(&cluster, "audit export --jsonl restored --to 255", 0);
+            // The gap is reported until its whole segment is pruned.
+            assert_eq!(copies().await, 0);
+            uses(&cluster, 256).await;
+            typed(&cluster, "audit prune --before 512 --yes", 0);
+        }
+        assert!(typed(&cluster, "audit search --key k", 0).contains("released"));
+        eventually("the log is complete", async || copies().await == 1).await;
+    }
 }
