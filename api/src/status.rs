@@ -186,8 +186,9 @@ fn kek(status: KekStatus) -> wire::Kek {
 }
 
 fn node(view: NodeView, format_max: Option<u16>, found: Option<NodeRecovery>) -> wire::NodeStatus {
-    let (mut role, mut phase, mut hsm, mut applied_index, mut digest) =
-        (None, None, None, None, None);
+    // A learner that does not respond must not be counted as a lost voter.
+    let mut role = (view.role == terms::MemberRole::Learner).then_some(wire::Role::Learner);
+    let (mut phase, mut hsm, mut applied_index, mut digest) = (None, None, None, None);
     if let Some(status) = view.status {
         let NodeStatus { hsm_kind, hsm_healthy, hsm_reason, hsm_profile, .. } = status;
         role = Some(sys::role(status.role));
