@@ -16,6 +16,11 @@ pub(crate) fn describe(cluster: &ClusterStatus) -> Page {
     summary(cluster)
         .and(nodes(&cluster.nodes))
         .and(attention::lines(cluster).join("\n"))
+        .and(
+            attention::without_zone(&cluster.nodes)
+                .map(|note| facts([("note:", note)]))
+                .unwrap_or_default(),
+        )
         .and_detail(kek::earlier_epochs(cluster))
 }
 

@@ -16,6 +16,18 @@ pub(super) fn lines(cluster: &ClusterStatus) -> Vec<String> {
     nodes.chain(epochs).chain(exposures).chain(keys).collect()
 }
 
+pub(super) fn without_zone(nodes: &[NodeStatus]) -> Option<String> {
+    let names: Vec<_> =
+        nodes.iter().filter(|it| it.zone.is_none()).map(|it| it.name.as_str()).collect();
+    (nodes.len() > 1 && !names.is_empty()).then(|| {
+        format!(
+            "nodes without a zone ({}) each count as their own zone: set `node.zone`, or `zones` in \
+             the chart, before you rely on the zone counts",
+            names.join(", ")
+        )
+    })
+}
+
 /// The line about exposed keys, for which `status --check` fails.
 pub(crate) fn exposed_keys(cluster: &ClusterStatus) -> Option<String> {
     let names = key_names(&cluster.exposed_keys)?;
@@ -139,6 +151,16 @@ mod tests {
         let key = |namespace: &str| KeyToRotate { namespace: namespace.into(), name: "a".into() };
         cluster.keys_to_rotate = vec![key("default"), key("shop")];
         assert!(lines(&cluster)[0].ends_with("their owners must do that: a, shop/a"));
+    }
+
+    #[test]
+    fn nodes_without_a_zone_are_named() {
+        let mut cluster = cluster();
+        cluster.nodes[0].zone = None;
+        assert!(
+            without_zone(&cluster.nodes).unwrap().starts_with("nodes without a zone (kms-1) each")
+        );
+        assert_eq!(without_zone(&cluster.nodes[..1]), None);
     }
 
     #[test]
