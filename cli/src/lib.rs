@@ -96,7 +96,7 @@ pub enum Command {
     ///
     /// In policies this is the action `make_data_key`, not `encrypt`.
     Encrypt(file::Encrypt),
-    /// Decrypt what `encrypt` wrote
+    /// Decrypt a file that `encrypt` wrote, or a ciphertext of the API
     ///
     /// In policies this is the action `decrypt`.
     Decrypt(file::Decrypt),

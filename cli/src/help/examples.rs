@@ -72,7 +72,7 @@ pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "key import",
         &[
-            "strongroom key import releases private.pem --algorithm ecdsa-p256",
+            "strongroom key import releases private.pem",
             "strongroom key import orders key.hex --hex --new-version",
         ],
     ),
