@@ -126,30 +126,33 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
 fn group_warning(issuer: &str, config: &IssuerConfig, group: &str, denies: bool) -> Option<String> {
     let is_from_subject = config.patterns.values().any(|it| it == group)
         || (config.kind == IssuerKind::Kubernetes && group.starts_with("ns:"));
-    match &config.vouches {
-        _ if is_from_subject => None,
-        Vouches::Jwts(jwts) if jwts.rules.groups_claim.is_some() => denies.then(|| {
-            format!(
-                "the issuer {issuer} accepts tokens without the groups claim, so a member can avoid \
-                 this rule by logging in without it; use `issuer put --require-groups`"
-            )
-        }),
-        Vouches::Jwts(_) | Vouches::Certificates(_) => Some(format!(
+    let options = config.options();
+    if is_from_subject {
+        None
+    } else if config.jwts().is_none_or(|it| it.rules.groups_claim.is_none()) {
+        Some(format!(
             "the issuer {issuer} puts no caller in the group {group:?}: it reads no groups claim, \
              and none of its patterns has that group"
-        )),
+        ))
+    } else if !identity::passes_group_filter(options, group) {
+        Some(format!("the --groups-filter of the issuer {issuer} drops the group {group:?}"))
+    } else if denies && !options.require_groups {
+        Some(format!(
+            "the issuer {issuer} accepts tokens without the groups claim, so a member can avoid \
+             this rule by logging in without it; use `issuer put --require-groups`"
+        ))
+    } else {
+        None
     }
 }
 
 fn subject_prefix(config: &IssuerConfig) -> Option<&'static str> {
-    match &config.vouches {
-        Vouches::Jwts(_) => {
-            (config.kind == IssuerKind::Kubernetes).then_some("system:serviceaccount:")
-        }
-        Vouches::Certificates(rules) => rules.trust_domain.is_some().then_some("spiffe://"),
+    if let Vouches::Certificates(rules) = &config.vouches {
+        return rules.trust_domain.is_some().then_some("spiffe://");
     }
+    (config.kind == IssuerKind::Kubernetes).then_some("system:serviceaccount:")
 }
 
 fn reports_mfa(config: &IssuerConfig) -> bool {
-    matches!(&config.vouches, Vouches::Jwts(it) if !it.rules.mfa_amr.is_empty() || !it.rules.mfa_acr.is_empty())
+    config.jwts().is_some_and(|it| !it.rules.mfa_amr.is_empty() || !it.rules.mfa_acr.is_empty())
 }

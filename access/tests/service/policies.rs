@@ -358,3 +358,22 @@ fn an_effect_group_is_rejected_while_an_older_node_could_lead() {
     put("any_destroy").assert_code("wrong_state");
     put("schedule_key_destruction").unwrap();
 }
+
+#[test]
+fn warnings_follow_the_settings_of_the_issuer() {
+    let node = TestNode::start();
+    let (issuer, root) = (Issuer::register(&node), node.root());
+    let text = forbid("group:corp/ops", "any_sign").replace(';', "unless { context.mfa };");
+    for (settings, expected) in [
+        (json!({"options": {"require_groups": true}}), None),
+        (json!({"options": {"require_groups": true}, "mfa": {}}), Some("--mfa-amr")),
+        (json!({"options": {"groups_filter": ["kms-*"]}}), Some("drops the group")),
+        (json!({"groups": {}}), Some("reads no groups claim")),
+        (json!({"groups": {"patterns": {"ops-*": "ops"}}}), None),
+    ] {
+        issuer.put(&settings).unwrap();
+        let warnings = root.put_policy(Place::Namespace, "p", &text).unwrap().warnings;
+        assert_eq!(warnings.len(), expected.iter().len(), "{settings}: {warnings:?}");
+        assert!(expected.is_none_or(|it| warnings[0].message.contains(it)), "{warnings:?}");
+    }
+}
