@@ -29,10 +29,14 @@ spec:
         - --insecure
         - --fail
         - --fail-early
-        - --retry=30
-        - --retry-delay=2
+        # Older versions of curl reject `--option=value`.
+        - --retry
+        - "30"
+        - --retry-delay
+        - "2"
         - --retry-all-errors
-        - --connect-timeout=3
+        - --connect-timeout
+        - "3"
         - https://{{ include "strongroom.fullname" . }}:8443/v1/sys/ready
         {{- range $ordinal := until (int .Values.replicas) }}
         - https://{{ include "strongroom.fullname" $ }}-{{ $ordinal }}.{{ $headless }}:8443/v1/sys/ready
