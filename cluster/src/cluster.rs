@@ -98,6 +98,7 @@ struct Loops {
     maker: Maker,
     damaged: Damaged,
     scheduled: ScheduledBackups,
+    scaling: Scaling,
     vetting: Vetting,
     wake: Wake,
 }
@@ -119,12 +120,20 @@ impl ClusterServices {
         let reporter = Reporter::new(lane.clone(), messenger.clone());
         let surveyor = Surveyor::new(lane.clone(), messenger.clone(), condition.clone());
         let leadership = Leadership::new(lane.clone(), surveyor.clone());
+        let unattended = Unattended::new(lane.clone(), peers.clone(), roster.clone());
+        let scaling = Scaling {
+            lane: lane.clone(),
+            messenger: messenger.clone(),
+            surveyor: surveyor.clone(),
+            unattended: unattended.clone(),
+        };
         let leaving = Leaving::new(
             lane.clone(),
             messenger.clone(),
             condition.clone(),
             surveyor.clone(),
             leadership.clone(),
+            scaling.clone(),
         );
 
         let formats = Formats::new(lane.clone(), messenger.clone(), wake.clone());
@@ -138,7 +147,6 @@ impl ClusterServices {
         );
         let kek = Kek::new(lane.clone(), unwrapper.clone(), observer.clone(), maker.clone());
 
-        let unattended = Unattended::new(lane.clone(), peers.clone(), roster.clone());
         let takeover =
             Takeover::new(lane.clone(), roster.clone(), messenger.clone(), unattended.clone());
         let outcasts = Outcasts::new(
@@ -262,6 +270,7 @@ impl ClusterServices {
                 maker,
                 damaged,
                 scheduled,
+                scaling,
                 vetting,
                 wake,
             },
@@ -317,12 +326,6 @@ impl ClusterServices {
         let leadership = self.leadership.clone();
         let log_clock = LogClock::new(lane.clone(), messenger.clone(), leadership, warnings);
         let monitor = Monitor { lane: lane.clone(), surveyor: surveyor.clone(), round_trips };
-        let scaling = Scaling {
-            lane: lane.clone(),
-            messenger: messenger.clone(),
-            surveyor,
-            unattended: self.unattended.clone(),
-        };
         let expired = Expired::new(lane);
         let mut tasks = vec![
             tokio::spawn(until(stop, reconciler.keep())),
@@ -337,7 +340,7 @@ impl ClusterServices {
             tokio::spawn(until(stop, self.authorities.clone().keep())),
             tokio::spawn(until(stop, self.loops.scheduled.clone().keep())),
             tokio::spawn(until(stop, self.loops.scheduled.clone().watch_folder())),
-            tokio::spawn(until(stop, scaling.keep())),
+            tokio::spawn(until(stop, self.loops.scaling.clone().keep())),
             tokio::spawn(until(stop, monitor.keep())),
             tokio::spawn(until(stop, self.takeover.clone().claim_first_token())),
         ];

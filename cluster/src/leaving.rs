@@ -22,6 +22,7 @@ use terms::NodeId;
 use self::book::Book;
 use self::seats::{Seats, Verdict, spare};
 use crate::condition::Condition;
+use crate::installation::Scaling;
 use crate::leadership::Leadership;
 use crate::messenger::{Leader, Messenger};
 use crate::protocol::{Errand, Intent, Leave, LeavingAnswer, LeavingErrand, Waits};
@@ -34,6 +35,7 @@ pub struct Leaving {
     condition: Condition,
     surveyor: Surveyor,
     leadership: Leadership,
+    scaling: Scaling,
     /// Held while it is decided: of two that ask at once one is first.
     book: Arc<tokio::sync::Mutex<Book>>,
 }
@@ -45,8 +47,9 @@ impl Leaving {
         condition: Condition,
         surveyor: Surveyor,
         leadership: Leadership,
+        scaling: Scaling,
     ) -> Self {
-        Self { lane, messenger, condition, surveyor, leadership, book: Arc::default() }
+        Self { lane, messenger, condition, surveyor, leadership, scaling, book: Arc::default() }
     }
 
     /// This node is told to end: may it? The error says whom or what it waits for, and the way out.
@@ -135,6 +138,9 @@ impl Leaving {
         match spare(&seats.halves, &seats.coming, asks) {
             Verdict::AllEnd => {}
             Verdict::Spared => {
+                if let Some(waits) = self.hold_for_scale_down(&seats, asks).await? {
+                    return Ok(LeavingAnswer::Wait(waits));
+                }
                 self.lane.barrier().await?;
                 if let Some(run) = seats.runs.get(&asks) {
                     book.let_go(asks, *run);
@@ -144,6 +150,24 @@ impl Leaving {
         }
         tracing::info!(node = %asks, "a member that is told to end may do so");
         Ok(LeavingAnswer::Go { by: self.lane.node_id() })
+    }
+
+    /// A scale-down looks like a restart until the leader reads the new configuration, which Kubernetes
+    /// delivers up to 90 s late. So only one voter may stop meanwhile, and the others stay until they are
+    /// removed. Otherwise stopped pods would count towards the size of the quorum.
+    async fn hold_for_scale_down(
+        &self,
+        seats: &Seats,
+        node: NodeId,
+    ) -> Result<Option<Waits>, Error> {
+        if !self.scaling.is_configured() {
+            return Ok(None);
+        }
+        if let Some(waits) = seats.wait_for_released(node) {
+            return Ok(Some(waits));
+        }
+        let is_removed = self.scaling.will_remove(node).await?;
+        Ok(is_removed.then(|| because("it is no longer expected, and is being removed first")))
     }
 
     /// Where nobody leads, or a member whose program does not know the question.

@@ -1,5 +1,7 @@
 //! Three hand-written configurations become a cluster without a person, and take its nodes back.
 
+mod scale_down;
+
 use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
@@ -28,11 +30,15 @@ struct Installation {
 impl Installation {
     /// `more` stands in each `[bootstrap]`.
     fn make(more: &str) -> Self {
+        Self::of(3, more)
+    }
+
+    fn of(nodes: usize, more: &str) -> Self {
         let folder = tempfile::tempdir().expect("a folder");
-        let names = ["n1", "n2", "n3"];
-        let homes = names.map(|name| Home::make(&folder.path().join(name), name, Hsm::Embedded));
-        let peers: Vec<String> =
-            homes.iter().map(|home| format!("'{}'", home.listens[1])).collect();
+        let names = (1..=nodes).map(|node| format!("n{node}"));
+        let homes: Vec<_> = names
+            .map(|name| Home::make(&folder.path().join(&name), &name, Hsm::Embedded))
+            .collect();
         let secret = folder.path().join("secret");
         if !secret.exists() {
             fs::write(&secret, "of thirty-two characters, at the least\n").expect("written");
@@ -41,15 +47,15 @@ impl Installation {
             let mut text = fs::read_to_string(&home.config).expect("it was made");
             let _ = write!(
                 text,
-                "[bootstrap]\nexpect = ['n1', 'n2', 'n3']\npeers = [{}]\nsecret_file = '{}'\n{more}",
-                peers.join(", "),
+                "[bootstrap]\n{}secret_file = '{}'\n{more}",
+                expectation(&homes),
                 secret.display()
             );
             fs::write(&home.config, text.replace("FOLDER", &folder.path().display().to_string()))
                 .expect("written");
         }
         let running = (0..homes.len()).map(|_| None).collect();
-        Self { homes: homes.into(), running, folder }
+        Self { homes, running, folder }
     }
 
     fn start(&mut self, node: usize) {
@@ -81,6 +87,13 @@ impl Installation {
     fn ca(&self, node: usize) -> String {
         fs::read_to_string(self.homes[node].data_dir.join("tls.crt")).unwrap_or_default()
     }
+}
+
+/// The lines of `[bootstrap]` that name these members.
+fn expectation(homes: &[Home]) -> String {
+    let names: Vec<_> = homes.iter().map(|home| &home.name).collect();
+    let peers: Vec<_> = homes.iter().map(|home| home.listens[1].to_string()).collect();
+    format!("expect = {names:?}\npeers = {peers:?}\n")
 }
 
 async fn whole(client: &Client, limit: Duration) -> ClusterStatus {

@@ -11,8 +11,8 @@ use crate::surveyor::NodeView;
 
 /// Who does not answer for so long is gone, and was not only slow.
 const SILENT: Duration = Duration::from_secs(10);
-/// Who was let go is back by then, or needs a person.
-const BACK: Duration = Duration::from_mins(2);
+/// Who was let go is back or removed by then, or needs a person.
+const BACK: Duration = Duration::from_mins(3);
 
 /// What whoever decides remembers. Losing it costs time, and no quorum.
 #[derive(Debug, Default)]
@@ -42,6 +42,9 @@ impl Book {
             Some(_) | None => now,
         };
         self.silent = silent.map(|view| (view.node, (since(view.node), now))).collect();
+        // An earlier leader may have released them, and they cannot say so after they have stopped.
+        let released = said.iter().filter(|(_, said)| said.intent == Intent::Goes);
+        self.let_go.extend(released.map(|(node, said)| (*node, said.run)));
         let silent = &self.silent;
         self.let_go.retain(|node, run| match said.get(node) {
             // It is back when it says another run, and stays after all when it says so.

@@ -81,6 +81,13 @@ impl Seats {
         }
     }
 
+    /// Names another voter that was allowed to stop, and is neither back nor removed.
+    pub(crate) fn wait_for_released(&self, node: NodeId) -> Option<Waits> {
+        let mut seats = self.halves.iter().flatten();
+        let released = seats.find(|seat| seat.node != node && seat.intent == Intent::Goes)?;
+        Some(self.in_words(vec![(released.node, Missing::LetGo)]))
+    }
+
     pub(crate) fn in_words(&self, missing: Vec<(NodeId, Missing)>) -> Waits {
         let words = missing.iter().map(|(node, why)| {
             let name = self.names.get(node).map_or("a node that was removed", String::as_str);
