@@ -97,6 +97,7 @@ impl Answering {
             Errand::Condition(ConditionErrand::Warnings) => {
                 reply(Ok(self.condition.warnings().lines()))
             }
+            Errand::Condition(ConditionErrand::Settled) => reply(Ok(self.condition.is_settled())),
             Errand::Locate(here) => reply(self.whereabouts.look(from, here).await),
             Errand::TakeOver(errand) => reply(self.takeover.answer(errand).await),
         })

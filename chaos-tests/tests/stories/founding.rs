@@ -136,6 +136,10 @@ async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
     let answer: serde_json::Value = serde_json::from_slice(&handed.stdout).expect("JSON");
     let text = |field: &str| answer[field].as_str().expect("it is there").to_owned();
     let client = installation.client(&text("token"), &text("ca"));
+    for node in 0..3 {
+        let health = client.pinned(node).health().await.expect("its certificate is the cluster's");
+        assert_eq!(health.phase, Phase::Serving, "`init` returns only when every node serves");
+    }
     let status = whole(&client, FOUNDED).await;
     figure("three voters after", format!("{} ms", begun.elapsed().as_millis()));
     let founded = status.installation.expect("nobody founded it");

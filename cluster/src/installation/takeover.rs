@@ -18,8 +18,9 @@ use zeroize::Zeroizing;
 use super::shared::Installation;
 use super::unattended::Unattended;
 use crate::messenger::{Leader, Messenger};
-use crate::protocol::{Errand, TakeoverErrand};
+use crate::protocol::{ConditionErrand, Errand, TakeoverErrand};
 use crate::roster::Roster;
+use crate::surveyor::FAN_OUT;
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -39,7 +40,7 @@ pub struct Stewardship {
     pub operators: Operators,
     /// Expected members are admitted without a person.
     pub admits: bool,
-    /// Expected members that are none yet.
+    /// Other expected members that do not vote and serve yet.
     pub missing: Vec<String>,
 }
 
@@ -90,7 +91,12 @@ impl Takeover {
             |installation: &Installation| installation.made(self.lane.lineage(), &operators);
         let members = self.lane.replica().read(|view| view::present_members(view))?;
         let mut missing = self.unattended.expected_names().unwrap_or_default();
-        missing.retain(|name| members.iter().all(|member| member.name != *name));
+        let request = || Errand::Condition(ConditionErrand::Settled);
+        let settled = self.messenger.errand_to_others(request, FAN_OUT).await;
+        let serves = |node| node == self.lane.node_id() || settled.contains(&(node, true));
+        missing.retain(|name| {
+            !members.iter().any(|member| member.name == *name && serves(member.node))
+        });
         Ok(Some(Stewardship {
             missing,
             made: self.unattended.installation().is_some_and(of_nobody),

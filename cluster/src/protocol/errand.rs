@@ -44,6 +44,8 @@ pub(crate) enum ScalingErrand {
 pub(crate) enum ConditionErrand {
     /// What does not work on your node?
     Warnings,
+    /// Do you vote and serve, with your certificate? Nodes of 0.2.0 reject this request.
+    Settled,
 }
 
 /// `T` is what the errand's kind answers.

@@ -42,6 +42,7 @@ fn cluster_messages_match_the_golden_file() {
     suite.message::<ErrandReply<()>>("rpc.takeover.response");
     suite.message::<ErrandReply<Vec<String>>>("rpc.expected_members.response");
     suite.message::<ErrandReply<Vec<String>>>("rpc.warnings.response");
+    suite.message::<ErrandReply<bool>>("rpc.settled.response");
     suite.message::<ErrandReply<Located>>("rpc.locate.response");
 
     // Signed statements travel as opaque bytes. The golden files of `domain` pin the other ones.

@@ -10,7 +10,7 @@ use base64::engine::general_purpose::STANDARD;
 use cli::kit::{NewKit, operator_key};
 use crypto::sign::{GRANT, OPERATORS, OperatorKey};
 use serde::Serialize;
-use terms::Minting;
+use terms::{LongWait, Minting};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
@@ -26,8 +26,9 @@ use crate::secret_file;
 const FOUNDING: Duration = Duration::from_mins(10);
 /// For the server to be there at all.
 const START: Duration = Duration::from_secs(30);
-/// For the other expected members to join, once the cluster is founded.
-const GATHERING: Duration = Duration::from_secs(15);
+/// For the other expected members to serve, once this node does. A DNS cache can hide a new pod for 30 s, first
+/// from the founder and then from the others.
+const GATHERING: LongWait = LongWait::from_secs(90);
 /// For a takeover while others join.
 const TAKEOVER: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(200);
@@ -98,7 +99,8 @@ async fn found(init: Init, config: &Config) -> Result<(), String> {
     let admin = AdminClient::of(&config.data_dir);
     init.check()?;
     admin.check()?;
-    let founded_itself = founded_itself(&admin, config.bootstrap.is_some()).await?;
+    let gathering = if init.renew_grant { Duration::ZERO } else { GATHERING.duration() };
+    let founded_itself = founded_itself(&admin, config.bootstrap.is_some(), gathering).await?;
     let is_missing = |path: &&PathBuf| cli::pem(path).is_none() && !path.exists();
     if let Some(Claimed::Stewardship { made: false, .. }) = founded_itself
         && let Some(missing) = init.operator_keys.iter().find(is_missing)
@@ -208,9 +210,13 @@ impl Init {
 }
 
 /// Waits for a founding that is under way. `None` where that is left to a person.
-async fn founded_itself(admin: &AdminClient, expects: bool) -> Result<Option<Claimed>, String> {
+async fn founded_itself(
+    admin: &AdminClient,
+    expects: bool,
+    gathering: Duration,
+) -> Result<Option<Claimed>, String> {
     let (give_up, starts) = (Instant::now() + FOUNDING, Instant::now() + START);
-    let gathered = Instant::now() + GATHERING;
+    let mut gathered = None;
     let mut told = None;
     loop {
         let node = match admin.node().await {
@@ -235,11 +241,18 @@ async fn founded_itself(admin: &AdminClient, expects: bool) -> Result<Option<Cla
                     | Claimed::Done
                     | Claimed::Founding(_) => String::new(),
                 };
-                // Callers are to be told of all members.
-                if missing.is_empty() || Instant::now() >= gathered {
+                // The next command may go through a balancer to any member.
+                if missing.is_empty() {
                     return Ok(Some(found));
                 }
-                format!("{missing} did not join yet")
+                let now = Instant::now();
+                if now >= *gathered.get_or_insert(now + gathering) {
+                    say(format_args!(
+                        "warning: not serving yet: {missing}. `strongroom health` on each says why"
+                    ));
+                    return Ok(Some(found));
+                }
+                format!("not serving yet: {missing}")
             }
             phase => node.note.unwrap_or_else(|| format!("{} is {phase}", node.name)),
         };
