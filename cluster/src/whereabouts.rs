@@ -1,6 +1,8 @@
 //! Members tell one another where they are, and look whether it is true.
 
-use std::sync::Arc;
+mod reachability;
+
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use decision::{Error, Lane};
@@ -8,8 +10,10 @@ use peers::{Bytes, CallError, Peers, Refusal};
 use terms::NodeId;
 use tokio::time::Instant;
 
+use self::reachability::Reachability;
 use crate::condition::{Condition, Setting};
 use crate::locations::{Found, judge};
+use crate::lock::lock;
 use crate::messenger::Messenger;
 use crate::protocol::{Errand, Here, JoinAnswer, JoinRequest, Located, Message, ProcessId};
 use crate::roster::Roster;
@@ -27,6 +31,7 @@ pub(crate) struct Whereabouts {
     messenger: Messenger,
     condition: Condition,
     process: ProcessId,
+    reachability: Arc<Mutex<Reachability>>,
 }
 
 impl Whereabouts {
@@ -40,7 +45,8 @@ impl Whereabouts {
         // Without randomness the time tells two processes apart as well as can be.
         let started = || u128::from(lane.now().0).to_be_bytes();
         let process = lane.seams().id().unwrap_or_else(|_| started());
-        Self { lane, peers, roster, messenger, condition, process }
+        let reachability = Arc::new(Mutex::new(Reachability::new(&lane.node().peer_address)));
+        Self { lane, peers, roster, messenger, condition, process, reachability }
     }
 
     /// Says where this node is, and takes in what the other one found.
@@ -62,18 +68,17 @@ impl Whereabouts {
     }
 
     fn take_in(&self, by: NodeId, located: Located) {
-        let address = &self.lane.node().peer_address;
+        let mut reachability = lock(&self.reachability);
         match located {
             Located::Reached => {
                 self.roster.locations().confirm_own();
-                self.condition.warnings().tell(Setting::PeerAddress, Ok::<_, String>(()));
+                reachability.record_success(by);
             }
-            Located::NotReached => {
-                let why = format!("node {by} does not reach this node at {address}");
-                self.condition.warnings().tell(Setting::PeerAddress, Err(why));
-            }
+            Located::NotReached => reachability.record_failure(by),
             Located::Copy => self.condition.stand_aside(by),
         }
+        let warning = reachability.warning();
+        self.condition.warnings().tell(Setting::PeerAddress, warning.map_or(Ok(()), Err));
     }
 
     /// On the side that is told.

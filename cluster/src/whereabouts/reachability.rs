@@ -1,0 +1,78 @@
+//! Decides when to warn that other members cannot reach this node at its advertised address.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::time::Duration;
+
+use terms::NodeId;
+use tokio::time::Instant;
+
+/// After a start, caches may still resolve this node's name to its previous address.
+const DNS_GRACE: Duration = Duration::from_mins(1);
+/// Members report every few seconds. An older report is from a member that has stopped.
+const REPORT_LIFETIME: Duration = Duration::from_secs(15);
+
+#[derive(Debug)]
+pub(super) struct Reachability {
+    address: String,
+    warn_from: Instant,
+    failures: BTreeMap<NodeId, Instant>,
+}
+
+impl Reachability {
+    pub(super) fn new(address: &str) -> Self {
+        let grace = if address.parse::<SocketAddr>().is_ok() { Duration::ZERO } else { DNS_GRACE };
+        Self {
+            address: address.to_owned(),
+            warn_from: Instant::now() + grace,
+            failures: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn record_success(&mut self, member: NodeId) {
+        self.failures.remove(&member);
+    }
+
+    pub(super) fn record_failure(&mut self, member: NodeId) {
+        if Instant::now() >= self.warn_from {
+            self.failures.insert(member, Instant::now());
+        }
+    }
+
+    /// Does not depend on the order of the reports, because every change of the text is logged.
+    pub(super) fn warning(&self) -> Option<String> {
+        let (member, _) = self.failures.iter().find(|(_, at)| at.elapsed() < REPORT_LIFETIME)?;
+        Some(format!("node {member} does not reach this node at {}", self.address))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::advance;
+
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_name_is_blamed_only_after_dns_caches_have_expired() {
+        let mut reachability = Reachability::new("kms-1.example:8444");
+        reachability.record_failure(NodeId(2));
+        assert_eq!(reachability.warning(), None);
+        advance(DNS_GRACE).await;
+        reachability.record_failure(NodeId(2));
+        assert!(reachability.warning().is_some());
+        reachability.record_success(NodeId(2));
+        assert_eq!(reachability.warning(), None);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn reports_of_other_members_do_not_make_the_warning_flap() {
+        let mut reachability = Reachability::new("192.0.2.1:8444");
+        reachability.record_failure(NodeId(2));
+        let first = reachability.warning().unwrap();
+        reachability.record_failure(NodeId(3));
+        reachability.record_success(NodeId(4));
+        assert_eq!(reachability.warning(), Some(first));
+        advance(REPORT_LIFETIME).await;
+        assert_eq!(reachability.warning(), None);
+    }
+}
