@@ -16,7 +16,7 @@ use std::time::Duration;
 use decision::Lane;
 use domain::{Broken, Standing, view};
 use raft_store::{Storage, StorageState};
-use terms::NodeId;
+use terms::{MemberRole, NodeId};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use wrapping::Unwrapper;
@@ -173,7 +173,7 @@ impl Condition {
         let status = lane.replica().status();
         let phase = if self.is_draining() || self.0.notice.is_told() {
             Phase::Draining
-        } else if status.role == raft_store::Role::Learner {
+        } else if status.role == raft_store::Role::Learner && !self.is_permanent_learner() {
             Phase::Joining
         } else if !self.can_serve() {
             Phase::Recovering
@@ -217,19 +217,28 @@ impl Condition {
         self.can_serve() && self.0.certified.load(Ordering::Relaxed) && !self.0.notice.is_told()
     }
 
-    /// Whether a rollout may go on past this node: it votes, has caught up and can serve.
+    /// Whether a rollout may go on past this node: it has caught up, can serve, and votes if it is meant to.
     pub fn is_settled(&self) -> bool {
         let status = self.0.lane.replica().status();
         let me = self.0.lane.node_id();
         self.is_ready()
             && self.doubt().is_none()
             && !status.voters.is_empty()
-            && status.voters.iter().all(|half| half.contains(&me))
+            && (status.voters.iter().all(|half| half.contains(&me)) || self.is_permanent_learner())
             && is_caught_up(status.applied_index, status.commit_index)
     }
 
-    /// Whether this node is a voter that serves.
-    pub fn votes(&self) -> bool {
+    /// Whether this node was admitted as a learner, and so is not waiting to become a voter.
+    fn is_permanent_learner(&self) -> bool {
+        let lane = &self.0.lane;
+        let member = lane.replica().read(|view| view::member(view, lane.node_id())).ok().flatten();
+        member.is_some_and(|member| {
+            member.role == MemberRole::Learner && member.standing != Standing::Removed
+        })
+    }
+
+    /// Whether this node serves, as a voter or as a permanent learner.
+    pub fn has_joined(&self) -> bool {
         self.health().phase == Phase::Serving
     }
 

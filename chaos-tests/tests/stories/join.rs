@@ -106,6 +106,15 @@ async fn a_learner_is_done_when_it_has_caught_up_and_an_unreached_node_says_so()
         "{}",
         said(&joined)
     );
+    assert_eq!(learner.phase().await, "serving");
+    assert!(health(&learner.home.config).await.status.success());
+    let shown = cluster.status().await.nodes.remove(1);
+    assert_eq!((shown.role, shown.phase), (Some(wire::Role::Learner), Some(wire::Phase::Serving)));
+    let settled = format!("https://{}/v1/sys/settled", learner.home.listens[0]);
+    let mut curl = tokio::process::Command::new("curl");
+    let settled =
+        chaos_tests::newcomer::run(curl.args(["-fsSk", "--noproxy", "*", &settled])).await;
+    assert!(settled.status.success(), "a rollout stops at the learner: {}", said(&settled));
 
     // Nothing listens where it says that it is.
     let home = Home::make(&cluster.folder().join("data/n3"), "n3", Hsm::Embedded);

@@ -120,7 +120,7 @@ async fn follow(admin: &AdminClient, for_ever: bool) -> Result<(), String> {
                     admin.await_ready().await;
                     cli::print(&node.node_id.unwrap_or_default().to_string()).map_err(text)?;
                     say(format_args!(
-                        "{} serves as node {}",
+                        "{} serves as node {} and has caught up",
                         node.name,
                         node.node_id.unwrap_or_default()
                     ));

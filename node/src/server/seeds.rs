@@ -19,14 +19,14 @@ pub(super) async fn keep(
     mut local: Local,
     stop: CancellationToken,
 ) {
-    let mut voted = false;
+    let mut joined = false;
     loop {
         // A state that is not back yet may be of a time when there were fewer.
         let members = if cluster.condition.can_serve() { roster.seeds() } else { None };
         let pinned = roster.pinned();
         let changed = |members: &Vec<_>| *members != local.seeds || *pinned != local.pinned;
-        if !voted && cluster.condition.votes() {
-            voted = true;
+        if !joined && cluster.condition.has_joined() {
+            joined = true;
             if let Err(error) = dir.forget_former() {
                 warn!(%error, "what this node was before is not deleted");
             }
