@@ -69,6 +69,7 @@ mod stories {
     mod mixed_slots;
     mod mutations;
     mod openapi;
+    mod outage;
     mod outside;
     mod partition;
     mod people;

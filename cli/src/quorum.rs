@@ -41,6 +41,17 @@ impl Loss {
         Self { answering: nodes - lost.len(), lost, nodes }
     }
 
+    /// What the operator should do.
+    pub(crate) fn next_step(&self) -> &'static str {
+        if self.answering >= self.needed() {
+            "an election takes seconds. If this lasts, check that the nodes can reach each other's peer \
+             port, and run `strongroom health` on each"
+        } else {
+            "start the nodes that do not answer, or repair the network: the cluster then resumes by itself. \
+             If they are lost for good, see `strongroom recover --help`"
+        }
+    }
+
     fn needed(&self) -> usize {
         self.nodes / 2 + 1
     }

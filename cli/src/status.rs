@@ -114,7 +114,11 @@ pub(crate) async fn run(
             None
         }
     };
+    let next_step = loss.as_ref().map(Loss::next_step);
     global.show(&Answer { local_node, nodes, loss, cluster, access_warnings }, Answer::page)?;
+    if let Some(next_step) = next_step {
+        notice(format!("next step: {next_step}"));
+    }
     if asked.check { check } else { Ok(()) }
 }
 

@@ -28,6 +28,7 @@ use crate::members::Members;
 use crate::messenger::Messenger;
 use crate::monitor::Monitor;
 use crate::operators::OperatorRotation;
+use crate::outage::OutageReporter;
 use crate::overview::Overview;
 use crate::reporter::Reporter;
 use crate::roster::Roster;
@@ -326,6 +327,12 @@ impl ClusterServices {
         let leadership = self.leadership.clone();
         let log_clock = LogClock::new(lane.clone(), messenger.clone(), leadership, warnings);
         let monitor = Monitor { lane: lane.clone(), surveyor: surveyor.clone(), round_trips };
+        let outages = OutageReporter {
+            lane: lane.clone(),
+            roster: self.loops.roster.clone(),
+            surveyor,
+            condition: self.condition.clone(),
+        };
         let expired = Expired::new(lane);
         let mut tasks = vec![
             tokio::spawn(until(stop, reconciler.keep())),
@@ -342,6 +349,7 @@ impl ClusterServices {
             tokio::spawn(until(stop, self.loops.scheduled.clone().watch_folder())),
             tokio::spawn(until(stop, self.loops.scaling.clone().keep())),
             tokio::spawn(until(stop, monitor.keep())),
+            tokio::spawn(until(stop, outages.run())),
             tokio::spawn(until(stop, self.takeover.clone().claim_first_token())),
         ];
         if let Some(certificate) = &options.certificate {

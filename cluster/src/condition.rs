@@ -47,6 +47,8 @@ struct Inner {
     warnings: Warnings,
     /// Why the node is a member no more, and what helps.
     removed: watch::Sender<Option<&'static str>>,
+    /// Why this node has no leader, and what to do.
+    outage: watch::Sender<Option<String>>,
     /// Another process is this node.
     is_copy: AtomicBool,
 }
@@ -78,6 +80,7 @@ impl Condition {
             steering,
             warnings,
             removed: watch::Sender::default(),
+            outage: watch::Sender::default(),
             is_copy: AtomicBool::new(false),
         }))
     }
@@ -156,6 +159,25 @@ impl Condition {
             && let Some(why) = why
         {
             tracing::warn!("{why}");
+        }
+    }
+
+    pub(crate) fn show_outage(&self, why: Option<String>) {
+        self.0.outage.send_replace(why);
+    }
+
+    /// What this node lacks to be ready, unless it is only draining.
+    pub fn why_not_ready(&self) -> Option<String> {
+        let replica = self.0.lane.replica();
+        if !replica.was_led_within(ELECTION) {
+            let outage = self.0.outage.borrow().clone();
+            Some(outage.unwrap_or_else(|| "it is waiting for a leader".into()))
+        } else if !replica.is_recovered() {
+            Some("it is catching up with the leader's log".into())
+        } else if !self.0.certified.load(Ordering::Relaxed) {
+            Some("it is waiting for its certificate from the cluster's CA".into())
+        } else {
+            None
         }
     }
 

@@ -32,6 +32,7 @@ mod messenger;
 mod metrics;
 mod monitor;
 mod operators;
+mod outage;
 mod overview;
 mod protocol;
 mod reporter;

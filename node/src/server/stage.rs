@@ -41,6 +41,7 @@ pub(super) async fn keep(
                 )
             })
         });
+        let note = note.or_else(|| cluster.condition.why_not_ready());
         let ready = cluster.condition.is_ready();
         let node_id = Some(health.node_id.0);
         let removed = health.removed;
