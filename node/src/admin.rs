@@ -5,6 +5,7 @@ pub(crate) mod base64;
 mod client;
 mod refused;
 mod server;
+mod socket_path;
 
 use std::path::{Path, PathBuf};
 

@@ -237,3 +237,15 @@ async fn whom_a_person_removes_stays_out_until_operators_say_otherwise() {
     assert!(renewed.status.success(), "{}", said(&renewed));
     whole(&client, SOON).await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_data_directory_may_be_longer_than_a_socket_address() {
+    let folder = tempfile::tempdir().unwrap();
+    let node =
+        Home::make(&folder.path().join("long".repeat(50)), "n1", Hsm::Embedded).serve().await;
+    for arguments in [&["init", "--operator-key", "-"][..], &["health"]] {
+        let mut command = Command::new(binary());
+        let output = run(command.args(arguments).env("STRONGROOM_CONFIG", &node.home.config)).await;
+        assert!(output.status.success(), "{}", said(&output));
+    }
+}

@@ -15,6 +15,7 @@ use thiserror::Error;
 use tokio::net::UnixStream;
 use tokio::time::{Instant, sleep};
 
+use super::socket_path::SocketPath;
 use super::{
     Claim, Claimed, Found, Founding, Join, Leave, NextRecovery, NodeView, RecoveredToken,
     SignedRecovery, Unsigned, socket,
@@ -61,7 +62,9 @@ impl AdminClient {
 
     /// Whether there is one, and this user may not use it.
     pub(crate) fn check(&self) -> Result<(), AskError> {
-        match std::os::unix::net::UnixStream::connect(&self.socket) {
+        match SocketPath::new(&self.socket)
+            .and_then(|path| std::os::unix::net::UnixStream::connect(path.as_ref()))
+        {
             Err(source) if source.kind() == io::ErrorKind::PermissionDenied => {
                 Err(AskError::Denied { socket: self.socket.clone(), source })
             }
@@ -72,7 +75,7 @@ impl AdminClient {
     /// The process that serves the socket. `None`: there is none.
     pub(crate) async fn process(&self) -> Result<Option<Pid>, AskError> {
         self.check()?;
-        let Ok(stream) = UnixStream::connect(&self.socket).await else { return Ok(None) };
+        let Ok(stream) = self.connect().await else { return Ok(None) };
         let peer = stream.peer_cred().map_err(self.broken())?;
         Ok(peer.pid().and_then(Pid::from_raw))
     }
@@ -163,7 +166,8 @@ impl AdminClient {
         path: &str,
         body: &impl Serialize,
     ) -> Result<T, AskError> {
-        let stream = UnixStream::connect(&self.socket)
+        let stream = self
+            .connect()
             .await
             .map_err(|source| AskError::NoServer { socket: self.socket.clone(), source })?;
         let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
@@ -189,6 +193,11 @@ impl AdminClient {
         } else {
             Err(AskError::Refused(String::from_utf8_lossy(&bytes).into_owned()))
         }
+    }
+
+    async fn connect(&self) -> io::Result<UnixStream> {
+        let address = SocketPath::new(&self.socket)?;
+        UnixStream::connect(&address).await
     }
 
     fn broken<E: std::error::Error + Send + Sync + 'static>(&self) -> impl Fn(E) -> AskError {

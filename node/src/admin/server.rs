@@ -14,6 +14,7 @@ use tokio::task::JoinHandle;
 use tracing::error;
 
 use super::refused::Refused;
+use super::socket_path::SocketPath;
 use super::{
     Claim, Claimed, Found, Founding, Join, Leave, NextRecovery, NodeView, RecoveredToken,
     SignedRecovery, Unsigned,
@@ -88,15 +89,15 @@ pub(crate) struct Admin {
 /// Serves until the process ends, or the task is aborted.
 pub(crate) fn spawn(path: PathBuf, admin: Admin) -> JoinHandle<()> {
     tokio::spawn(async move {
-        if let Err(error) = serve(path, admin).await {
-            error!(%error, "the admin socket is closed");
+        if let Err(error) = serve(&path, admin).await {
+            error!(%error, path = %path.display(), "the admin socket is closed");
         }
     })
 }
 
-async fn serve(path: PathBuf, admin: Admin) -> std::io::Result<()> {
+async fn serve(path: &Path, admin: Admin) -> std::io::Result<()> {
     // The data directory is held by this process: a socket in it is a left-over, and is replaced.
-    let listener = bind_private(&path)?;
+    let listener = bind_private(path)?;
     let router = Router::new()
         .route("/v1/node", get(node))
         .route("/v1/init/prepare", post(prepare))
@@ -121,7 +122,8 @@ fn bind_private(path: &Path) -> std::io::Result<UnixListener> {
     }
     std::fs::DirBuilder::new().mode(0o700).create(&aside)?;
     let fresh = aside.join("s");
-    let listener = UnixListener::bind(&fresh)?;
+    let address = SocketPath::new(&fresh)?;
+    let listener = UnixListener::bind(&address)?;
     std::fs::set_permissions(&fresh, std::fs::Permissions::from_mode(0o600))?;
     std::fs::rename(&fresh, path)?;
     std::fs::remove_dir(&aside)?;
