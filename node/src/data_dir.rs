@@ -4,7 +4,7 @@ mod error;
 mod node_file;
 
 use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use terms::NodeId;
@@ -42,10 +42,15 @@ impl DataDir {
         if !ours && entries.any(|entry| entry.is_ok_and(|entry| !is_harmless(&entry.file_name()))) {
             return Err(DataDirError::NotOurs(path.to_path_buf()));
         }
-        // Whatever modes the files in it have, nobody else gets to them. A volume may belong to
-        // another user, who then decides.
-        if let Err(error) = fs::set_permissions(path, Permissions::from_mode(PRIVATE)) {
-            tracing::warn!(path = %path.display(), %error, "the data directory stays as open as it is");
+        // This fails on a volume that belongs to another user, as with `fsGroup` in Kubernetes.
+        if fs::set_permissions(path, Permissions::from_mode(PRIVATE)).is_err()
+            && let Err(error) = protect_subfolders(path)
+        {
+            tracing::warn!(
+                path = %path.display(),
+                %error,
+                "the data directory is open to other users: make the server's user its owner"
+            );
         }
         let file = path.join("LOCK");
         let lock = OpenOptions::new()
@@ -216,6 +221,22 @@ impl DataDir {
     }
 }
 
+/// Closes this user's folders in a shared directory to everyone outside its group. Secret files beside them, and
+/// new folders of the replica, are private from their creation.
+fn protect_subfolders(path: &Path) -> std::io::Result<()> {
+    for entry in fs::read_dir(path)? {
+        let entry = entry?;
+        let metadata = entry.metadata()?;
+        if metadata.is_dir() && metadata.uid() == rustix::process::geteuid().as_raw() {
+            fs::set_permissions(entry.path(), Permissions::from_mode(metadata.mode() & 0o7770))?;
+        }
+    }
+    if fs::metadata(path)?.mode() & 0o002 != 0 {
+        return Err(std::io::Error::other("every user may write to it"));
+    }
+    Ok(())
+}
+
 /// A file that may not be there.
 fn remove(path: &Path) -> Result<(), DataDirError> {
     match fs::remove_file(path) {
@@ -244,6 +265,19 @@ mod tests {
     use trust::{Operators, Pinned};
 
     use super::*;
+
+    #[test]
+    fn a_shared_volume_is_protected_through_its_subfolders() {
+        let volume = tempfile::tempdir().unwrap();
+        let replica = volume.path().join(REPLICA);
+        fs::create_dir(&replica).unwrap();
+        for (mode, is_protected) in [(0o2775, true), (0o777, false)] {
+            fs::set_permissions(volume.path(), Permissions::from_mode(mode)).unwrap();
+            fs::set_permissions(&replica, Permissions::from_mode(0o755)).unwrap();
+            assert_eq!(protect_subfolders(volume.path()).is_ok(), is_protected);
+            assert_eq!(fs::metadata(&replica).unwrap().mode() & 0o777, 0o750);
+        }
+    }
 
     #[test]
     fn what_is_written_is_read_and_others_are_refused() {

@@ -45,7 +45,10 @@ pub struct RealFiles;
 
 impl Files for RealFiles {
     fn create_dir_all(&self, dir: &Path) -> io::Result<()> {
-        fs::create_dir_all(dir)
+        let mut builder = fs::DirBuilder::new();
+        #[cfg(unix)]
+        std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
+        builder.recursive(true).create(dir)
     }
 
     fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
