@@ -148,8 +148,15 @@ def of_secrets() -> Iterator[str]:
     secret = bootstrap(first)
     if secret is None or secret == bootstrap(other):
         yield "two clusters share a bootstrap secret"
-    if bootstrap(render({"replicas": 5}, there=first.objects)) != secret:
-        yield "an upgrade makes another bootstrap secret"
+    if bootstrap(render({"replicas": 5}, there=first.objects)):
+        yield "an upgrade renders the bootstrap secret, so a rollback would restore it"
+    rest = [one for one in first.objects if one["kind"] != "Secret"]
+    (new,) = [one for one in render({}, there=rest).objects if one["kind"] == "Secret"]
+    if not new.get("immutable") or "pre-upgrade" not in new["metadata"]["annotations"].get("helm.sh/hook", ""):
+        yield "a rollback can undo the replacement of the bootstrap secret"
+    of_earlier_chart = new | {"metadata": new["metadata"] | {"annotations": {}}}
+    if bootstrap(render({}, there=[*rest, of_earlier_chart])) != new["data"]["secret"]:
+        yield "an upgrade drops or changes the bootstrap secret of an earlier chart"
     by_hand = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "demo-strongroom-bootstrap"}}
     if bootstrap(render({}, there=[by_hand])) or bootstrap(render({})):
         yield "the bootstrap secret of a person is taken over, or one is made without a cluster"

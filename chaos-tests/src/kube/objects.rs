@@ -64,11 +64,14 @@ const RESTARTED: &str = "kubectl.kubernetes.io/restartedAt";
 
 impl Objects {
     /// `helm install` or `helm upgrade`: creates or updates the chart's objects and deletes those
-    /// that the chart no longer has. Hooks are Helm's jobs, not objects of the release.
+    /// that the chart no longer has. What a hook creates is not an object of the release.
     pub(super) fn apply(&mut self, rendered: Vec<Value>) {
         let before = std::mem::take(&mut self.release);
         for mut object in rendered {
-            if !object["metadata"]["annotations"]["helm.sh/hook"].is_null() {
+            if let Some(hook) = object["metadata"]["annotations"]["helm.sh/hook"].as_str() {
+                if hook.contains("pre-install") {
+                    self.all.insert(name(&object), object);
+                }
                 continue;
             }
             let name = name(&object);
