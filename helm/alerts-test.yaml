@@ -119,6 +119,7 @@ tests:
     interval: 1m
     input_series:
       - {series: 'strongroom_build_info{job="kms",instance="n1"}', values: "1+0x40"}
+      - {series: 'strongroom_raft_leader{job="kms",instance="n1"}', values: "1+0x40"}
       - {series: 'strongroom_raft_term{job="kms",instance="n1"}', values: "3+1x40"}
       - {series: 'strongroom_hsm_sessions_refused_total{job="kms",instance="n1"}', values: "0+1x40"}
       - {series: 'strongroom_storage_state{job="kms",instance="n1",state="ok"}', values: "0+0x40"}
@@ -206,3 +207,42 @@ tests:
           - {labels: 'ALERTS{alertname="StrongroomAuditSinkBehind",alertstate="firing",sink="siem",job="kms",severity="warning"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomAuditSinkMissedLeaves",alertstate="firing",job="kms",severity="critical"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomAuditWitnessFailing",alertstate="firing",job="kms",severity="warning"}', value: 1}
+
+  - name: all pods are gone, or crash at new addresses; pods that serve at new addresses raise nothing
+    interval: 1m
+    input_series:
+      - {series: 'up{job="gone",instance="n1"}', values: "1+0x9 stale"}
+      - {series: 'strongroom_build_info{job="gone",instance="n1"}', values: "1+0x9 stale"}
+      - {series: 'strongroom_raft_leader{job="gone",instance="n1"}', values: "1+0x9 stale"}
+      - {series: 'up{job="crashing",instance="n1"}', values: "1+0x9 stale"}
+      - {series: 'strongroom_build_info{job="crashing",instance="n1"}', values: "1+0x9 stale"}
+      - {series: 'strongroom_raft_leader{job="crashing",instance="n1"}', values: "1+0x9 stale"}
+      - {series: 'up{job="replaced",instance="n1"}', values: "1+0x9 stale"}
+      - {series: 'strongroom_build_info{job="replaced",instance="n1"}', values: "1+0x9 stale"}
+      - {series: 'strongroom_raft_leader{job="replaced",instance="n1"}', values: "1+0x9 stale"}
+      - {series: 'up{job="crashing",instance="n2"}', values: "_x10 0+0x50"}
+      - {series: 'strongroom_raft_leader{job="replaced",instance="n2"}', values: "_x10 1+0x50"}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 9m, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 50m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomNoLeader",alertstate="firing",job="gone",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomNoLeader",alertstate="firing",job="crashing",severity="critical"}', value: 1}
+
+  - name: certificates of a day, six days and a year are reported only when their renewal is overdue
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_certificate_expiry_timestamp_seconds{job="kms",instance="day"}', values: "86400+0x1200"}
+      - {series: 'strongroom_certificate_lifetime_seconds{job="kms",instance="day"}', values: "86400+0x1200"}
+      - {series: 'strongroom_certificate_expiry_timestamp_seconds{job="kms",instance="six-days"}', values: "518400+0x1200"}
+      - {series: 'strongroom_certificate_lifetime_seconds{job="kms",instance="six-days"}', values: "518400+0x1200"}
+      - {series: 'strongroom_certificate_expiry_timestamp_seconds{job="kms",instance="year"}', values: "669600+0x1200"}
+      - {series: 'strongroom_certificate_lifetime_seconds{job="kms",instance="year"}', values: "31536000+0x1200"}
+    promql_expr_test:
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 17h, exp_samples: []}
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 19h
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomCertificateExpires",alertstate="firing",instance="day",job="kms",severity="critical"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomCertificateExpires",alertstate="firing",instance="year",job="kms",severity="critical"}', value: 1}

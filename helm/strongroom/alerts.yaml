@@ -5,21 +5,20 @@
 groups:
   - name: strongroom
     rules:
-      # A cluster of which no node answers has no metrics. It is known by its targets, which had some.
+      # A cluster of which no node answers has no metrics. Its pods may be gone or have new addresses, so it is
+      # known by the metrics that its job had in the last day.
       - alert: StrongroomNoLeader
         expr: |
           (
             max by (namespace, job) (strongroom_raft_leader)
-            or 0 * max by (namespace, job) (
-              up and on (namespace, job, instance) max_over_time(strongroom_build_info[1d])
-            )
+            or 0 * max by (namespace, job) (max_over_time(strongroom_build_info[1d]))
           ) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: No node leads. Keys can neither be used nor changed.
           description: Start the nodes that are down. `strongroom status` shows which nodes answer.
-          manual: docs/troubleshooting.md
+          manual: docs/troubleshooting.md#the-cluster-has-no-leader
 
       - alert: StrongroomNoUsableHsm
         expr: max by (namespace, job) (strongroom_caretaker) == 1
@@ -168,9 +167,12 @@ groups:
           description: The log of the nodes and `strongroom status` say why.
           manual: docs/recovery.md#scheduled-backups
 
+      # Issuers renew when half or a third of the lifetime is left.
       - alert: StrongroomCertificateExpires
-        expr: strongroom_certificate_expiry_timestamp_seconds - time() < 7 * 86400
-        for: 1h
+        expr: |
+          strongroom_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+          unless strongroom_certificate_expiry_timestamp_seconds - time() > strongroom_certificate_lifetime_seconds / 4
+        for: 5m
         labels: {severity: critical}
         annotations:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.

@@ -16,6 +16,8 @@ meters::metrics! {
     BUILD_INFO: Open<Gauge> = "strongroom_build_info" by ["version"];
     /// When the certificate that callers see ends, in Unix time; of a chain, the first that ends.
     CERTIFICATE_EXPIRY: Gauge = "strongroom_certificate_expiry_timestamp_seconds";
+    /// The whole validity period of the certificate whose end `strongroom_certificate_expiry_timestamp_seconds` gives.
+    CERTIFICATE_LIFETIME: Gauge = "strongroom_certificate_lifetime_seconds";
 }
 
 fn all() -> impl Iterator<Item = &'static dyn Described> {

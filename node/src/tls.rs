@@ -17,7 +17,7 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use thiserror::Error;
 
 use self::possession::Possession;
-use crate::metrics::CERTIFICATE_EXPIRY;
+use crate::metrics::{CERTIFICATE_EXPIRY, CERTIFICATE_LIFETIME};
 
 /// Why a certificate can not be shown to callers.
 #[derive(Debug, Error)]
@@ -118,16 +118,19 @@ impl ResolvesServerCert for Certificate {
 }
 
 fn publish(key: &CertifiedKey) {
-    if let Some(ends) = expiry(&key.cert) {
+    if let Some((ends, lifetime)) = expiry(&key.cert) {
         CERTIFICATE_EXPIRY.set(ends);
+        CERTIFICATE_LIFETIME.set(lifetime);
     }
 }
 
-/// When the first certificate of a chain ends, in seconds since the epoch.
-fn expiry(chain: &[CertificateDer<'_>]) -> Option<u64> {
+/// When the first certificate of a chain ends, in seconds since the epoch, and its lifetime in seconds.
+fn expiry(chain: &[CertificateDer<'_>]) -> Option<(u64, u64)> {
     let ends = |der: &CertificateDer<'_>| {
         let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
-        u64::try_from(certificate.validity().not_after.timestamp()).ok()
+        let validity = certificate.validity();
+        let (start, end) = (validity.not_before.timestamp(), validity.not_after.timestamp());
+        Some((u64::try_from(end).ok()?, end.abs_diff(start)))
     };
     chain.iter().filter_map(ends).min()
 }

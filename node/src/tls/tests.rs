@@ -13,10 +13,11 @@ use super::*;
 fn a_chain_ends_with_the_first_of_its_certificates() {
     let until = |year: i32| {
         let mut params = CertificateParams::new(["n1".to_owned()]).unwrap();
+        params.not_before = rcgen::date_time_ymd(2029, 12, 31);
         params.not_after = rcgen::date_time_ymd(year, 1, 1);
         params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone()
     };
-    assert_eq!(expiry(&[until(2040), until(2030), until(2050)]), Some(1_893_456_000));
+    assert_eq!(expiry(&[until(2040), until(2030), until(2050)]), Some((1_893_456_000, 86_400)));
     assert_eq!(expiry(&[]), None);
 }
 
