@@ -61,6 +61,7 @@ mod stories {
     mod keyring;
     mod kills;
     mod kit;
+    mod kubernetes;
     mod leaving;
     mod lost_state;
     mod members_word;

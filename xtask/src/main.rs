@@ -12,6 +12,7 @@ mod check;
 mod engine;
 mod fuzz;
 mod house;
+mod kubernetes;
 mod openapi;
 mod prove;
 mod released;

@@ -55,9 +55,7 @@ fn cargo_tool(name: &str, version: &str) -> Outcome<PathBuf> {
     }
     println!("Installing {name} {version} into {}", home.display());
     if on_path("micromamba") {
-        let create = ["create", "--yes", "--quiet", "--override-channels", "-c", "conda-forge"];
-        let mut create = program("micromamba", &create);
-        match run(create.arg("--prefix").arg(&home).arg(format!("{name}={version}"))) {
+        match conda_environment(&home, &[&format!("{name}={version}")]) {
             Ok(()) => return Ok(tool),
             Err(why) => println!("{why}; compiling {name} instead"),
         }
@@ -68,6 +66,12 @@ fn cargo_tool(name: &str, version: &str) -> Outcome<PathBuf> {
     // It uses a temporary build folder, because it shares nothing with ours.
     run(install.arg("--root").arg(&home).env_remove("CARGO_TARGET_DIR"))?;
     Ok(tool)
+}
+
+/// Installs these packages of conda-forge into `home`.
+pub(crate) fn conda_environment(home: &Path, packages: &[&str]) -> Outcome {
+    let create = ["create", "--yes", "--quiet", "--override-channels", "-c", "conda-forge"];
+    run(program("micromamba", &create).arg("--prefix").arg(home).args(packages))
 }
 
 /// Kryoptic, the second software token that the tests know, as a PKCS#11 module; built from source the
@@ -208,8 +212,14 @@ fn unpacked(package: &str, name: &str) -> Outcome<PathBuf> {
     if on_path(name) {
         return Ok(name.into());
     }
+    unpack(package, &format!("usr/bin/{name}"))
+}
+
+/// Unpacks a package of the system into the cache, and returns the path of this file of it.
+pub(crate) fn unpack(package: &str, file: &str) -> Outcome<PathBuf> {
+    let name = file.rsplit('/').next().unwrap_or(file);
     let home = cache()?.join(name);
-    let found = home.join("unpacked/usr/bin").join(name);
+    let found = home.join("unpacked").join(file);
     if !found.is_file() {
         println!("Unpacking {package} into {}", home.display());
         let by_hand = |Failure(why): Failure| {
@@ -229,9 +239,11 @@ fn unpacked(package: &str, name: &str) -> Outcome<PathBuf> {
     Ok(found)
 }
 
-/// Installs each of these Debian packages whose program is not on the path.
+/// Installs each of these Debian packages whose program is neither on the path nor in `/usr/sbin`. A package
+/// without a program is named with the absolute path of one of its files.
 pub(crate) fn system_packages(packages: &[(&str, &str)]) -> Outcome {
-    let missing = packages.iter().filter(|(_, program)| !on_path(program));
+    let is_installed = |file: &str| on_path(file) || Path::new("/usr/sbin").join(file).exists();
+    let missing = packages.iter().filter(|(_, file)| !is_installed(file));
     let missing: Vec<_> = missing.map(|(package, _)| *package).collect();
     if missing.is_empty() {
         return Ok(());

@@ -7,7 +7,7 @@ use std::ffi::OsString;
 use crate::engine::Engine;
 use crate::released::{self, V0_1, V0_2};
 use crate::shell::{Failure, Outcome, is_root, program};
-use crate::{openapi, tools};
+use crate::{kubernetes, openapi, tools};
 
 /// Environment variables that tell the tests where a program is.
 pub(super) type Variables = Vec<(String, OsString)>;
@@ -27,7 +27,7 @@ pub(super) struct Requirement {
 }
 
 /// The full tier comes first, so that the default tier installs nothing for the tests that it leaves out.
-pub(super) const REQUIREMENTS: [Requirement; 12] = [
+pub(super) const REQUIREMENTS: [Requirement; 14] = [
     // Loop devices, device files, and the namespaces of simulated hosts and of the Kubernetes model.
     Requirement {
         tier: Tier::Full,
@@ -35,6 +35,7 @@ pub(super) const REQUIREMENTS: [Requirement; 12] = [
             "stories::audit_disks::",
             "stories::deploy::",
             "stories::full_disk::",
+            "stories::kubernetes::",
             "stories::power::",
             "stories::three_hosts::",
             "accepted_sockets_leave_the_low_descriptors_free",
@@ -42,6 +43,25 @@ pub(super) const REQUIREMENTS: [Requirement; 12] = [
         ],
         provide: |_| {
             if is_root() { Ok(Vec::new()) } else { Err(Failure("it needs root".into())) }
+        },
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: &["stories::kubernetes::"],
+        provide: |_| Ok(variables([kubernetes::install()?])),
+    },
+    Requirement {
+        tier: Tier::Full,
+        tests: &["stories::audit_sinks::balancer::"],
+        provide: |_| {
+            let gnutls =
+                format!("/usr/lib/{}-linux-gnu/rsyslog/lmnsd_gtls.so", std::env::consts::ARCH);
+            tools::system_packages(&[
+                ("haproxy", "haproxy"),
+                ("rsyslog", "rsyslogd"),
+                ("rsyslog-gnutls", &gnutls),
+            ])?;
+            Ok(Vec::new())
         },
     },
     Requirement {
@@ -66,6 +86,7 @@ pub(super) const REQUIREMENTS: [Requirement; 12] = [
         tests: &[
             "a_killed_cluster_of_0_2_opens_with_an_old_node",
             "a_cluster_of_the_newest_release_is_upgraded_and_back",
+            "a_mixed_cluster_agrees_on_an_eviction",
             "the_lists_hold_all_that_was_released",
         ],
         provide: |_| Ok(variables([released::build(V0_2)?])),

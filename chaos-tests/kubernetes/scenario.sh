@@ -1,0 +1,133 @@
+#!/bin/bash
+# Usage: scenario.sh STEP... Uses the chart as its README and notes say. Run it through with-cluster.sh.
+. "$SCRIPTS/common.sh"
+
+# Every install has its own namespace, volumes and working folder.
+installs=0
+in_namespace() { "$1" --namespace "kms$installs" "${@:2}"; }
+upgrade_with() { in_namespace helm upgrade strongroom "$CHART" --reuse-values "$@" >/dev/null; }
+await_rollout() { in_namespace kubectl rollout status statefulset/strongroom --timeout 10m >/dev/null; }
+helm_test() { in_namespace helm test strongroom >/dev/null; }
+bootstrap_secret() { in_namespace kubectl get secret strongroom-bootstrap --output 'jsonpath={.data.secret}'; }
+status_is() { inside 'strongroom -o json cluster status' | tee status.json | jq --exit-status "$1" >/dev/null; }
+
+decrypts() {
+    [ "$(inside "echo $ciphertext | base64 -d | strongroom decrypt")" = kept ]
+}
+
+show_pods() {
+    in_namespace kubectl get pods --output wide
+    in_namespace kubectl events --types Warning | tail -n 20
+    in_namespace kubectl logs --selector app.kubernetes.io/instance=strongroom --prefix --tail 30 --ignore-errors
+}
+trap '[ $? = 0 ] || show_pods >&2' EXIT
+
+# Local volumes, because `hostPath` ignores `fsGroup`. Pod N gets the volume on host N + 1.
+create_volumes() {
+    for host in "${HOSTS[@]}"; do
+        mkdir "volume$host"
+        cat <<END
+---
+apiVersion: v1
+kind: PersistentVolume
+metadata: {name: kms$installs-$host}
+spec:
+  accessModes: [ReadWriteOnce]
+  capacity: {storage: 10Gi}
+  claimRef: {namespace: kms$installs, name: data-strongroom-$((host - 1))}
+  local: {path: $PWD/volume$host}
+  nodeAffinity:
+    required:
+      nodeSelectorTerms: [{matchExpressions: [{key: kubernetes.io/hostname, operator: In, values: [host$host]}]}]
+END
+    done | kubectl create --filename - >/dev/null
+}
+
+# Prints the commands in a range of the notes, which is given as an address of sed.
+notes() {
+    sed -n "$1 s/^  //p" notes.txt
+}
+
+# Pastes the notes at once: waiting for anything else first would hide a race.
+install() {
+    installs=$((installs + 1))
+    mkdir "$FOLDER/kms$installs"
+    cd "$FOLDER/kms$installs"
+    create_volumes
+    in_namespace helm install strongroom "$CHART" --create-namespace >notes.txt
+    eval "$(notes '1,/^BEFORE REAL USE/')" >output.txt
+    kill $! # the port-forward of the notes
+    grep -q 'attack at dawn' output.txt || fail "no encryption from inside: $(cat output.txt)"
+    grep -q '"ciphertext"' output.txt || fail "no encryption from outside: $(cat output.txt)"
+    helm_test
+    local readable
+    readable=$(find volume1 -mindepth 1 -maxdepth 1 -perm /o=rwx ! -name tls.crt)
+    [ -z "$readable" ] || fail "every user can read $readable"
+    ciphertext=$(inside 'echo kept | strongroom encrypt --key demo' | base64 -w 0)
+}
+
+uninstall() {
+    in_namespace helm uninstall strongroom --cascade foreground --wait >/dev/null
+}
+
+set_pin() {
+    eval "$(notes '/^BEFORE REAL USE/,$')"
+    await_rollout
+    decrypts
+}
+
+upgrade() {
+    upgrade_with --set podAnnotations.build=second
+    await_rollout
+    helm_test
+    decrypts
+    in_namespace kubectl logs --selector app.kubernetes.io/name=strongroom --tail -1 >pods.log
+    grep -q serving pods.log
+    if grep -E 'WARN.*(peers.advertise|data directory)' pods.log; then fail "a normal restart logs warnings"; fi
+}
+
+scale_up() {
+    upgrade_with --set replicas=5
+    await_rollout
+    eventually status_is '.survives.nodes == 2'
+    helm_test
+}
+
+# A host fails as soon as the pods have ended. It stays down until a call has succeeded without it.
+scale_down() {
+    upgrade_with --set replicas=3
+    local deadline=$((SECONDS + 400))
+    while [ -n "$(in_namespace kubectl get pod strongroom-{3,4} --ignore-not-found --output name)" ]; do
+        ((SECONDS < deadline)) || fail "the pods do not end"
+        sleep 1
+    done
+    status_is '(.nodes | length) == 3' || fail "pods have ended but are still members: $(cat status.json)"
+    ip link set host3 down
+    eventually decrypts
+    ip link set host3 up
+    eventually status_is '.survives.nodes == 1'
+}
+
+scale_to_one() {
+    upgrade_with --set replicas=1
+    in_namespace kubectl wait --for delete pod/strongroom-{1,2} --timeout 6m
+    status_is '(.nodes | length) == 1'
+    decrypts
+}
+
+roll_back_after_a_new_secret() {
+    local old new
+    old=$(bootstrap_secret)
+    in_namespace kubectl delete secret strongroom-bootstrap
+    upgrade_with
+    new=$(bootstrap_secret)
+    [ "$new" != "$old" ] || fail "the upgrade did not make a new bootstrap secret"
+    in_namespace helm rollback strongroom
+    [ "$(bootstrap_secret)" = "$new" ] || fail "the rollback changed the bootstrap secret"
+}
+
+for step; do
+    started=$SECONDS
+    "$step"
+    echo "passed: $step in $((SECONDS - started)) s"
+done
