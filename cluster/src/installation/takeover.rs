@@ -23,6 +23,8 @@ use crate::roster::Roster;
 use crate::surveyor::FAN_OUT;
 
 const PATIENCE: Duration = Duration::from_secs(10);
+const RETRY_LIMIT: Duration = Duration::from_secs(30);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug)]
 pub struct Takeover {
@@ -82,7 +84,7 @@ impl Takeover {
 
     /// `None` where a person founded the cluster.
     pub async fn stewardship(&self) -> Result<Option<Stewardship>, Error> {
-        self.messenger.follow(Instant::now() + PATIENCE).await?;
+        self.messenger.follow(Instant::now() + RETRY_LIMIT).await?;
         if self.lane.replica().read(|view| view::founding(view))?.is_none() {
             return Ok(None);
         }
@@ -107,9 +109,12 @@ impl Takeover {
 
     /// The token with every duty, made anew: the one before is good no more. Refused once it was used.
     pub async fn first_token(&self) -> Result<Zeroizing<String>, Error> {
-        let Minted { id, text, digest } = mint(self.lane.seams(), "sr", "")?;
-        self.tell_leader(TakeoverErrand::FirstToken { id, digest }).await?;
-        Ok(text)
+        across_elections(|| async {
+            let Minted { id, text, digest } = mint(self.lane.seams(), "sr", "")?;
+            self.tell_leader(TakeoverErrand::FirstToken { id, digest }).await?;
+            Ok(text)
+        })
+        .await
     }
 
     pub fn introduction(&self) -> Result<Introduction, Error> {
@@ -190,7 +195,8 @@ impl Takeover {
             signatures: trust::attribute(&operators.keys, GRANT, &statement, &signed.grant),
             statement,
         });
-        self.tell_leader(TakeoverErrand::TakeOver { link, grant }).await
+        let request = || TakeoverErrand::TakeOver { link: link.clone(), grant: grant.clone() };
+        across_elections(|| self.tell_leader(request())).await
     }
 
     async fn tell_leader(&self, errand: TakeoverErrand) -> Result<(), Error> {
@@ -202,6 +208,14 @@ impl Takeover {
 
     /// On the leader.
     pub(crate) async fn answer(&self, errand: TakeoverErrand) -> Result<(), Error> {
+        match self.execute(errand).await {
+            // Both requests are safe to repeat, and only this error makes another node repeat them.
+            Err(Error::OutcomeUnknown) => Err(Error::NotLeader { leader: None }),
+            outcome => outcome,
+        }
+    }
+
+    async fn execute(&self, errand: TakeoverErrand) -> Result<(), Error> {
         let until = Instant::now() + PATIENCE;
         match errand {
             TakeoverErrand::FirstToken { id, digest } => {
@@ -210,7 +224,8 @@ impl Takeover {
             TakeoverErrand::TakeOver { link, grant } => {
                 self.lane.replica().barrier(until).await?;
                 let mut pinned = self.roster.pinned().as_ref().clone();
-                if let Some(link) = link {
+                let applied = self.lane.replica().read(|view| view::operators_links(view))?;
+                if let Some(link) = link.filter(|link| applied.last() != Some(link)) {
                     let Pinned { lineage, number, operators, .. } = &pinned;
                     trust::verify_link(*lineage, *number, operators, &link)
                         .map_err(|refused| Error::Invalid(refused.to_string()))?;
@@ -261,6 +276,42 @@ impl Takeover {
             if let Err(error) = self.lane.change_cluster(ClaimFirstToken, until).await {
                 tracing::debug!(%error, "the first token is not marked as used yet");
             }
+        }
+    }
+}
+
+/// Repeats a request while there is no leader. Elections are likely just after the founding, when hosts are busy.
+async fn across_elections<T, F: Future<Output = Result<T, Error>>>(
+    request: impl Fn() -> F,
+) -> Result<T, Error> {
+    let deadline = Instant::now() + RETRY_LIMIT;
+    loop {
+        match request().await {
+            Err(Error::NotLeader { .. }) if Instant::now() < deadline => {}
+            outcome => return outcome,
+        }
+        tokio::time::sleep(RETRY_DELAY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_request_outlasts_an_election_but_not_an_outage_or_a_rejection() {
+        let no_leader = Error::NotLeader { leader: None };
+        for (error, seconds, succeeds) in
+            [(&no_leader, 5, true), (&no_leader, 60, false), (&Error::Forbidden, 5, false)]
+        {
+            let end = Instant::now() + Duration::from_secs(seconds);
+            let request =
+                || async { if Instant::now() < end { Err(error.clone()) } else { Ok(()) } };
+            assert_eq!(
+                across_elections(request).await.is_ok(),
+                succeeds,
+                "{error} for {seconds} s"
+            );
         }
     }
 }
