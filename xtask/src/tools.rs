@@ -16,10 +16,11 @@ const KRYOPTIC_VERSION: &str = "1.5.4";
 const LIBCLANG: &str = "libclang==18.1.1";
 
 /// The system packages that the tests need, each with a program of it. `age` is a second reader of backups.
-pub(crate) const TEST_PACKAGES: [(&str, &str); 6] = [
+pub(crate) const TEST_PACKAGES: [(&str, &str); 7] = [
     ("softhsm2", "softhsm2-util"),
     ("age", "age"),
     ("openssl", "openssl"),
+    ("openssh-client", "ssh-keygen"),
     ("curl", "curl"),
     ("iproute2", "ip"),
     ("xz-utils", "xz"),
