@@ -254,6 +254,18 @@ INSTALLATIONS: dict[str, Installation] = {
             "extraVolumeMounts": [{"name": "audit-files", "mountPath": "/var/log/strongroom"}],
         }
     ),
+    "a proxy without a password": Installation({"outbound": {"proxy": "http://proxy.example:3128"}}),
+    "credentials for a proxy, for sinks and for other clusters": Installation(
+        {
+            "outbound": {
+                "proxy": "http://proxy.example:3128",
+                "proxySecretName": "proxy",
+                "noProxy": ["svc.cluster.local", "10.0.0.0/8"],
+            },
+            "audit": {"clientCertificateSecretName": "sinks"},
+            "access": {"reviewers": [{"url": f"https://{name}.example:6443", "secretName": name} for name in "ab"]},
+        }
+    ),
     "scraped by Prometheus": Installation(
         {
             "metrics": {
@@ -335,6 +347,9 @@ REFUSED: dict[str, tuple[Values, str]] = {
     "an archive without backups": ({"backup": {"audit": True}}, "interval"),
     "a URL for a host": ({"audit": {"hosts": ["https://siem.example"]}}, "hosts"),
     "a proxy without its port": ({"audit": {"witnessProxy": "proxy.example"}}, "witnessProxy"),
+    "a password in a proxy's URL": ({"outbound": {"proxy": "http://ann:secret@proxy.example:3128"}}, "proxy"),
+    "credentials for no proxy": ({"outbound": {"proxySecretName": "proxy"}}, "need outbound.proxy"),
+    "a reviewer without a token": ({"access": {"reviewers": [{"url": "https://a.example"}]}}, "secretName"),
     "a size in the units of Kubernetes": ({"audit": {"sizeMax": "2Gi"}}, "sizeMax"),
     "an origin with a plus": ({"audit": {"name": "a+b"}}, "name"),
     "file sinks in a relative folder": ({"audit": {"files": "audit"}}, "files"),

@@ -161,6 +161,8 @@ def of_configurations(files: dict[str, str], stateful: Object, replicas: int) ->
     (volume,) = [one["projected"]["sources"] for one in pod["volumes"] if one["name"] == "config"]
     items = [item for source in volume for part in source.values() for item in part.get("items", [])]
     beside = {item["path"] for item in items} | files.keys()
+    outbound = [one["projected"]["sources"] for one in pod["volumes"] if one["name"] == "outbound-credentials"]
+    credentials = {item["path"] for sources in outbound for source in sources for item in source["secret"]["items"]}
     nodes = {file: text for file, text in files.items() if file.endswith(".toml")}
     if len(nodes) != REPLICAS_MAX:
         yield f"{len(nodes)} configurations: a node that leaves by `replicas` does not find its own"
@@ -183,6 +185,8 @@ def of_configurations(files: dict[str, str], stateful: Object, replicas: int) ->
         exposed = not settings["admin"]["listen"].startswith("127.")
         if exposed != any(port["name"] == "admin" for port in container["ports"]):
             yield f"{file}: the admin listener and the pod's ports differ"
+        if set(re.findall(r'/etc/strongroom/outbound/([^"]+)', text)) != credentials:
+            yield f"{file} does not use exactly the mounted credentials {sorted(credentials)}"
         for path in paths(settings):
             folder, _, name = path.rpartition("/")
             if folder.startswith("/etc/strongroom") and folder not in places:

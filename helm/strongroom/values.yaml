@@ -100,6 +100,18 @@ access:
     url: ""
     # false: you bind the ClusterRole system:auth-delegator to the nodes' account yourself.
     bind: true
+  # Credentials for TokenReviews at other Kubernetes clusters. Each entry has the `url` of an API server, and
+  # the `secretName` of a Secret whose key `token` holds a token with system:auth-delegator there.
+  reviewers: []
+
+# An HTTP CONNECT proxy for connections to issuers, audit sinks and witnesses.
+outbound:
+  # http://host:port. Empty: nodes connect directly.
+  proxy: ""
+  # A Secret whose key `credentials` holds user:password.
+  proxySecretName: ""
+  # Domains, addresses and networks to reach directly, such as svc.cluster.local or 10.0.0.0/8.
+  noProxy: []
 
 tls:
   # A Secret of type kubernetes.io/tls for the API; without it the cluster's own CA issues and
@@ -138,6 +150,8 @@ audit:
   hosts: []
   # `host:port` of an HTTP CONNECT proxy, through which witnesses are reached.
   witnessProxy: ""
+  # A Secret of type kubernetes.io/tls: the client certificate for sinks that ask for one.
+  clientCertificateSecretName: ""
 
 log:
   format: json

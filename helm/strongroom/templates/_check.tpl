@@ -70,6 +70,9 @@ reasons at once.
 {{- if and (.Values.api).proxy_protocol (not (.Values.api).trusted_proxies) -}}
 {{- $reasons = append $reasons "api.proxy_protocol needs api.trusted_proxies: the addresses of the balancers" -}}
 {{- end -}}
+{{- if and (or (.Values.outbound).proxySecretName (.Values.outbound).noProxy) (not (.Values.outbound).proxy) -}}
+{{- $reasons = append $reasons "outbound.proxySecretName and outbound.noProxy need outbound.proxy" -}}
+{{- end -}}
 {{- if and .Values.service.externalTrafficPolicy (eq .Values.service.type "ClusterIP") -}}
 {{- $reasons = append $reasons "service.externalTrafficPolicy is for the types LoadBalancer and NodePort" -}}
 {{- end -}}

@@ -106,13 +106,28 @@ folder = "/var/backups/strongroom"
 {{- if .audit | default dict | values | compact }}
 
 [audit]
-{{- range $key, $value := .audit }}
+{{- if .audit.clientCertificateSecretName }}
+client_certificate = "/etc/strongroom/outbound/sinks.crt"
+client_key = "/etc/strongroom/outbound/sinks.key"
+{{- end }}
+{{- range $key, $value := omit .audit "clientCertificateSecretName" }}
 {{- if $value }}
 {{ snakecase $key }} = {{ toJson $value }}
 {{- end }}
 {{- end }}
 {{- end }}
 {{- include "strongroom.config.access" (.access | default dict) }}
+{{- if (.outbound).proxy }}
+
+[outbound]
+proxy = {{ toJson .outbound.proxy }}
+{{- if .outbound.proxySecretName }}
+proxy_credentials_file = "/etc/strongroom/outbound/proxy"
+{{- end }}
+{{- with .outbound.noProxy }}
+no_proxy = {{ toJson . }}
+{{- end }}
+{{- end }}
 
 [log]
 format = {{ .log.format | toJson }}
@@ -123,11 +138,18 @@ level = {{ .log.level | toJson }}
 {{/* Nothing where nothing is set: an image from before these keys refuses them. */}}
 {{- define "strongroom.config.access" -}}
 {{- $limits := regexMatch "^[0-9]" (toString .failures_max) -}}
-{{- if or .hosts $limits }}
+{{- if or .hosts .reviewers $limits }}
 
 [access]
 {{- with .hosts }}
 hosts = {{ toJson . }}
+{{- end }}
+{{- with .reviewers }}
+{{- $entries := list }}
+{{- range $index, $reviewer := . }}
+{{- $entries = append $entries (printf "%s=/etc/strongroom/outbound/reviewer-%d" $reviewer.url $index) }}
+{{- end }}
+reviewers = {{ toJson $entries }}
 {{- end }}
 {{- if $limits }}
 failures_max = {{ int .failures_max }}

@@ -1,4 +1,5 @@
 {{- $tls := include "strongroom.tls" . -}}
+{{- $outbound := include "strongroom.outbound.sources" . | trim -}}
 {{- $grace := int .Values.terminationGracePeriodSeconds -}}
 apiVersion: apps/v1
 kind: StatefulSet
@@ -164,6 +165,11 @@ spec:
               mountPath: /etc/strongroom/kubernetes
               readOnly: true
             {{- end }}
+            {{- if $outbound }}
+            - name: outbound-credentials
+              mountPath: /etc/strongroom/outbound
+              readOnly: true
+            {{- end }}
             {{- if .Values.backup }}
             - name: backup
               mountPath: /var/backups/strongroom
@@ -235,6 +241,12 @@ spec:
                   name: kube-root-ca.crt
                   items:
                     - {key: ca.crt, path: ca.crt}
+        {{- end }}
+        {{- with $outbound }}
+        - name: outbound-credentials
+          projected:
+            defaultMode: 0440
+            sources: {{- nindent 14 . }}
         {{- end }}
         {{- with .Values.backup }}
         - name: backup

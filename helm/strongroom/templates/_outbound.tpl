@@ -1,0 +1,18 @@
+{{/* The credentials that nodes present to other services, as sources of a projected volume. Empty if there are none. */}}
+{{- define "strongroom.outbound.sources" -}}
+{{- with (.Values.outbound).proxySecretName }}
+- secret:
+    name: {{ quote . }}
+    items: [{key: credentials, path: proxy}]
+{{- end }}
+{{- with (.Values.audit).clientCertificateSecretName }}
+- secret:
+    name: {{ quote . }}
+    items: [{key: tls.crt, path: sinks.crt}, {key: tls.key, path: sinks.key}]
+{{- end }}
+{{- range $index, $reviewer := (.Values.access).reviewers }}
+- secret:
+    name: {{ quote $reviewer.secretName }}
+    items: [{key: token, path: reviewer-{{ $index }}}]
+{{- end }}
+{{- end -}}
