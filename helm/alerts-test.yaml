@@ -246,3 +246,17 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="StrongroomCertificateExpires",alertstate="firing",instance="day",job="kms",severity="critical"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomCertificateExpires",alertstate="firing",instance="year",job="kms",severity="critical"}', value: 1}
+
+  - name: key fetches and token reviews keep failing in one cluster, and fail briefly in another
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_issuer_fetch_failures_total{job="kms",instance="n1"}', values: "0+1x40"}
+      - {series: 'strongroom_issuer_fetch_failures_total{job="brief",instance="n1"}', values: "0+0x35 1 2 2 2 2"}
+      - {series: 'strongroom_issuer_review_failures_total{job="kms",instance="n1"}', values: "0+1x40"}
+      - {series: 'strongroom_issuer_review_failures_total{job="brief",instance="n1"}', values: "0+0x35 1 2 2 2 2"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 40m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomIssuerFetchFailing",alertstate="firing",job="kms",severity="warning"}', value: 1}
+          - {labels: 'ALERTS{alertname="StrongroomTokenReviewFailing",alertstate="firing",job="kms",severity="critical"}', value: 1}

@@ -266,3 +266,22 @@ groups:
           summary: "{{ $value }} witnesses do not cosign the audit log."
           description: "`strongroom audit witnesses list` shows which."
           manual: docs/troubleshooting.md#an-audit-sink-or-witness-fails
+
+      # A failed fetch is repeated every minute.
+      - alert: StrongroomIssuerFetchFailing
+        expr: sum by (namespace, job) (increase(strongroom_issuer_fetch_failures_total[10m])) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: The keys of an issuer cannot be fetched. After 24 hours its tokens are rejected.
+          description: "`strongroom status` names the issuer, and `strongroom issuer show` the cause."
+          manual: docs/access.md
+
+      - alert: StrongroomTokenReviewFailing
+        expr: sum by (namespace, job) (increase(strongroom_issuer_review_failures_total[5m])) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: A Kubernetes API server does not review tokens. Its pods cannot log in.
+          description: The leader's log has the cause. Check the API server and the binding of `system:auth-delegator`.
+          manual: docs/access.md
