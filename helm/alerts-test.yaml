@@ -158,6 +158,17 @@ tests:
           - {labels: 'ALERTS{alertname="StrongroomExposedKeys",alertstate="firing",job="kms",severity="warning"}', value: 1}
           - {labels: 'ALERTS{alertname="StrongroomDamagedKeys",alertstate="firing",job="kms",severity="critical"}', value: 1}
 
+  - name: exposed keys are reported until each has a decision
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_exposed_keys{job="kms",instance="n1"}', values: "2+0x4 1+0x4 0+0x4"}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 8m
+        exp_samples:
+          - {labels: 'ALERTS{alertname="StrongroomExposedKeysUndecided",alertstate="firing",job="kms",severity="critical"}', value: 1}
+      - {expr: 'ALERTS{alertstate="firing"}', eval_time: 12m, exp_samples: []}
+
   - name: what should have happened by itself did not, for two days
     interval: 1m
     input_series:

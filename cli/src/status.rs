@@ -20,7 +20,7 @@ use crate::{Failure, Global, printable};
 
 #[derive(Args, Debug)]
 pub struct Status {
-    /// Exit with 2 if the cluster cannot serve, or would not survive the loss of a node
+    /// Exit with 2 if the cluster cannot serve, would not survive the loss of a node, or has exposed keys
     #[arg(long)]
     pub check: bool,
     /// Show what the nodes know without a leader; this may be out of date

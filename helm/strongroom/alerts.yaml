@@ -188,6 +188,15 @@ groups:
           description: Rotate these keys and encrypt their data again.
           manual: docs/operations.md#a-lost-or-stolen-hsm
 
+      - alert: StrongroomExposedKeysUndecided
+        expr: max by (namespace, job) (strongroom_exposed_keys) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A lost HSM exposes {{ $value }} keys that the cluster does not rotate.
+          description: "`strongroom status` lists them. Run `strongroom key compromise` or `strongroom key accept-exposure` for each."
+          manual: docs/operations.md#a-lost-or-stolen-hsm
+
       - alert: StrongroomDamagedKeys
         expr: max by (namespace, job) (strongroom_kek_damaged_versions) > 0
         labels: {severity: critical}
