@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 use edge::asks::{CreateSink, DeleteSink, ListSinks, ShowSink, UpdateSink};
 use edge::{Edge, Services};
+use wire::Extended;
 
 use crate::answer::Answer;
 use crate::call::Call;
@@ -10,7 +11,8 @@ use crate::page;
 use crate::reply::Reply;
 
 pub(crate) async fn create(edge: Edge<Services>, call: Call) -> Answer {
-    let created = edge.ask(&call.request, &CreateSink { new: call.json()? }).await?;
+    let Extended { base: new, extension: transport } = call.json()?;
+    let created = edge.ask(&call.request, &CreateSink { new, transport }).await?;
     Reply::changed(created, |sink| Ok(Reply::json(&sink)?.status(StatusCode::CREATED)))
 }
 
@@ -27,7 +29,8 @@ pub(crate) async fn show(edge: Edge<Services>, call: Call) -> Answer {
 }
 
 pub(crate) async fn update(edge: Edge<Services>, call: Call) -> Answer {
-    let update = UpdateSink { id: call.segment("id").into(), patch: call.json()? };
+    let Extended { base: patch, extension: transport } = call.json()?;
+    let update = UpdateSink { id: call.segment("id").into(), patch, transport };
     Reply::changed(edge.ask(&call.request, &update).await?, |sink| Reply::json(&sink))
 }
 

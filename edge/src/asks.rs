@@ -417,14 +417,14 @@ table::asks! {
         |services, invocation| services.cluster.settings.patch(invocation, patch.clone());
 
     // The audit log
-    CreateSink { new: ledger::CreateSink } Change -> Changed<Sink> =
-        |services, invocation| services.ledger.create_sink(invocation, new);
+    CreateSink { new: ledger::CreateSink, #[serde(default, skip_serializing_if = "wire::Extension::is_default")] transport: wire::SinkTransport } Change -> Changed<Sink> =
+        |services, invocation| services.ledger.create_sink(invocation, new, transport);
     ListSinks { page: Page } Read -> Listed<Sink> =
         |services, invocation| services.ledger.sinks(invocation, page);
     ShowSink { id: String } Read -> Seen<Sink> =
         |services, invocation| services.ledger.sink(invocation, id);
-    UpdateSink { id: String, patch: ledger::UpdateSink } Change -> Changed<Sink> =
-        |services, invocation| services.ledger.update_sink(invocation, id, patch);
+    UpdateSink { id: String, patch: ledger::UpdateSink, #[serde(default, skip_serializing_if = "wire::Extension::is_default")] transport: wire::SinkTransport } Change -> Changed<Sink> =
+        |services, invocation| services.ledger.update_sink(invocation, id, patch, transport);
     DeleteSink { id: String } Change -> Changed<()> =
         |services, invocation| services.ledger.delete_sink(invocation, id);
     ListWitnesses {} Read -> Seen<Vec<Witness>> =

@@ -57,13 +57,14 @@ impl Ledger {
     pub(crate) async fn seal_secret(
         &self,
         sink: &str,
-        secret: &str,
+        secret: &SecretBytes,
     ) -> Result<(SinkSecret, CreateKey), Error> {
         let name = format!("audit-sink-{}", hex::encode(self.lane.seams().id()?));
         let (key, bound) = self.make_key(&name, Algorithm::Aes256Gcm).await?;
         let header = Header { suite: Suite::XAes256Gcm, key: key.id.0, version: Version::FIRST.0 };
         let open = self.unwrapper.unwrap(&bound, &key.wrapped).await?;
-        let ciphertext = crypto::encrypt(header, &open, sink.as_bytes(), secret.as_bytes())
+        let ciphertext = secret
+            .expose(|secret| crypto::encrypt(header, &open, sink.as_bytes(), secret))
             .map_err(|error| Error::Internal(error.to_string()))?;
         Ok((SinkSecret { key: key.id, ciphertext }, key))
     }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use decision::{Error, Lane};
 use domain::{AuditHead, AuditLog, Broken, Reject, view};
 use futures_util::future::join_all;
-use outbound::{Folder, Hosts};
+use outbound::{ClientCertificate, Folder, Hosts, Proxy};
 use peers::Peers;
 use raft_store::{Addresses, AuditFiles, Unheld, View};
 use terms::NodeId;
@@ -42,7 +42,11 @@ pub struct Options {
     pub bytes_max: Option<u64>,
     pub folder: Folder,
     pub hosts: Hosts,
-    pub witness_proxy: Option<String>,
+    /// For sinks, and for witnesses unless they have their own.
+    pub proxy: Option<Proxy>,
+    pub witness_proxy: Option<Proxy>,
+    /// Presented to sinks that ask for one.
+    pub client_certificate: Option<ClientCertificate>,
 }
 
 /// Clones are the same service.

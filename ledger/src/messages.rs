@@ -68,7 +68,7 @@ pub(crate) enum Outside {
 impl Outside {
     pub(crate) fn failure(&self, reports: &Reports) -> Option<String> {
         reports.iter().find_map(|(node, report)| {
-            Some(format!("node {node}: {:.300}", report.as_ref()?.failures.get(self)?))
+            Some(format!("node {node}: {:.400}", report.as_ref()?.failures.get(self)?))
         })
     }
 }

@@ -4,6 +4,7 @@ mod delivery;
 mod filter;
 mod options;
 mod positions;
+mod secrets;
 mod verbs;
 
 pub(crate) use positions::Delivering;

@@ -50,7 +50,14 @@ impl Fixture {
             operators: Arc::new(move || pinned.clone()),
         };
         let (folder, hosts) = (node.sink_folder(), Hosts(Some(Vec::new())));
-        let mut options = Options { bytes_max: None, folder, hosts, witness_proxy: None };
+        let mut options = Options {
+            bytes_max: None,
+            folder,
+            hosts,
+            proxy: None,
+            witness_proxy: None,
+            client_certificate: None,
+        };
         configure(&mut options);
         let ledger = Ledger::new(node.lane().clone(), node.unwrapper().clone(), members, options);
         Self { ledger, node }

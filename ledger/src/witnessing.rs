@@ -78,7 +78,7 @@ impl Ledger {
         head: &SignedHead,
     ) -> Result<Vec<u8>, Failure> {
         let url = Url::parse(&witness.url, None, &self.options.hosts).map_err(Undelivered::from)?;
-        let url = url.through(self.options.witness_proxy.clone());
+        let url = url.through(self.options.witness_proxy.as_ref().or(self.options.proxy.as_ref()));
         let text = self.log()?.0.checkpoint_of(head.size, head.root).to_string();
         let (mut old, mut start) = (last.size, &last.proof_start[..]);
         // The witness knows best where it is: an answer may have been lost, or its own state.

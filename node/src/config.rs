@@ -11,6 +11,7 @@ mod endpoint;
 mod home;
 mod hsm;
 mod log;
+mod outbound_proxy;
 mod proxies;
 mod reader;
 mod values;
@@ -276,8 +277,9 @@ impl Config {
             duration(text).ok().filter(slow).ok_or_else(|| reason.into())
         });
         reader.finish(section);
+        let proxy = outbound_proxy::read(&mut reader, &mut root);
         let access = access_control::read(&mut reader, &mut root);
-        let audit = audit_log::read(&mut reader, &mut root);
+        let audit = audit_log::read(&mut reader, &mut root, proxy);
         if audit_log::UNAUDITED && api.as_ref().is_some_and(|it| !it.listen.ip().is_loopback()) {
             reader.wrong(0, "this build has no audit log, and serves on loopback only");
         }

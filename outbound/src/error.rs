@@ -1,6 +1,7 @@
 //! Why something can not be sent, and why it did not arrive.
 
 use std::io;
+use std::ops::Range;
 use std::time::Duration;
 
 /// Nothing can be sent there. The text follows the name of the option, and does not repeat its value.
@@ -40,6 +41,22 @@ pub enum Undelivered {
     Silent(Duration),
     #[error("it answers with status {status}")]
     Refused { status: u16, retry_after: Option<Duration> },
+    /// The receiver objects to the records themselves, so sending them again is unlikely to help.
+    #[error(
+        "it rejects leaves {} to {} with status {status}; fix the receiver, or skip them with \
+         `audit sinks update --position {}`. It says: {message}",
+        leaves.start, leaves.end - 1, leaves.end
+    )]
+    BatchRejected { status: u16, leaves: Range<u64>, message: String },
+    #[error(
+        "it closed the connection first, so it may not have read the records: check the load balancer's \
+         backends, the receiver's list of allowed senders, and whether it requires a client certificate"
+    )]
+    ClosedEarly,
+    #[error("the proxy {address} cannot be used: {cause}")]
+    Proxy { address: String, cause: io::Error },
+    #[error("the node's client certificate cannot be used: {0}")]
+    ClientCertificate(String),
     #[error("its answer is longer than {0} bytes")]
     TooLong(usize),
     #[error("its answer breaks off")]

@@ -58,21 +58,12 @@ mod tests {
 
     use super::*;
     use crate::remote::Hosts;
+    use crate::tests::serve;
 
     async fn issuer() -> (TcpListener, Url) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("http://{}/keys?v=1", listener.local_addr().unwrap());
         (listener, Url::parse(&url, None, &Hosts(None)).unwrap())
-    }
-
-    /// Answers one request, which ends with `end`, and returns it.
-    async fn serve(listener: &TcpListener, end: &str, answer: &str) -> String {
-        let (mut stream, mut heard) = (listener.accept().await.unwrap().0, Vec::new());
-        while !heard.ends_with(end.as_bytes()) {
-            heard.push(stream.read_u8().await.unwrap());
-        }
-        drop(stream.write_all(format!("HTTP/1.1 {answer}").as_bytes()).await);
-        String::from_utf8(heard).unwrap()
     }
 
     #[tokio::test]

@@ -3,9 +3,10 @@
 use std::io;
 use std::pin::Pin;
 
+use bytes::Bytes;
 use crypto::SecretBytes;
 use crypto::tag::TagKey;
-use http::header::AUTHORIZATION;
+use wire::SyslogFraming;
 
 use crate::batch::Batch;
 use crate::error::Undelivered;
@@ -16,17 +17,29 @@ use crate::{otlp, syslog};
 
 type Sending<'a> = Pin<Box<dyn Future<Output = Result<u64, Undelivered>> + Send + 'a>>;
 
+/// Characters of a receiver's error message that are shown.
+const MESSAGE_MAX: usize = 200;
+
 #[derive(Debug)]
 pub enum Outlet {
     File(LogFile),
-    Syslog(Remote),
+    Syslog(Remote, SyslogFraming),
     Webhook(Url),
     Otlp(Url),
 }
 
+/// What authenticates the requests of an HTTP sink.
+#[derive(Debug, Default)]
+pub struct SinkSecrets {
+    /// The key with which a webhook's body is signed.
+    pub hmac_key: Option<SecretBytes>,
+    /// The name and value of a header, such as `Authorization`.
+    pub header: Option<(String, SecretBytes)>,
+}
+
 impl Outlet {
     /// Returns when the receiver has the batch, with the number of records that it says it has dropped.
-    pub fn send<'a>(&'a self, batch: Batch, secret: Option<&'a SecretBytes>) -> Sending<'a> {
+    pub fn send<'a>(&'a self, batch: Batch, secrets: &'a SinkSecrets) -> Sending<'a> {
         Box::pin(async move {
             match self {
                 Self::File(file) => {
@@ -35,41 +48,73 @@ impl Outlet {
                         .await
                         .map_err(io::Error::other)??;
                 }
-                Self::Syslog(remote) => syslog::send(remote, &batch).await?,
-                Self::Webhook(url) => call_webhook(url, &batch, secret).await?,
-                Self::Otlp(url) => return export_logs(url, &batch, secret).await,
+                Self::Syslog(remote, framing) => syslog::send(remote, *framing, &batch).await?,
+                Self::Webhook(url) => call_webhook(url, &batch, secrets).await?,
+                Self::Otlp(url) => return export_logs(url, &batch, secrets).await,
             }
             Ok(0)
         })
     }
 }
 
-async fn call_webhook(
-    url: &Url,
-    batch: &Batch,
-    secret: Option<&SecretBytes>,
-) -> Result<(), Undelivered> {
+async fn call_webhook(url: &Url, batch: &Batch, secrets: &SinkSecrets) -> Result<(), Undelivered> {
     let (body, leaves) = (batch.lines(), batch.leaves());
     let mut head = url
         .request(&url.path, wire::JSON_LINES)
         .header("x-strongroom-origin", &batch.origin)
         .header("x-strongroom-leaves", format!("{}-{}", leaves.start, leaves.end - 1));
-    if let Some(secret) = secret {
+    if let Some(secret) = &secrets.hmac_key {
         let mac = hex::encode(TagKey::new(secret).mac(body.as_bytes()));
         head = head.header("x-strongroom-signature", format!("sha256={mac}"));
     }
-    accepted(url.post(head, body).await?).map(drop)
+    post(url, head, body, batch, secrets).await.map(drop)
 }
 
-async fn export_logs(
-    url: &Url,
-    batch: &Batch,
-    authorization: Option<&SecretBytes>,
-) -> Result<u64, Undelivered> {
-    let mut head =
+async fn export_logs(url: &Url, batch: &Batch, secrets: &SinkSecrets) -> Result<u64, Undelivered> {
+    let head =
         url.request(if url.path == "/" { otlp::PATH } else { &url.path }, "application/json");
-    if let Some(authorization) = authorization {
-        head = authorization.expose(|value| head.header(AUTHORIZATION, value));
+    Ok(otlp::rejected(&post(url, head, otlp::request(batch), batch, secrets).await?))
+}
+
+async fn post(
+    url: &Url,
+    mut head: http::request::Builder,
+    body: String,
+    batch: &Batch,
+    secrets: &SinkSecrets,
+) -> Result<Bytes, Undelivered> {
+    if let Some((name, value)) = &secrets.header {
+        head = value.expose(|value| head.header(name, value));
     }
-    Ok(otlp::rejected(&accepted(url.post(head, otlp::request(batch)).await?)?))
+    let response = url.post(head, body).await?;
+    let status = response.status().as_u16();
+    // After a 413 the caller sends fewer records, as long as there is more than one.
+    if matches!(status, 400 | 409 | 422) || (status == 413 && batch.records.len() == 1) {
+        let message = error_message(response.body(), secrets);
+        return Err(Undelivered::BatchRejected { status, leaves: batch.leaves(), message });
+    }
+    accepted(response)
+}
+
+/// One short, printable line. Auditors see it, so a credential that the receiver echoes is removed.
+fn error_message(body: &[u8], secrets: &SinkSecrets) -> String {
+    // OTLP's `Status` has this field.
+    let json: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
+    let mut text = json["message"]
+        .as_str()
+        .map_or_else(|| String::from_utf8_lossy(body).into_owned(), str::to_owned);
+    if let Some((_, value)) = &secrets.header {
+        value.expose(|value| {
+            if let Some(credential) = String::from_utf8_lossy(value).split_whitespace().last() {
+                text = text.replace(credential, "[redacted]");
+            }
+        });
+    }
+    let words: Vec<_> =
+        text.split(|it: char| !it.is_ascii_graphic()).filter(|it| !it.is_empty()).collect();
+    if words.is_empty() {
+        "(nothing)".to_owned()
+    } else {
+        format!("{:.MESSAGE_MAX$}", words.join(" "))
+    }
 }

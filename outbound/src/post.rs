@@ -1,16 +1,18 @@
 //! One request over HTTP/1.1. Redirects are not followed.
 
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use http::header::{CONNECTION, CONTENT_TYPE, HOST, RETRY_AFTER, USER_AGENT};
-use http::{Method, Request, Response, Uri};
+use http::header::{CONNECTION, CONTENT_TYPE, DATE, HOST, RETRY_AFTER, USER_AGENT};
+use http::{HeaderMap, Method, Request, Response, Uri};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper_util::rt::TokioIo;
 
 use crate::error::{Undelivered, Unfit};
-use crate::remote::{Hosts, Remote};
+use crate::proxy::Proxy;
+use crate::remote::{ATTEMPT, Hosts, Remote};
+use crate::tls::ClientCertificate;
 
 const ANSWER_MAX: usize = 64 << 10;
 
@@ -42,11 +44,16 @@ impl Url {
         if self.remote.is_private() { Ok(self) } else { Err(Unfit::Plain) }
     }
 
-    /// Through this HTTP proxy, `host:port`.
+    /// See [`Remote::through`].
     #[must_use]
-    pub fn through(mut self, proxy: Option<String>) -> Self {
-        self.remote.proxy = proxy;
-        self
+    pub fn through(self, proxy: Option<&Proxy>) -> Self {
+        Self { remote: self.remote.through(proxy), ..self }
+    }
+
+    /// See [`Remote::with_client_certificate`].
+    #[must_use]
+    pub fn with_client_certificate(self, certificate: Option<&ClientCertificate>) -> Self {
+        Self { remote: self.remote.with_client_certificate(certificate), ..self }
     }
 
     /// In lower case, without a port, and an IPv6 address without brackets.
@@ -108,7 +115,7 @@ impl Url {
             };
             tokio::select! { answer = answer => answer, never = driven => never }
         };
-        self.remote.talk(exchange).await
+        self.remote.talk(ATTEMPT, exchange).await
     }
 }
 
@@ -117,10 +124,22 @@ pub(crate) fn accepted<B>(answer: Response<B>) -> Result<B, Undelivered> {
     if answer.status().is_success() {
         return Ok(answer.into_body());
     }
-    let seconds =
-        answer.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()?.parse().ok());
     Err(Undelivered::Refused {
         status: answer.status().as_u16(),
-        retry_after: seconds.map(Duration::from_secs),
+        retry_after: retry_after(answer.headers()),
     })
+}
+
+/// `Retry-After` has seconds or a date (RFC 9110, section 10.2.3). A date is compared with the server's own clock
+/// if the response states it.
+#[expect(clippy::disallowed_methods, reason = "the time only paces retries")]
+fn retry_after(headers: &HeaderMap) -> Option<Duration> {
+    let text = |name| headers.get::<http::HeaderName>(name)?.to_str().ok();
+    let date = |name| httpdate::parse_http_date(text(name)?).ok();
+    match text(RETRY_AFTER)?.parse() {
+        Ok(seconds) => Some(Duration::from_secs(seconds)),
+        Err(_) => {
+            date(RETRY_AFTER)?.duration_since(date(DATE).unwrap_or_else(SystemTime::now)).ok()
+        }
+    }
 }

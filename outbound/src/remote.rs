@@ -1,27 +1,20 @@
 //! A host that a node may connect to, and the connection.
 
-use std::io;
 use std::net::IpAddr;
-use std::path::PathBuf;
-use std::sync::Arc;
 use std::time::Duration;
 
-use files::pem::{self, SSL_CERT_FILE, SYSTEM_ROOTS};
 use http::uri::Authority;
-use rustls::{ClientConfig, RootCertStore};
-use rustls_pki_types::pem::PemObject;
-use rustls_pki_types::{CertificateDer, ServerName};
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 
 use crate::error::{Undelivered, Unfit};
+use crate::proxy::Proxy;
+use crate::tls::{ClientCertificate, Tls};
 
 /// For a whole attempt, and for a connection to one address of a name.
-const ATTEMPT: Duration = Duration::from_secs(10);
+pub(crate) const ATTEMPT: Duration = Duration::from_secs(10);
 const CONNECT: Duration = Duration::from_secs(3);
-const PROXY_HEAD_MAX: usize = 8 << 10;
 
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
@@ -53,9 +46,8 @@ impl Hosts {
 pub struct Remote {
     pub(crate) host: String,
     port: u16,
-    tls: Option<Arc<ClientConfig>>,
-    /// `host:port` of an HTTP proxy that tunnels.
-    pub(crate) proxy: Option<String>,
+    tls: Option<Tls>,
+    proxy: Option<Proxy>,
 }
 
 impl Remote {
@@ -77,13 +69,22 @@ impl Remote {
 
     /// Trusts the authorities in `ca`, or else those of the system.
     pub fn with_tls(self, ca: Option<&str>) -> Result<Self, Unfit> {
-        let config = ClientConfig::builder_with_provider(
-            rustls::crypto::aws_lc_rs::default_provider().into(),
-        )
-        .with_safe_default_protocol_versions()
-        .expect("the provider has them")
-        .with_root_certificates(roots(ca).ok_or(Unfit::Authorities)?);
-        Ok(Self { tls: Some(config.with_no_client_auth().into()), ..self })
+        Ok(Self { tls: Some(Tls::trusting(ca)?), ..self })
+    }
+
+    /// Presents this certificate if the server asks for one.
+    #[must_use]
+    pub fn with_client_certificate(mut self, certificate: Option<&ClientCertificate>) -> Self {
+        if let Some(tls) = &mut self.tls {
+            tls.client_certificate = certificate.cloned();
+        }
+        self
+    }
+
+    /// Connects through the proxy, unless this host is one of its exceptions.
+    #[must_use]
+    pub fn through(self, proxy: Option<&Proxy>) -> Self {
+        Self { proxy: proxy.filter(|it| it.applies_to(&self.host)).cloned(), ..self }
     }
 
     pub(crate) fn is_private(&self) -> bool {
@@ -95,22 +96,22 @@ impl Remote {
     /// Has one conversation on a connection of its own.
     pub(crate) async fn talk<T, F: Future<Output = Result<T, Undelivered>>>(
         &self,
+        time_limit: Duration,
         say: impl FnOnce(Box<dyn Stream>) -> F,
     ) -> Result<T, Undelivered> {
-        timeout(ATTEMPT, async { say(self.connect().await?).await })
+        timeout(time_limit, async { say(self.connect().await?).await })
             .await
-            .unwrap_or(Err(Undelivered::Silent(ATTEMPT)))
+            .unwrap_or(Err(Undelivered::Silent(time_limit)))
     }
 
     async fn connect(&self) -> Result<Box<dyn Stream>, Undelivered> {
         let stream = match &self.proxy {
-            Some(proxy) => self.tunnel(proxy).await?,
+            Some(proxy) => proxy.tunnel(&self.host, self.port).await?,
             None => self.dial().await?,
         };
         stream.set_nodelay(true)?;
         let Some(tls) = &self.tls else { return Ok(Box::new(stream)) };
-        let name = ServerName::try_from(self.host.clone()).map_err(io::Error::other)?;
-        Ok(Box::new(TlsConnector::from(Arc::clone(tls)).connect(name, stream).await?))
+        Ok(Box::new(tls.connect(&self.host, stream).await?))
     }
 
     async fn dial(&self) -> Result<TcpStream, Undelivered> {
@@ -126,23 +127,6 @@ impl Remote {
         }
         Err(failure)
     }
-
-    /// RFC 9110, section 9.3.6.
-    async fn tunnel(&self, proxy: &str) -> io::Result<TcpStream> {
-        let Self { host, port, .. } = self;
-        let target =
-            if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") };
-        let (mut stream, mut head) = (TcpStream::connect(proxy).await?, Vec::new());
-        stream
-            .write_all(format!("CONNECT {target} HTTP/1.1\r\nHost: {target}\r\n\r\n").as_bytes())
-            .await?;
-        while !head.ends_with(b"\r\n\r\n") && head.len() < PROXY_HEAD_MAX {
-            head.push(stream.read_u8().await?);
-        }
-        let is_open =
-            head.split(|byte| *byte == b' ').nth(1).is_some_and(|status| status.starts_with(b"2"));
-        if is_open { Ok(stream) } else { Err(io::Error::other("the proxy refuses")) }
-    }
 }
 
 fn is_link_local(address: IpAddr) -> bool {
@@ -150,20 +134,4 @@ fn is_link_local(address: IpAddr) -> bool {
         IpAddr::V4(address) => address.is_link_local(),
         IpAddr::V6(address) => address.is_unicast_link_local(),
     }
-}
-
-fn roots(ca: Option<&str>) -> Option<RootCertStore> {
-    let pem = match ca {
-        Some(ca) => pem::certificates(ca.as_bytes()),
-        None => {
-            let named =
-                std::env::var_os(SSL_CERT_FILE).filter(|path| !path.is_empty()).map(PathBuf::from);
-            let list = named
-                .or_else(|| SYSTEM_ROOTS.iter().map(PathBuf::from).find(|path| path.exists()))?;
-            pem::certificates(&files::read(&list).ok()?)
-        }
-    };
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem.ok()?.as_bytes()).flatten());
-    Some(roots).filter(|roots| !roots.is_empty())
 }

@@ -1,14 +1,21 @@
-//! Messages of RFC 5424, each behind its length (RFC 5425 over TLS, RFC 6587 over TCP).
+//! RFC 5424 messages over TLS (RFC 5425) or TCP (RFC 6587).
+//!
+//! Syslog has no acknowledgement. The best substitute is that the receiver closes the connection in response to our
+//! close, because it has then read to the end. A load balancer without a backend also closes cleanly, but at a time
+//! of its own. So we keep the connection open for a moment, and check when the other side closes.
 
 use std::fmt::Write;
 use std::io::ErrorKind;
+use std::time::Duration;
 
 use serde_json::{Map, Value};
-use tokio::io::{AsyncWriteExt, copy, sink};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::time::{Instant, timeout};
+use wire::SyslogFraming;
 
 use crate::batch::{Batch, Record};
 use crate::error::Undelivered;
-use crate::remote::Remote;
+use crate::remote::{ATTEMPT, Remote, Stream};
 
 const LOG_AUDIT: u8 = 13;
 const WARNING: u8 = 4;
@@ -17,25 +24,69 @@ const INFORMATIONAL: u8 = 6;
 const MESSAGE_MAX: usize = 8_096;
 /// The fields that can be long, the least useful first.
 const SPARED: [&str; 4] = ["bytes", "rests_on", "details", "keys"];
+/// How long the other side may take to react, in addition to the time that connecting took.
+const REACTION_TIME: Duration = Duration::from_millis(250);
 
-/// Syslog has no acknowledgement. The nearest to one is that the receiver closes after it has read to the end.
-pub(crate) async fn send(remote: &Remote, batch: &Batch) -> Result<(), Undelivered> {
-    let frames: String = batch.records.iter().map(|record| frame(&batch.node, record)).collect();
-    let say = |stream| async move {
-        let (mut reader, mut writer) = tokio::io::split(stream);
-        writer.write_all(frames.as_bytes()).await?;
-        writer.shutdown().await?;
-        match copy(&mut reader, &mut sink()).await {
-            // Many close without TLS's last word.
-            Err(error) if error.kind() != ErrorKind::UnexpectedEof => Err(error.into()),
-            Ok(1..) => Err(Undelivered::NoSyslog),
-            Ok(0) | Err(_) => Ok(()),
-        }
+pub(crate) async fn send(
+    remote: &Remote,
+    framing: SyslogFraming,
+    batch: &Batch,
+) -> Result<(), Undelivered> {
+    let frames: String =
+        batch.records.iter().map(|record| frame(&batch.node, framing, record)).collect();
+    let attempt = async |hold| {
+        let (started, frames) = (Instant::now(), frames.as_bytes());
+        remote
+            .talk(ATTEMPT + hold, move |stream| {
+                transmit(stream, frames, hold + REACTION_TIME + started.elapsed())
+            })
+            .await
     };
-    remote.talk(say).await
+    // A late close comes from a slow receiver, or from a balancer that gave up on its backend. If we wait longer
+    // than that, only the balancer closes first. The price is that a slow receiver gets the batch twice.
+    if let Close::Late(delay) = attempt(Duration::ZERO).await? {
+        attempt(2 * delay).await?;
+    }
+    Ok(())
 }
 
-pub(crate) fn frame(node: &str, Record { at, action, is_warning, json, .. }: &Record) -> String {
+/// When the other side closed the connection, after we did.
+enum Close {
+    Prompt,
+    Late(Duration),
+}
+
+async fn transmit(
+    mut stream: Box<dyn Stream>,
+    frames: &[u8],
+    hold: Duration,
+) -> Result<Close, Undelivered> {
+    stream.write_all(frames).await?;
+    stream.flush().await?;
+    if let Ok(result) = timeout(hold, wait_for_close(&mut stream)).await {
+        return result.and(Err(Undelivered::ClosedEarly));
+    }
+    stream.shutdown().await?;
+    let closed_at = Instant::now();
+    wait_for_close(&mut stream).await?;
+    let delay = closed_at.elapsed();
+    Ok(if delay <= hold { Close::Prompt } else { Close::Late(delay) })
+}
+
+async fn wait_for_close(stream: &mut Box<dyn Stream>) -> Result<(), Undelivered> {
+    match stream.read_u8().await {
+        Ok(_) => Err(Undelivered::NoSyslog),
+        // This includes a close without TLS's `close_notify`, which many receivers omit.
+        Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(()),
+        Err(error) => Err(error.into()),
+    }
+}
+
+pub(crate) fn frame(
+    node: &str,
+    framing: SyslogFraming,
+    Record { at, action, is_warning, json, .. }: &Record,
+) -> String {
     let priority = 8 * LOG_AUDIT + if *is_warning { WARNING } else { INFORMATIONAL };
     let head = format!("<{priority}>1 {at} {node} strongroom - {action:.32} - ");
     let mut message = ascii(json);
@@ -51,7 +102,10 @@ pub(crate) fn frame(node: &str, Record { at, action, is_warning, json, .. }: &Re
             message = ascii(&fields.to_string());
         }
     }
-    format!("{} {head}{message}", head.len() + message.len())
+    match framing {
+        SyslogFraming::OctetCounting => format!("{} {head}{message}", head.len() + message.len()),
+        SyslogFraming::Newline => format!("{head}{message}\n"),
+    }
 }
 
 /// UTF-8 would need a byte order mark, at which parsers of JSON stop.

@@ -2,12 +2,13 @@ use std::fs;
 use std::ops::Range;
 use std::os::unix::fs::symlink;
 use std::path::Path;
+use std::time::Duration;
 
 use audit::{KeyUse, Leaf};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
-use wire::AuditEntry;
+use wire::{AuditEntry, SyslogFraming};
 
 use crate::*;
 
@@ -22,6 +23,24 @@ fn batch(leaves: Range<u64>) -> Batch {
         records: leaves.map(|index| record(index, Leaf::default())).collect(),
     }
 }
+
+/// Responds to one request, which ends with `end`, and returns the request.
+pub(crate) async fn serve(listener: &TcpListener, end: &str, response: &str) -> String {
+    let (mut stream, mut request) = (listener.accept().await.unwrap().0, Vec::new());
+    while !request.ends_with(end.as_bytes()) {
+        request.push(stream.read_u8().await.unwrap());
+    }
+    drop(stream.write_all(format!("HTTP/1.1 {response}").as_bytes()).await);
+    String::from_utf8(request).unwrap()
+}
+
+async fn syslog_receiver() -> (TcpListener, Outlet) {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let remote = Remote::parse(&listener.local_addr().unwrap().to_string(), &Hosts(None)).unwrap();
+    (listener, Outlet::Syslog(remote, SyslogFraming::Newline))
+}
+
+static NO_SECRETS: SinkSecrets = SinkSecrets { hmac_key: None, header: None };
 
 fn folder(dir: &Path) -> Folder {
     Folder { home: dir.into(), bound: dir.into(), guarded: vec![dir.into()], free_min: 0 }
@@ -113,7 +132,7 @@ fn a_syslog_message_is_one_short_line_of_ascii() {
             keys: vec![KeyUse::default(); keys],
             ..Leaf::default()
         };
-        let frame = syslog::frame("n1", &record(7, leaf));
+        let frame = syslog::frame("n1", SyslogFraming::OctetCounting, &record(7, leaf));
         let (length, message) = frame.split_once(' ').unwrap();
         assert!(
             length.parse() == Ok(message.len()) && message.len() <= 8_096 && message.is_ascii()
@@ -132,19 +151,16 @@ fn a_syslog_message_is_one_short_line_of_ascii() {
 
 #[tokio::test]
 async fn a_syslog_receiver_that_ends_early_or_answers_has_got_nothing() {
-    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let outlet = Outlet::Syslog(
-        Remote::parse(&listener.local_addr().unwrap().to_string(), &Hosts(None)).unwrap(),
-    );
+    let (listener, outlet) = syslog_receiver().await;
     let dies = async { listener.accept().await.unwrap().0.read_u8().await.unwrap() };
-    assert!(tokio::join!(outlet.send(batch(0..9), None), dies).0.is_err());
+    assert!(tokio::join!(outlet.send(batch(0..9), &NO_SECRETS), dies).0.is_err());
     let is_another = async {
         let mut stream = listener.accept().await.unwrap().0;
         stream.read_to_end(&mut Vec::new()).await.unwrap();
         stream.write_all(b"HTTP/1.1 400").await.unwrap();
     };
     assert!(matches!(
-        tokio::join!(outlet.send(batch(0..9), None), is_another).0,
+        tokio::join!(outlet.send(batch(0..9), &NO_SECRETS), is_another).0,
         Err(Undelivered::NoSyslog)
     ));
 }
@@ -163,9 +179,11 @@ fn a_file_with_other_content_is_left_alone() {
 #[tokio::test]
 async fn the_answers_of_a_witness_are_told_apart_through_a_proxy() {
     let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = Url::parse("http://w.invalid/a/", None, &Hosts(None))
-        .unwrap()
-        .through(Some(proxy.local_addr().unwrap().to_string()));
+    let url =
+        Url::parse("http://w.invalid/a/", None, &Hosts(None)).unwrap().through(Some(&Proxy {
+            address: proxy.local_addr().unwrap().to_string(),
+            ..Proxy::default()
+        }));
     for (status, body, expected) in [
         (200, "line", "Ok(Cosigned(\"line\"))"),
         (200, &"x".repeat(70_000), "Ok(Cosigned(\"\"))"),
@@ -203,4 +221,79 @@ fn records_that_a_collector_drops_are_counted() {
         [&partly("\"2\""), &partly("3"), "{}", ""].map(|answer| otlp::rejected(answer.as_bytes())),
         [2, 3, 0, 0]
     );
+}
+
+#[tokio::test]
+async fn a_balancer_that_discards_records_and_closes_by_its_own_timer_is_a_failure() {
+    for delay in [0, 1_500].map(Duration::from_millis) {
+        let (listener, outlet) = syslog_receiver().await;
+        let balancer = async {
+            loop {
+                let (mut reader, mut writer) = listener.accept().await.unwrap().0.into_split();
+                tokio::time::sleep(delay).await;
+                writer.shutdown().await.unwrap();
+                reader.read_to_end(&mut Vec::new()).await.unwrap();
+            }
+        };
+        let result = tokio::select! { it = outlet.send(batch(0..9), &NO_SECRETS) => it, it = balancer => it };
+        assert!(matches!(result, Err(Undelivered::ClosedEarly)), "{delay:?}: {result:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_slow_syslog_receiver_gets_one_line_for_each_record() {
+    let ((listener, outlet), mut text) = (syslog_receiver().await, String::new());
+    let receiver = async {
+        loop {
+            let mut stream = listener.accept().await.unwrap().0;
+            text.clear();
+            stream.read_to_string(&mut text).await.unwrap();
+            tokio::time::sleep(Duration::from_millis(400)).await;
+        }
+    };
+    tokio::select! { it = outlet.send(batch(0..9), &NO_SECRETS) => it, it = receiver => it }
+        .unwrap();
+    let is_message = |line: &str| line.starts_with("<110>1 ") && line.ends_with("}\n");
+    assert_eq!(text.split_inclusive('\n').map(is_message).collect::<Vec<_>>(), [true; 9]);
+}
+
+#[tokio::test]
+async fn a_rejected_batch_shows_the_reason_and_how_to_continue_but_no_credential() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let url = Url::parse(&url, None, &Hosts(None)).unwrap();
+    let value = crypto::SecretBytes::from_zeroizing(b"Key hunter2".to_vec().into());
+    let secrets = SinkSecrets { hmac_key: None, header: Some(("api-key".into(), value)) };
+    let long = format!("422 X\r\n\r\n{}", "x".repeat(9_000));
+    for (outlet, body) in [
+        (Outlet::Webhook(url.clone()), batch(3..9).lines()),
+        (Outlet::Otlp(url), otlp::request(&batch(3..9))),
+    ] {
+        for (response, ending) in [
+            (
+                "400 X\r\n\r\n{\"code\":3,\"message\":\"too old\"}",
+                "--position 9`. It says: too old",
+            ),
+            ("400 X\r\n\r\nbad\n\u{1b}key hunter2", "It says: bad key [redacted]"),
+            (&long, &format!(": {}", "x".repeat(200))),
+            ("401 X\r\n\r\nprivate", "status 401"),
+            ("413 X\r\n\r\n", "status 413"),
+        ] {
+            let (result, request) =
+                tokio::join!(outlet.send(batch(3..9), &secrets), serve(&listener, &body, response));
+            assert!(request.contains("\r\nApi-Key: Key hunter2\r\n"), "{request}");
+            let error = result.unwrap_err().to_string();
+            assert!(error.ends_with(ending), "{error}");
+        }
+    }
+}
+
+#[test]
+fn retry_after_may_be_a_date() {
+    let response = http::Response::builder()
+        .status(503)
+        .header("date", "Sun, 06 Nov 1994 08:49:37 GMT")
+        .header("retry-after", "Sun, 06 Nov 1994 08:50:07 GMT");
+    let error = post::accepted(response.body(()).unwrap()).unwrap_err();
+    assert_eq!(format!("{error:?}"), "Refused { status: 503, retry_after: Some(30s) }");
 }

@@ -266,7 +266,14 @@ async fn bootstrap(dir: &Path, seams: Seams, operator: &OperatorKey, options: Op
         lane.clone(),
         unwrapper.clone(),
         members,
-        ledger::Options { bytes_max: None, folder: sink_folder(dir), hosts, witness_proxy: None },
+        ledger::Options {
+            bytes_max: None,
+            folder: sink_folder(dir),
+            hosts,
+            proxy: None,
+            witness_proxy: None,
+            client_certificate: None,
+        },
     );
     let cluster = ClusterServices::new(
         lane.clone(),

@@ -5,7 +5,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-use crate::Patch;
+use crate::{Extension, Patch};
 
 terms::words! {
     /// How a sink gets the records.
@@ -21,6 +21,35 @@ terms::words! {
     }
 }
 
+terms::words! {
+    /// How syslog messages are separated (RFC 6587, section 3.4).
+    SyslogFraming {
+        /// Each message follows its length.
+        OctetCounting = "octet-counting",
+        /// Each message ends with a line feed.
+        Newline = "newline",
+    }
+}
+
+/// Protocol details that depend on the receiver. In an update, an absent field keeps its value.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SinkTransport {
+    /// For `syslog`; default: `octet-counting`.
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<SyslogFraming>))]
+    pub framing: Patch<SyslogFraming>,
+    /// For `webhook` and `otlp`: the header that carries `options.authorization`; default: `Authorization`.
+    #[serde(default, skip_serializing_if = "Patch::is_keep")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
+    pub header: Patch<String>,
+}
+
+impl Extension for SinkTransport {
+    const FIELD: &'static str = "transport";
+}
+
 /// A receiver of the audit log. It gets each record at least once, in order.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -28,6 +57,8 @@ pub struct Sink {
     pub id: String,
     pub kind: SinkKind,
     pub options: SinkOptions,
+    #[serde(default, skip_serializing_if = "Extension::is_default")]
+    pub transport: SinkTransport,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<SinkFilter>,
     /// The first leaf that it has not got yet.
@@ -169,7 +200,7 @@ pub struct SinkOptionsPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub secret: Patch<SecretText>,
-    /// Of `otlp`: the value of the header `Authorization`.
+    /// Of `webhook` and `otlp`: the value of the header `Authorization`, or of `transport.header`.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub authorization: Patch<SecretText>,

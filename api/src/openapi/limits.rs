@@ -104,6 +104,7 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         ("SinkOptionsPatch", "url" | "address" | "path" | "secret" | "authorization")
         | ("SinkFilter", _)
         | ("WitnessConfig", "url") => json!({"minLength": 1, "maxLength": SINK_TEXT_MAX}),
+        ("SinkTransport", "header") => json!({"pattern": "^[A-Za-z0-9_-]{1,64}$"}),
         ("SinkOptionsPatch", "rotate_bytes") => json!({"minimum": ROTATE_BYTES_MIN}),
         ("SinkOptionsPatch", "keep") => json!({"minimum": 1, "maximum": KEEP_MAX}),
         ("UpdateWitnesses", "witnesses") => json!({"maxItems": WITNESSES_MAX}),

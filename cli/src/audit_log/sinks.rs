@@ -5,9 +5,11 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand, ValueHint};
 use client::Client;
 use wire::{
-    CreateSink, Patch, SecretText, Sink, SinkFilter, SinkKind, SinkOptionsPatch, UpdateSink,
+    CreateSink, Patch, SecretText, Sink, SinkFilter, SinkKind, SinkOptionsPatch, SinkTransport,
+    SyslogFraming, UpdateSink,
 };
 
+use crate::choice::one_of;
 use crate::output::{facts, notice, or_dash, rows};
 use crate::page::Page;
 use crate::{Failure, Global};
@@ -53,16 +55,22 @@ pub struct Options {
     /// webhook: the key with which each request is signed
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     secret_file: Option<PathBuf>,
-    /// otlp: the value of the header `Authorization`
+    /// webhook, otlp: the value of the header `Authorization`, or of --header
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     authorization_file: Option<PathBuf>,
+    /// webhook, otlp: the header in which --authorization-file is sent, such as `api-key`
+    #[arg(long, value_name = "NAME")]
+    header: Option<String>,
+    /// syslog: how messages are separated; default: octet-counting
+    #[arg(long, value_parser = one_of!(SyslogFraming))]
+    framing: Option<SyslogFraming>,
     /// syslog: where it listens on TCP
     #[arg(long, value_name = "HOST:PORT")]
     address: Option<String>,
     /// syslog: whether to use TLS; default: false
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     tls: Option<bool>,
-    /// The CA of the receiver; default: those of the leader's system
+    /// The CA of the receiver, or its own certificate; default: those of the leader's system
     #[arg(long = "ca", value_name = "FILE", value_hint = ValueHint::FilePath)]
     receiver_ca: Option<PathBuf>,
     /// file: below the folder that `files` in each node's `[audit]` names
@@ -113,16 +121,20 @@ impl Command {
             }),
             Self::Show { id } => global.show(&client.sink(&id).await?, page),
             Self::Add { id, kind, options } => {
-                let UpdateSink { options, filter, position } = options.patch()?;
+                let (UpdateSink { options, filter, position }, transport) = options.patch()?;
                 global.show(
                     &client
-                        .create_sink(&CreateSink { id: Some(id), kind, options, filter, position })
+                        .create_sink_with(
+                            &CreateSink { id: Some(id), kind, options, filter, position },
+                            transport,
+                        )
                         .await?,
                     page,
                 )
             }
             Self::Update { id, options } => {
-                global.show(&client.update_sink(&id, &options.patch()?).await?, page)
+                let (patch, transport) = options.patch()?;
+                global.show(&client.update_sink_with(&id, &patch, transport).await?, page)
             }
             Self::Remove { id } => {
                 client.delete_sink(&id).await?;
@@ -134,7 +146,7 @@ impl Command {
 }
 
 impl Options {
-    fn patch(self) -> Result<UpdateSink, Failure> {
+    fn patch(self) -> Result<(UpdateSink, SinkTransport), Failure> {
         let only = |words: Option<String>| {
             if words.as_deref() == Some("") { Patch::Clear } else { words.into() }
         };
@@ -155,7 +167,8 @@ impl Options {
             secret: self.secret_file.as_deref().map(secret).transpose()?.into(),
             authorization: self.authorization_file.as_deref().map(secret).transpose()?.into(),
         };
-        Ok(UpdateSink { options, filter: Patch::Set(filter), position: self.position })
+        let transport = SinkTransport { framing: self.framing.into(), header: self.header.into() };
+        Ok((UpdateSink { options, filter: Patch::Set(filter), position: self.position }, transport))
     }
 }
 
@@ -179,6 +192,8 @@ fn page(sink: &Sink) -> Page {
         ("id", Some(sink.id.clone())),
         ("kind", Some(sink.kind.to_string())),
         ("where", Some(place(sink))),
+        ("framing", sink.transport.framing.value().map(ToString::to_string)),
+        ("header", sink.transport.header.over(None)),
         ("trusts", options.ca.as_ref().map(|_| "a CA of its own".to_owned())),
         (
             "rotation",

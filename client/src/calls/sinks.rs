@@ -1,6 +1,8 @@
 //! Sinks and witnesses of the audit log.
 
-use wire::{CreateSink, Sink, Sinks, UpdateSink, UpdateWitnesses, Witnesses};
+use wire::{
+    CreateSink, Extended, Sink, SinkTransport, Sinks, UpdateSink, UpdateWitnesses, Witnesses,
+};
 
 use crate::request::encode;
 use crate::{Client, Error};
@@ -11,6 +13,15 @@ const WITNESSES: &str = "/v1/audit/witnesses";
 impl Client {
     pub async fn create_sink(&self, body: &CreateSink) -> Result<Sink, Error> {
         self.change(SINKS, Some(body)).await
+    }
+
+    /// Creates a sink with another syslog framing or header name than the default.
+    pub async fn create_sink_with(
+        &self,
+        base: &CreateSink,
+        transport: SinkTransport,
+    ) -> Result<Sink, Error> {
+        self.change(SINKS, Some(&Extended { base, extension: transport })).await
     }
 
     /// All of them fit on the first page.
@@ -24,6 +35,16 @@ impl Client {
 
     pub async fn update_sink(&self, id: &str, body: &UpdateSink) -> Result<Sink, Error> {
         self.patch(&path(id), body).await
+    }
+
+    /// Updates a sink, including its syslog framing or header name.
+    pub async fn update_sink_with(
+        &self,
+        id: &str,
+        base: &UpdateSink,
+        transport: SinkTransport,
+    ) -> Result<Sink, Error> {
+        self.patch(&path(id), &Extended { base, extension: transport }).await
     }
 
     pub async fn delete_sink(&self, id: &str) -> Result<(), Error> {

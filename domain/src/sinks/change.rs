@@ -8,6 +8,9 @@ use crate::keys::CreateKey;
 use crate::machine::changes;
 use crate::trail::AUDIT_FORMAT;
 
+/// The first format in which a sink can have newline framing or a header of its own.
+const SINK_TRANSPORT_FORMAT: u16 = 5;
+
 changes! {
     /// What can happen to sinks.
     SinkChange {
@@ -19,9 +22,17 @@ changes! {
 
 impl SinkChange {
     /// The oldest format of the state in which it may be applied.
-    #[expect(clippy::unused_self, reason = "every noun is asked the same")]
     pub(crate) fn format(&self) -> u16 {
-        AUDIT_FORMAT
+        let Self::PutSink(put) = self else { return AUDIT_FORMAT };
+        match put.destination {
+            Destination::File { .. }
+            | Destination::Syslog { .. }
+            | Destination::Webhook { .. }
+            | Destination::Otlp { .. } => AUDIT_FORMAT,
+            Destination::SyslogWithNewlines { .. }
+            | Destination::WebhookWithHeader { .. }
+            | Destination::OtlpWithHeader { .. } => SINK_TRANSPORT_FORMAT,
+        }
     }
 
     /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].

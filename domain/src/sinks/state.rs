@@ -33,6 +33,10 @@ pub enum Destination {
     Syslog { address: String, tls: bool, ca: Option<String> },
     Webhook { url: String, ca: Option<String> },
     Otlp { url: String, ca: Option<String> },
+    // The following need format 5.
+    SyslogWithNewlines { address: String, tls: bool, ca: Option<String> },
+    WebhookWithHeader { url: String, ca: Option<String>, header: String },
+    OtlpWithHeader { url: String, ca: Option<String>, header: String },
 }
 
 /// A leaf passes if it has a word of each list that is not empty.
@@ -73,9 +77,13 @@ impl Destination {
     pub(crate) fn recorded(&self) -> (&'static str, &str) {
         match self {
             Self::File { path, .. } => ("file", path),
-            Self::Syslog { address, .. } => ("syslog", address),
-            Self::Webhook { url, .. } => ("webhook", authority(url)),
-            Self::Otlp { url, .. } => ("otlp", authority(url)),
+            Self::Syslog { address, .. } | Self::SyslogWithNewlines { address, .. } => {
+                ("syslog", address)
+            }
+            Self::Webhook { url, .. } | Self::WebhookWithHeader { url, .. } => {
+                ("webhook", authority(url))
+            }
+            Self::Otlp { url, .. } | Self::OtlpWithHeader { url, .. } => ("otlp", authority(url)),
         }
     }
 }

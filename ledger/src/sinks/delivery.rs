@@ -3,10 +3,9 @@
 use std::collections::VecDeque;
 
 use audit::Leaf;
-use crypto::SecretBytes;
 use decision::Error;
 use domain::{Sink, SinkFilter};
-use outbound::{Batch, Outlet, Record, Undelivered};
+use outbound::{Batch, Outlet, Record, SinkSecrets, Undelivered};
 use raft_store::{Stretch, Unheld};
 use tokio::time::sleep;
 use wire::AuditEntry;
@@ -19,6 +18,10 @@ use crate::workers::{Attempts, Failure, LOOK};
 
 /// A batch ends with the record that passes this. As OTLP it is still below the MiB that nginx takes.
 const BYTES_MAX: usize = 512 << 10;
+/// Each syslog batch waits before it closes its connection, so its size limits the throughput.
+const SYSLOG_BYTES_MAX: usize = 4 << 20;
+/// Most timeouts are outages, after which the sink must catch up quickly.
+const BYTES_MIN_AFTER_TIMEOUT: usize = 16 << 10;
 const LOOKED_AT_MAX: u64 = 1 << 16;
 
 struct Delivery {
@@ -27,11 +30,14 @@ struct Delivery {
     position: u64,
     bytes_max: usize,
     borrowed: VecDeque<Stretch>,
-    open: Option<(Outlet, Option<SecretBytes>)>,
+    open: Option<(Outlet, SinkSecrets)>,
 }
 
 /// Runs until it is dropped. `moved` is told each new position.
-pub(super) async fn deliver(ledger: Ledger, sink: Sink, position: u64, moved: impl Fn(u64)) {
+pub(super) async fn deliver(ledger: Ledger, mut sink: Sink, position: u64, moved: impl Fn(u64)) {
+    // Version 0.2 stored a principal that contains commas as several entries.
+    sink.filter.principals =
+        filter::join_principals(sink.filter.principals.iter().map(String::as_str));
     let mut attempts = Attempts::new(&ledger, Outside::Sink(sink.id.clone()));
     let mut delivery = Delivery {
         ledger,
@@ -51,12 +57,21 @@ pub(super) async fn deliver(ledger: Ledger, sink: Sink, position: u64, moved: im
                 }
             }
             Err(why) => {
-                if let Failure::There(Undelivered::Refused { status: 413, .. }) = why {
-                    delivery.bytes_max /= 2;
-                }
+                delivery.bytes_max = batch_size_after(&why, delivery.bytes_max);
                 attempts.failed(why).await;
             }
         }
+    }
+}
+
+/// A receiver that limits the size of a request, or is too slow for a full batch, may still take a smaller one.
+fn batch_size_after(failure: &Failure, bytes: usize) -> usize {
+    match failure {
+        Failure::There(Undelivered::Refused { status: 413, .. }) => bytes / 2,
+        Failure::There(Undelivered::Silent(_) | Undelivered::Refused { status: 408 | 504, .. }) => {
+            (bytes / 2).max(bytes.min(BYTES_MIN_AFTER_TIMEOUT))
+        }
+        Failure::There(_) | Failure::Here(_) | Failure::Unsigned => bytes,
     }
 }
 
@@ -121,7 +136,7 @@ impl Delivery {
     }
 
     async fn send(&mut self, batch: Batch) -> Result<u64, Failure> {
-        let (outlet, secret) = match self.open.take() {
+        let (outlet, secrets) = match self.open.take() {
             Some(open) => open,
             None => {
                 let Sink { destination, secret, positioned, .. } = &self.sink;
@@ -131,20 +146,16 @@ impl Delivery {
                     secret.is_some(),
                     *positioned,
                 );
-                (outlet.map_err(Undelivered::from)?, self.secret().await?)
+                (outlet.map_err(Undelivered::from)?, self.ledger.sink_secrets(&self.sink).await?)
             }
         };
         // After a failure it is made anew, with the authorities that the system has then.
-        let dropped = outlet.send(batch, secret.as_ref()).await?;
-        // After a 413 it grows back slowly, since each refusal costs a pause.
-        self.bytes_max = BYTES_MAX.min(self.bytes_max + self.bytes_max / 256 + 1);
-        self.open = Some((outlet, secret));
+        let dropped = outlet.send(batch, &secrets).await?;
+        // The size grows back gradually, because each failure costs a pause.
+        let limit = if let Outlet::Syslog(..) = outlet { SYSLOG_BYTES_MAX } else { BYTES_MAX };
+        self.bytes_max = limit.min(self.bytes_max + self.bytes_max / 32 + 1);
+        self.open = Some((outlet, secrets));
         Ok(dropped)
-    }
-
-    async fn secret(&self) -> Result<Option<SecretBytes>, Error> {
-        let Some(secret) = &self.sink.secret else { return Ok(None) };
-        self.ledger.open_secret(&self.sink.id, secret).await.map(Some)
     }
 }
 
@@ -174,4 +185,26 @@ fn records(
         }
     }
     Ok((records, end))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn batches_shrink_for_a_size_limit_or_a_slow_receiver_only() {
+        let status = |status| Undelivered::Refused { status, retry_after: None };
+        for (error, expected) in [
+            (status(413), 0),
+            (status(504), BYTES_MIN_AFTER_TIMEOUT),
+            (Undelivered::Silent(LOOK), BYTES_MIN_AFTER_TIMEOUT),
+            (status(503), BYTES_MAX),
+        ] {
+            let failure = error.into();
+            assert_eq!(
+                (0..30).fold(BYTES_MAX, |bytes, _| batch_size_after(&failure, bytes)),
+                expected
+            );
+        }
+    }
 }

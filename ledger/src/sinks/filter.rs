@@ -4,6 +4,7 @@ use audit::{Leaf, Outcome};
 use decision::Error;
 use domain::SinkFilter;
 use terms::limits::SINK_TEXT_MAX;
+use terms::text::is_plain_line;
 use wire::Patch;
 
 pub(super) fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
@@ -14,9 +15,11 @@ pub(super) fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
             || has(&filter.keys, &key.name)
             || key.id.is_some_and(|id| has(&filter.keys, &hex::encode(id)))
     };
+    let principal = leaf.who.to_string();
+    let id = principal.strip_prefix("token:").or(principal.strip_prefix("machine:"));
     has(&filter.actions, &leaf.action)
         && has(&filter.outcomes, leaf.stamp.outcome.as_str())
-        && has(&filter.principals, &leaf.who.to_string())
+        && (has(&filter.principals, &principal) || id.is_some_and(|id| has(&filter.principals, id)))
         && (filter.keys.is_empty() || leaf.keys.iter().any(is_wanted))
 }
 
@@ -31,7 +34,7 @@ pub(super) fn patched(
     };
     let filter = SinkFilter {
         keys: words("key", old.keys, &patch.key)?,
-        principals: words("principal", old.principals, &patch.principal)?,
+        principals: principals(old.principals, &patch.principal)?,
         actions: words("action", old.actions, &patch.action)?,
         outcomes: words("outcome", old.outcomes, &patch.outcome)?,
     };
@@ -57,6 +60,41 @@ fn words(field: &str, old: Vec<String>, patch: &Patch<String>) -> Result<Vec<Str
     Ok(words)
 }
 
+fn principals(old: Vec<String>, patch: &Patch<String>) -> Result<Vec<String>, Error> {
+    let Patch::Set(text) = patch else { return words("principal", old, patch) };
+    let all = join_principals(text.split(','));
+    if text.len() > SINK_TEXT_MAX || all.iter().any(|it| it.is_empty() || !is_plain_line(it)) {
+        return Err(Error::Invalid(format!(
+            "`filter.principal` must be principals with commas between them, at most {SINK_TEXT_MAX} bytes"
+        )));
+    }
+    Ok(all)
+}
+
+/// Reassembles a list that was split at commas. A subject may contain commas, as `CN=app,O=Acme` does, so it
+/// continues up to the next piece that starts a principal.
+pub(super) fn join_principals<'a>(pieces: impl Iterator<Item = &'a str>) -> Vec<String> {
+    let has_subject = |text: &str| text.starts_with("user:") || text.starts_with("service:");
+    let starts_principal = |text: &str| {
+        let is_id = text.len() == 32 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
+        is_id
+            || has_subject(text)
+            || text.starts_with("token:")
+            || text.starts_with("machine:")
+            || matches!(text, "" | "cluster" | "stranger")
+    };
+    let mut all = Vec::<String>::new();
+    for piece in pieces {
+        match all.last_mut() {
+            Some(last) if has_subject(last) && !starts_principal(piece.trim()) => {
+                last.extend([",", piece])
+            }
+            _ => all.push(piece.trim_start().to_owned()),
+        }
+    }
+    all.iter().map(|principal| principal.trim_end().to_owned()).collect()
+}
+
 pub(super) fn shown(filter: &SinkFilter) -> Option<wire::SinkFilter> {
     let text = |words: &[String]| (!words.is_empty()).then(|| words.join(",")).into();
     (*filter != SinkFilter::default()).then(|| wire::SinkFilter {
@@ -65,4 +103,38 @@ pub(super) fn shown(filter: &SinkFilter) -> Option<wire::SinkFilter> {
         action: text(&filter.actions),
         outcome: text(&filter.outcomes),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_filter_selects_every_principal_that_a_leaf_can_have() {
+        let id = "ab".repeat(16);
+        let wanted = [
+            "service:pki/CN=app,O=Acme Inc",
+            "user:corp/Müller, Jörg",
+            "cluster",
+            "user:auth0/auth0|1",
+        ];
+        let text = format!("{}, {id}", wanted.join(" , "));
+        let filter = SinkFilter {
+            principals: principals(Vec::new(), &Patch::Set(text)).unwrap(),
+            ..SinkFilter::default()
+        };
+        let selects = |name: &str| {
+            passes(&filter, &Leaf { who: audit::Who::Named(name.into()), ..Leaf::default() })
+        };
+        assert_eq!(wanted.map(selects), [true; 4]);
+        assert!(selects(&format!("token:{id}")) && selects(&format!("machine:{id}")));
+        assert!(!selects("service:pki/CN=app") && !selects("user:corp/Müller"));
+        assert_eq!(
+            join_principals(filter.principals.iter().map(String::as_str)),
+            filter.principals
+        );
+        for invalid in ["", "user:corp/a,", "user:corp/a\nb"] {
+            assert!(principals(Vec::new(), &Patch::Set(invalid.into())).is_err(), "{invalid:?}");
+        }
+    }
 }

@@ -1,11 +1,11 @@
 //! From the options that a caller gives to the destination of a sink, and from that to its outlet.
 
 use decision::Error;
-use domain::Destination;
+use domain::{Destination, Sink};
 use outbound::{LogFile, Outlet, Remote, Unfit, Url};
 use terms::Revision;
 use terms::limits::{KEEP_MAX, ROTATE_BYTES_MIN, SINK_TEXT_MAX};
-use wire::{Patch, SecretText, SinkKind, SinkOptions, SinkOptionsPatch};
+use wire::{Patch, SinkKind, SinkOptions, SinkOptionsPatch, SinkTransport, SyslogFraming};
 
 use crate::ledger::Options;
 
@@ -13,14 +13,16 @@ const ROTATE_BYTES: u64 = 100 << 20;
 const KEEP: u32 = 5;
 /// A sink is one record of the state.
 const CA_MAX: usize = 3_000;
+const HEADER_NAME_MAX: usize = 64;
+const AUTHORIZATION: &str = "authorization";
 
 /// The options of a kind. The first says where it is.
-pub(super) fn names(kind: SinkKind) -> [&'static str; 3] {
+pub(super) fn names(kind: SinkKind) -> &'static [&'static str] {
     match kind {
-        SinkKind::File => ["path", "rotate_bytes", "keep"],
-        SinkKind::Syslog => ["address", "tls", "ca"],
-        SinkKind::Webhook => ["url", "secret", "ca"],
-        SinkKind::Otlp => ["url", "authorization", "ca"],
+        SinkKind::File => &["path", "rotate_bytes", "keep"],
+        SinkKind::Syslog => &["address", "tls", "ca"],
+        SinkKind::Webhook => &["url", "secret", "authorization", "ca"],
+        SinkKind::Otlp => &["url", "authorization", "ca"],
     }
 }
 
@@ -30,9 +32,12 @@ pub(super) fn invalid(option: &str, why: impl std::fmt::Display) -> Error {
 
 pub(super) fn patched(
     kind: SinkKind,
-    old: SinkOptions,
+    sink: Option<&Sink>,
     patch: &SinkOptionsPatch,
+    transport: &SinkTransport,
 ) -> Result<Destination, Error> {
+    let old = sink.map(|it| shown(it.destination.clone()).1).unwrap_or_default();
+    let old_transport = sink.map(|it| shown_transport(&it.destination)).unwrap_or_default();
     let SinkOptionsPatch { url, address, tls, ca, path, rotate_bytes, keep, secret, authorization } =
         patch;
     let kept = [
@@ -71,6 +76,14 @@ pub(super) fn patched(
         rotate_bytes.over(old.rotate_bytes).unwrap_or(ROTATE_BYTES),
         keep.over(old.keep).unwrap_or(KEEP),
     );
+    if kind != SinkKind::Syslog && !transport.framing.is_keep() {
+        return Err(Error::Invalid(format!("`transport.framing` is not for the kind {kind}")));
+    }
+    let framing = transport.framing.over(old_transport.framing.over(None));
+    let old_header = sink.and_then(header_name);
+    let has_header =
+        authorization.value().is_some() || (authorization.is_keep() && old_header.is_some());
+    let header = patched_header(old_header, &transport.header, has_header)?;
     match kind {
         _ if rotate_bytes < ROTATE_BYTES_MIN => {
             Err(invalid("rotate_bytes", format_args!("must be at least {ROTATE_BYTES_MIN}")))
@@ -79,38 +92,48 @@ pub(super) fn patched(
             Err(invalid("keep", format_args!("must be from 1 to {KEEP_MAX}")))
         }
         SinkKind::File => Ok(Destination::File { path: place, rotate_bytes, keep }),
+        SinkKind::Syslog if framing == Some(SyslogFraming::Newline) => {
+            Ok(Destination::SyslogWithNewlines { address: place, tls, ca })
+        }
         SinkKind::Syslog => Ok(Destination::Syslog { address: place, tls, ca }),
-        SinkKind::Webhook => Ok(Destination::Webhook { url: place, ca }),
-        SinkKind::Otlp => Ok(Destination::Otlp { url: place, ca }),
+        SinkKind::Webhook => Ok(match header {
+            Some(header) => Destination::WebhookWithHeader { url: place, ca, header },
+            None => Destination::Webhook { url: place, ca },
+        }),
+        SinkKind::Otlp => Ok(match header.filter(|name| name != AUTHORIZATION) {
+            Some(header) => Destination::OtlpWithHeader { url: place, ca, header },
+            None => Destination::Otlp { url: place, ca },
+        }),
     }
 }
 
-/// What becomes of the secret. `given_for` is the destination of the one that the sink has.
-pub(super) fn secret<'a>(
-    destination: &Destination,
-    given_for: Option<&Destination>,
-    patch: &'a SinkOptionsPatch,
-) -> Result<&'a Patch<SecretText>, Error> {
-    if let Destination::Webhook { .. } = destination {
-        if !patch.secret.is_keep() || given_for.is_none() {
-            check_length("secret", patch.secret.value().map_or("", SecretText::expose))?;
-        }
-        return Ok(&patch.secret);
-    }
-    match &patch.authorization {
-        // It travels as it is, so whoever could redirect it could read it.
-        Patch::Keep if given_for.is_some_and(|old| old != destination) => {
-            Err(invalid("authorization", "must be given again for another `url` or `ca`"))
-        }
-        Patch::Set(value) if value.expose().contains(char::is_control) => {
-            Err(invalid("authorization", "must be one line"))
-        }
-        set @ Patch::Set(value) => check_length("authorization", value.expose()).map(|()| set),
-        other @ (Patch::Keep | Patch::Clear) => Ok(other),
-    }
+/// The name of the secret header in lower case, if the header has a value.
+fn patched_header(
+    old: Option<String>,
+    patch: &Patch<String>,
+    has_value: bool,
+) -> Result<Option<String>, Error> {
+    let name = patch.over(old).as_deref().unwrap_or(AUTHORIZATION).to_ascii_lowercase();
+    let is_token = (1..=HEADER_NAME_MAX).contains(&name.len())
+        && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    let is_reserved = ["content-", "x-strongroom-"].iter().any(|prefix| name.starts_with(prefix))
+        || ["connection", "expect", "host", "transfer-encoding", "upgrade", "user-agent"]
+            .contains(&&*name);
+    let rule = if !is_token {
+        format!(
+            "must be a name of 1 to {HEADER_NAME_MAX} letters, digits, `-` or `_`, without its value"
+        )
+    } else if is_reserved {
+        "must not be a header that HTTP or the sink itself sets".to_owned()
+    } else if !has_value && patch.value().is_some() {
+        "needs a value: give `options.authorization` to a webhook or otlp sink".to_owned()
+    } else {
+        return Ok(has_value.then_some(name));
+    };
+    Err(Error::Invalid(format!("`transport.header` {rule}")))
 }
 
-fn check_length(option: &str, text: &str) -> Result<(), Error> {
+pub(super) fn check_length(option: &str, text: &str) -> Result<(), Error> {
     let fits = (1..=SINK_TEXT_MAX).contains(&text.len());
     fits.then_some(()).ok_or_else(|| {
         invalid(option, format_args!("must be given, with 1 to {SINK_TEXT_MAX} bytes"))
@@ -129,16 +152,36 @@ pub(super) fn shown(destination: Destination) -> (SinkKind, SinkOptions) {
                 ..none
             },
         ),
-        Destination::Syslog { address, tls, ca } => {
+        Destination::Syslog { address, tls, ca }
+        | Destination::SyslogWithNewlines { address, tls, ca } => {
             (SinkKind::Syslog, SinkOptions { address: Some(address), tls: Some(tls), ca, ..none })
         }
-        Destination::Webhook { url, ca } => {
+        Destination::Webhook { url, ca } | Destination::WebhookWithHeader { url, ca, .. } => {
             (SinkKind::Webhook, SinkOptions { url: Some(url), ca, ..none })
         }
-        Destination::Otlp { url, ca } => {
+        Destination::Otlp { url, ca } | Destination::OtlpWithHeader { url, ca, .. } => {
             (SinkKind::Otlp, SinkOptions { url: Some(url), ca, ..none })
         }
     }
+}
+
+pub(super) fn shown_transport(destination: &Destination) -> SinkTransport {
+    let (framing, header) = match destination {
+        Destination::SyslogWithNewlines { .. } => (Some(SyslogFraming::Newline), None),
+        Destination::WebhookWithHeader { header, .. }
+        | Destination::OtlpWithHeader { header, .. } => (None, Some(header.clone())),
+        Destination::File { .. }
+        | Destination::Syslog { .. }
+        | Destination::Webhook { .. }
+        | Destination::Otlp { .. } => (None, None),
+    };
+    SinkTransport { framing: framing.into(), header: header.into() }
+}
+
+/// The secret header that the sink sends, if any.
+pub(super) fn header_name(sink: &Sink) -> Option<String> {
+    let has_default = matches!(sink.destination, Destination::Otlp { .. }) && sink.secret.is_some();
+    shown_transport(&sink.destination).header.over(has_default.then(|| AUTHORIZATION.to_owned()))
 }
 
 /// Each node judges by its own configuration, whatever the leader has taken.
@@ -148,21 +191,30 @@ pub(super) fn outlet(
     has_secret: bool,
     positioned: Revision,
 ) -> Result<Outlet, Unfit> {
+    let (proxy, certificate) = (node.proxy.as_ref(), node.client_certificate.as_ref());
     let parse = |url, ca: &Option<String>| {
         let url = Url::parse(url, ca.as_deref(), &node.hosts)?;
+        let url = url.through(proxy).with_client_certificate(certificate);
         if has_secret { url.private() } else { Ok(url) }
     };
     match destination {
         Destination::File { path, rotate_bytes, keep } => {
             LogFile::new(&node.folder, path, (*rotate_bytes, *keep), positioned.0).map(Outlet::File)
         }
-        Destination::Syslog { address, tls: false, .. } => {
-            Remote::parse(address, &node.hosts).map(Outlet::Syslog)
+        Destination::Syslog { address, tls, ca }
+        | Destination::SyslogWithNewlines { address, tls, ca } => {
+            let mut remote = Remote::parse(address, &node.hosts)?.through(proxy);
+            if *tls {
+                remote = remote.with_tls(ca.as_deref())?.with_client_certificate(certificate);
+            }
+            let framing = shown_transport(destination).framing.over(None);
+            Ok(Outlet::Syslog(remote, framing.unwrap_or(SyslogFraming::OctetCounting)))
         }
-        Destination::Syslog { address, tls: true, ca } => {
-            Remote::parse(address, &node.hosts)?.with_tls(ca.as_deref()).map(Outlet::Syslog)
+        Destination::Webhook { url, ca } | Destination::WebhookWithHeader { url, ca, .. } => {
+            parse(url, ca).map(Outlet::Webhook)
         }
-        Destination::Webhook { url, ca } => parse(url, ca).map(Outlet::Webhook),
-        Destination::Otlp { url, ca } => parse(url, ca).map(Outlet::Otlp),
+        Destination::Otlp { url, ca } | Destination::OtlpWithHeader { url, ca, .. } => {
+            parse(url, ca).map(Outlet::Otlp)
+        }
     }
 }

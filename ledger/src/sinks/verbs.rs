@@ -3,10 +3,10 @@
 use decision::{
     ChangeCluster, Changed, Error, Invocation, Page, Permit, ReadSinks, Seen, Sight, TRIES,
 };
-use domain::{DeleteSink, Destination, PutSink, Reject, Sink, SinkFilter, view};
+use domain::{DeleteSink, PutSink, Reject, Sink, SinkFilter, view};
 use peers::BoxFuture;
 use terms::Revision;
-use wire::{CreateSink, SinkKind, SinkOptions, SinkOptionsPatch, UpdateSink};
+use wire::{CreateSink, SinkKind, SinkOptionsPatch, SinkTransport, UpdateSink};
 
 use super::{filter, options};
 use crate::ledger::{Ledger, lock};
@@ -21,6 +21,7 @@ impl Ledger {
         &self,
         invocation: &Invocation,
         new: &CreateSink,
+        transport: &SinkTransport,
     ) -> Result<Changed<wire::Sink>, Error> {
         let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
         self.log()?;
@@ -30,7 +31,7 @@ impl Ledger {
                 None => hex::encode(self.lane.seams().id()?),
             },
             replaces: None,
-            destination: options::patched(new.kind, SinkOptions::default(), &new.options)?,
+            destination: options::patched(new.kind, None, &new.options, transport)?,
             filter: filter::patched(SinkFilter::default(), &new.filter)?,
             secret: None,
             key: None,
@@ -44,21 +45,21 @@ impl Ledger {
         invocation: &Invocation,
         id: &str,
         patch: &UpdateSink,
+        transport: &SinkTransport,
     ) -> Result<Changed<wire::Sink>, Error> {
         let (permit, Seen { value: old, .. }) =
             self.lane.facts(invocation, |view| find(view, id)).await?;
-        let (kind, before) = options::shown(old.destination.clone());
-        let given_for = old.secret.is_some().then_some(&old.destination);
+        let (kind, _) = options::shown(old.destination.clone());
         let put = PutSink {
-            id: old.id,
+            id: old.id.clone(),
             replaces: Some(old.revision),
-            destination: options::patched(kind, before, &patch.options)?,
-            filter: filter::patched(old.filter, &patch.filter)?,
-            secret: old.secret,
+            destination: options::patched(kind, Some(&old), &patch.options, transport)?,
+            filter: filter::patched(old.filter.clone(), &patch.filter)?,
+            secret: old.secret.clone(),
             key: None,
             position: patch.position,
         };
-        self.put_sink(invocation, permit, put, (kind, &patch.options), given_for).await
+        self.put_sink(invocation, permit, put, (kind, &patch.options), Some(&old)).await
     }
 
     fn put_sink<'a>(
@@ -67,18 +68,17 @@ impl Ledger {
         mut permit: Permit<ChangeCluster>,
         mut put: PutSink,
         (kind, given): (SinkKind, &'a SinkOptionsPatch),
-        given_for: Option<&'a Destination>,
+        old: Option<&'a Sink>,
     ) -> Putting<'a> {
         Box::pin(async move {
-            let secret = options::secret(&put.destination, given_for, given)?;
+            let secret = self.patch_secrets(kind, old, &put.destination, given).await?;
             put.secret.take_if(|_| !secret.is_keep());
             let has_secret = put.secret.is_some() || secret.value().is_some();
             options::outlet(&self.options, &put.destination, has_secret, Revision::default())
                 .map_err(|why| options::invalid(options::names(kind)[0], why))?;
             for _ in 0..TRIES {
                 if let Some(secret) = secret.value() {
-                    (put.secret, put.key) =
-                        Some(self.seal_secret(&put.id, secret.expose()).await?).unzip();
+                    (put.secret, put.key) = Some(self.seal_secret(&put.id, secret).await?).unzip();
                 }
                 match self.lane.propose(invocation, permit, put.clone()).await? {
                     Err(Reject::StaleEpoch { .. }) => permit = self.lane.admit(invocation).await?,
@@ -127,6 +127,7 @@ impl Ledger {
     }
 
     fn shown_sink(&self, sink: Sink) -> wire::Sink {
+        let transport = options::shown_transport(&sink.destination);
         let (position, (kind, options)) = (sink.position(), options::shown(sink.destination));
         let lag = self.log().map_or(0, |(_, head)| head.tree.size().saturating_sub(position));
         let failure = Outside::Sink(sink.id.clone()).failure(&lock(&self.shared.reports));
@@ -134,6 +135,7 @@ impl Ledger {
             id: sink.id,
             kind,
             options,
+            transport,
             filter: filter::shown(&sink.filter),
             position,
             lag,

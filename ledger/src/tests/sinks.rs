@@ -14,8 +14,10 @@ use crate::sinks::Delivering;
 impl Fixture {
     fn create_sink(&self, body: Value) -> Result<wire::Sink, Error> {
         let invocation = self.node.root().invocation(Action::CreateSink, About::default());
-        let new = serde_json::from_value(body).unwrap();
-        self.node.block_on(self.ledger.create_sink(&invocation, &new)).map(|created| created.value)
+        let wire::Extended { base, extension } = serde_json::from_value(body).unwrap();
+        self.node
+            .block_on(self.ledger.create_sink(&invocation, &base, &extension))
+            .map(|created| created.value)
     }
 
     /// Creates the sink `s`, which writes to the file `s`.
@@ -28,8 +30,9 @@ impl Fixture {
 
     fn update_sink(&self, body: Value) -> Result<wire::Sink, Error> {
         let invocation = self.node.root().invocation(Action::UpdateSink, About::default());
-        let patch = serde_json::from_value(body).unwrap();
-        let updated = self.node.block_on(self.ledger.update_sink(&invocation, "s", &patch));
+        let wire::Extended { base, extension } = serde_json::from_value(body).unwrap();
+        let updated =
+            self.node.block_on(self.ledger.update_sink(&invocation, "s", &base, &extension));
         updated.map(|updated| updated.value)
     }
 
@@ -190,4 +193,47 @@ fn invalid_or_unlisted_destinations_are_rejected() {
     ] {
         fixture.update_sink(patch).assert_error("invalid_argument", message);
     }
+}
+
+/// Delivery does not run in this test either.
+#[test]
+fn the_two_secrets_of_a_webhook_change_independently() {
+    let fixture = Fixture::start_with(|options| options.hosts.0 = None);
+    let options = json!({"url": "http://localhost/a", "secret": "two\nlines"});
+    fixture.create_sink(json!({"id": "s", "kind": "webhook", "options": options})).unwrap();
+    let stored = || {
+        let secrets =
+            fixture.node.block_on(fixture.ledger.sink_secrets(&fixture.stored_sink())).unwrap();
+        let text =
+            |it: crypto::SecretBytes| it.expose(|it| String::from_utf8_lossy(it).into_owned());
+        let header = secrets.header.map(|(name, value)| format!("{name}: {}", text(value)));
+        (text(secrets.hmac_key.unwrap()), header.unwrap_or_default())
+    };
+    let with_header =
+        |name| json!({"options": {"authorization": "b"}, "transport": {"header": name}});
+    for (patch, key, header) in [
+        (json!({}), "two\nlines", ""),
+        (json!({"options": {"authorization": "a"}}), "two\nlines", "authorization: a"),
+        (with_header("DD-API-KEY"), "two\nlines", "dd-api-key: b"),
+        (json!({"options": {"secret": "new"}}), "new", "dd-api-key: b"),
+    ] {
+        fixture.update_sink(patch).unwrap();
+        assert_eq!(stored(), (key.into(), header.into()));
+    }
+    for (patch, message) in [
+        (json!({"options": {"url": "http://localhost/b"}}), "given again"),
+        (json!({"transport": {"header": "referer"}}), "given again"),
+        (json!({"transport": {"framing": "newline"}}), "not for the kind webhook"),
+        (json!({"options": {"secret": null}}), "must be given"),
+        (
+            json!({"options": {"authorization": null}, "transport": {"header": "a"}}),
+            "needs a value",
+        ),
+        (with_header("api-key: 1"), "without its value"),
+        (with_header("Content-Length"), "must not be"),
+    ] {
+        fixture.update_sink(patch).assert_error("invalid_argument", message);
+    }
+    fixture.update_sink(json!({"options": {"authorization": null}})).unwrap();
+    assert_eq!(stored(), ("new".into(), String::new()));
 }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use decision::AuditShape;
-use outbound::{Folder, Hosts};
+use outbound::{ClientCertificate, Folder, Hosts, Proxy};
 
 use super::reader::{Reader, Section};
 use super::values::{allowed_host, bytes, host_and_port, path};
@@ -23,12 +23,23 @@ pub(crate) struct Audit {
     size_max: Option<u64>,
     files: Option<PathBuf>,
     hosts: Hosts,
-    witness_proxy: Option<String>,
+    proxy: Option<Proxy>,
+    witness_proxy: Option<Proxy>,
+    client_certificate: Option<ClientCertificate>,
 }
 
 impl Audit {
     pub(crate) fn options(&self, data_dir: &Path, reserve: u64) -> ledger::Options {
-        let Self { dir, size_max: bytes_max, files, hosts, witness_proxy, .. } = self.clone();
+        let Self {
+            dir,
+            size_max: bytes_max,
+            files,
+            hosts,
+            proxy,
+            witness_proxy,
+            client_certificate,
+            ..
+        } = self.clone();
         // `/` allows every absolute path, and is no place for the others.
         let home = files
             .clone()
@@ -42,11 +53,15 @@ impl Audit {
             guarded,
             free_min: reserve / 2 * 3,
         };
-        ledger::Options { bytes_max, folder, hosts, witness_proxy }
+        ledger::Options { bytes_max, folder, hosts, proxy, witness_proxy, client_certificate }
     }
 }
 
-pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Audit {
+pub(super) fn read<'a>(
+    reader: &mut Reader<'a>,
+    root: &mut Section<'a>,
+    proxy: Option<Proxy>,
+) -> Audit {
     let (mut section, usual) = (reader.section(root, "audit", false), AuditShape::default());
     let name = reader.optional(&mut section, "name", |text| {
         let fits = audit::is_name(text) && text.len() <= 128;
@@ -65,10 +80,29 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Audit
     let files = reader.optional(&mut section, "files", path);
     let hosts = Hosts(reader.optional_list(&mut section, "hosts", allowed_host));
     let witness_proxy = reader.optional(&mut section, "witness_proxy", host_and_port);
+    let witness_proxy = witness_proxy.map(|address| Proxy { address, ..Proxy::default() });
+    if section.has("client_certificate") != section.has("client_key") {
+        reader.wrong(
+            section.line(),
+            "[audit]: `client_certificate` and `client_key` must be set together",
+        );
+    }
+    let chain = reader.optional(&mut section, "client_certificate", path);
+    let key = reader.optional(&mut section, "client_key", path);
+    let client_certificate = chain.zip(key).map(|(chain, key)| ClientCertificate { chain, key });
     reader.finish(section);
     let shape = AuditShape {
         name: name.unwrap_or(usual.name),
         segment_level: level.unwrap_or(usual.segment_level),
     };
-    Audit { shape: (!UNAUDITED).then_some(shape), dir, size_max, files, hosts, witness_proxy }
+    Audit {
+        shape: (!UNAUDITED).then_some(shape),
+        dir,
+        size_max,
+        files,
+        hosts,
+        proxy,
+        witness_proxy,
+        client_certificate,
+    }
 }

@@ -1,0 +1,81 @@
+//! The secrets of a sink: a webhook's HMAC key, and the value of a header.
+//!
+//! A sink stores one ciphertext. If it has both secrets, the plaintext is the header's value, a line feed, and the
+//! HMAC key.
+
+use crypto::SecretBytes;
+use decision::Error;
+use domain::{Destination, Sink};
+use outbound::SinkSecrets;
+use wire::{Patch, SecretText, SinkKind, SinkOptionsPatch};
+
+use super::options::{check_length, header_name, invalid};
+use crate::ledger::Ledger;
+
+impl Ledger {
+    pub(crate) async fn sink_secrets(&self, sink: &Sink) -> Result<SinkSecrets, Error> {
+        let Some(stored) = &sink.secret else { return Ok(SinkSecrets::default()) };
+        let plaintext = self.open_secret(&sink.id, stored).await?;
+        let Some(name) = header_name(sink) else {
+            return Ok(SinkSecrets { hmac_key: Some(plaintext), header: None });
+        };
+        Ok(plaintext.expose(|bytes| {
+            let mut parts = bytes.splitn(2, |byte| *byte == b'\n').map(|it| secret(it.to_vec()));
+            let header = parts.next().map(|value| (name, value));
+            SinkSecrets { hmac_key: parts.next(), header }
+        }))
+    }
+
+    /// How the stored plaintext changes when the sink `old` gets this destination and patch.
+    pub(super) async fn patch_secrets(
+        &self,
+        kind: SinkKind,
+        old: Option<&Sink>,
+        destination: &Destination,
+        patch: &SinkOptionsPatch,
+    ) -> Result<Patch<SecretBytes>, Error> {
+        let keeps_key = kind == SinkKind::Webhook && old.is_some() && patch.secret.is_keep();
+        let keeps_header = old.and_then(header_name).is_some() && patch.authorization.is_keep();
+        if kind == SinkKind::Webhook && !keeps_key {
+            check_length("secret", patch.secret.value().map_or("", SecretText::expose))?;
+        }
+        // The header is sent as it is, so a caller who could redirect it could read it.
+        if keeps_header && old.is_some_and(|old| old.destination != *destination) {
+            return Err(invalid(
+                "authorization",
+                "must be given again for another `url`, `ca` or header",
+            ));
+        }
+        if let Some(value) = patch.authorization.value() {
+            check_length("authorization", value.expose())?;
+            if value.expose().contains(char::is_control) {
+                return Err(invalid("authorization", "must be one line"));
+            }
+        }
+        if patch.secret.is_keep() && patch.authorization.is_keep() {
+            return Ok(Patch::Keep);
+        }
+        // Only if needed: a secret that a restore has destroyed must be replaceable.
+        let kept = match old.filter(|_| keeps_key || keeps_header) {
+            Some(old) => self.sink_secrets(old).await?,
+            None => SinkSecrets::default(),
+        };
+        let apply = |patch: &Patch<SecretText>, kept| match patch {
+            Patch::Keep => kept,
+            Patch::Clear => None,
+            Patch::Set(text) => Some(secret(text.expose().as_bytes().to_vec())),
+        };
+        let header = apply(&patch.authorization, kept.header.map(|(_, value)| value));
+        Ok(match (header, apply(&patch.secret, kept.hmac_key)) {
+            (Some(header), Some(key)) => Patch::Set(
+                header.expose(|header| key.expose(|key| secret([header, key].join(&b'\n')))),
+            ),
+            (Some(only), None) | (None, Some(only)) => Patch::Set(only),
+            (None, None) => Patch::Clear,
+        })
+    }
+}
+
+fn secret(bytes: Vec<u8>) -> SecretBytes {
+    SecretBytes::from_zeroizing(bytes.into())
+}

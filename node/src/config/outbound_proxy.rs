@@ -1,0 +1,34 @@
+//! `[outbound]`: the HTTP proxy through which a node reaches issuers, sinks and witnesses.
+
+use outbound::{Hosts, NoProxy, Proxy};
+
+use super::reader::{Reader, Section};
+use super::values::{Reason, path};
+
+/// Secrets may be sent to loopback without TLS, so that traffic must never leave the machine.
+const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.0/8", "::1"];
+
+pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Option<Proxy> {
+    let mut section = reader.section(root, "outbound", false);
+    let address = reader.required(&mut section, "proxy", proxy_address);
+    let credentials_file = reader.optional(&mut section, "proxy_credentials_file", path);
+    let listed = reader.optional_list(&mut section, "no_proxy", |text| {
+        NoProxy::parse(text)
+            .ok_or("must be a domain, an IP address or a network, without a port".into())
+    });
+    reader.finish(section);
+    let mut exceptions = listed.unwrap_or_default();
+    exceptions.extend(LOOPBACK.into_iter().filter_map(NoProxy::parse));
+    Some(Proxy { address: address?, credentials_file, exceptions })
+}
+
+fn proxy_address(text: &str) -> Result<String, Reason> {
+    let address = text.strip_prefix("http://").unwrap_or(text).trim_end_matches('/');
+    match Hosts::entry(address) {
+        Some((_, Some(_))) => Ok(address.to_owned()),
+        _ => Err(
+            "must be `http://host:port`; a user and password belong in `proxy_credentials_file`"
+                .into(),
+        ),
+    }
+}

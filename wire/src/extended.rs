@@ -1,0 +1,157 @@
+//! Adds a member to a released request body without changing its Rust type.
+//!
+//! A new field in a public struct would break the struct literals of callers. `#[serde(flatten)]` cannot read such
+//! a body, because it stops rejecting unknown fields and loses the path in error messages.
+
+use std::fmt;
+use std::marker::PhantomData;
+
+use serde::de::value::MapAccessDeserializer;
+use serde::de::{DeserializeSeed, Error, IntoDeserializer, MapAccess, Visitor};
+use serde::ser::SerializeMap;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+/// An optional member of a request body.
+pub trait Extension: Default + PartialEq {
+    /// The member's name in JSON.
+    const FIELD: &'static str;
+
+    /// The member is then omitted, so older servers accept the request.
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// One JSON object with the fields of `base`, and with `extension` under [`Extension::FIELD`].
+#[derive(Clone, Debug, Eq, PartialEq, Serialize)]
+#[serde(bound = "T: Serialize, E: Extension + Serialize")]
+pub struct Extended<T, E> {
+    #[serde(flatten)]
+    pub base: T,
+    #[serde(flatten, serialize_with = "serialize_member")]
+    pub extension: E,
+}
+
+fn serialize_member<E: Extension + Serialize, S: Serializer>(
+    extension: &E,
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    let mut map = serializer.serialize_map(None)?;
+    if !extension.is_default() {
+        map.serialize_entry(E::FIELD, extension)?;
+    }
+    map.end()
+}
+
+impl<'de, T: Deserialize<'de>, E: Extension + Deserialize<'de>> Deserialize<'de>
+    for Extended<T, E>
+{
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_map(ExtendedVisitor(PhantomData))
+    }
+}
+
+struct ExtendedVisitor<T, E>(PhantomData<(T, E)>);
+
+impl<'de, T: Deserialize<'de>, E: Extension + Deserialize<'de>> Visitor<'de>
+    for ExtendedVisitor<T, E>
+{
+    type Value = Extended<T, E>;
+
+    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Self::Value, A::Error> {
+        let mut fields = BaseFields::<A, E> { map, extension: None };
+        let base = T::deserialize(MapAccessDeserializer::new(&mut fields))?;
+        Ok(Extended { base, extension: fields.extension.unwrap_or_default() })
+    }
+}
+
+/// Passes on all members except the extension, which it keeps.
+struct BaseFields<A, E> {
+    map: A,
+    extension: Option<E>,
+}
+
+impl<'de, A: MapAccess<'de>, E: Extension + Deserialize<'de>> MapAccess<'de> for BaseFields<A, E> {
+    type Error = A::Error;
+
+    fn next_key_seed<K: DeserializeSeed<'de>>(
+        &mut self,
+        seed: K,
+    ) -> Result<Option<K::Value>, A::Error> {
+        while let Some(name) = self.map.next_key::<String>()? {
+            if name != E::FIELD {
+                return seed.deserialize(name.into_deserializer()).map(Some);
+            }
+            if self.extension.replace(self.map.next_value()?).is_some() {
+                return Err(Error::duplicate_field(E::FIELD));
+            }
+        }
+        Ok(None)
+    }
+
+    fn next_value_seed<V: DeserializeSeed<'de>>(&mut self, seed: V) -> Result<V::Value, A::Error> {
+        self.map.next_value_seed(seed)
+    }
+}
+
+/// The schema keeps its released name, because generated clients name their types after it.
+#[cfg(feature = "openapi")]
+mod schema {
+    use utoipa::openapi::{Ref, RefOr, Schema};
+    use utoipa::{PartialSchema, ToSchema};
+
+    use super::{Extended, Extension};
+
+    impl<T: ToSchema, E: Extension + ToSchema> PartialSchema for Extended<T, E> {
+        fn schema() -> RefOr<Schema> {
+            let mut schema = T::schema();
+            if let RefOr::T(Schema::Object(object)) = &mut schema {
+                object.properties.insert(E::FIELD.into(), Ref::from_schema_name(E::name()).into());
+            }
+            schema
+        }
+    }
+
+    impl<T: ToSchema, E: Extension + ToSchema> ToSchema for Extended<T, E> {
+        fn name() -> std::borrow::Cow<'static, str> {
+            T::name()
+        }
+
+        fn schemas(schemas: &mut Vec<(String, RefOr<Schema>)>) {
+            schemas.push((E::name().into_owned(), E::schema()));
+            T::schemas(schemas);
+            E::schemas(schemas);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{SinkTransport, UpdateSink, body};
+
+    #[test]
+    fn the_extension_is_optional_and_both_parts_are_checked() {
+        let parse =
+            |text: &str| body::parse::<Extended<UpdateSink, SinkTransport>>(text.as_bytes());
+        for text in
+            [r#"{"options":{},"position":1}"#, r#"{"options":{},"transport":{"header":"a"}}"#]
+        {
+            assert_eq!(serde_json::to_string(&parse(text).unwrap()).unwrap(), text);
+        }
+        for (text, expected) in [
+            (r#"{"transport":{},"other":1}"#, "unknown field `other`"),
+            (r#"{"transport":{"other":1}}"#, "unknown field `other`"),
+            (r#"{"transport":{},"transport":{}}"#, "duplicate field `transport`"),
+            (r#"{"transport":{"header":1}}"#, "`transport.header`: expected a string"),
+            (r#"{"position":"a"}"#, "`position`: expected a whole number"),
+        ] {
+            let error = parse(text).unwrap_err().0;
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}
