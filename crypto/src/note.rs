@@ -60,9 +60,9 @@ impl Verifier {
         Self::parse_any(vkey).filter(|it| matches!(it.key, PublicKey::Log(_)))
     }
 
-    /// The same of a witness.
+    /// The same of a witness. See [`cosigner_vkey`].
     pub fn parse_witness(vkey: &str) -> Option<Self> {
-        Self::parse_any(vkey).filter(|it| !matches!(it.key, PublicKey::Log(_)))
+        Self::parse_any(&cosigner_vkey(vkey))
     }
 
     fn parse_any(vkey: &str) -> Option<Self> {
@@ -163,7 +163,33 @@ impl Verifier {
     }
 }
 
+/// Many witnesses publish a plain Ed25519 key (type 0x01), but cosign under the id of the same key with type 0x04.
+/// Returns that form, or any other text unchanged.
+pub fn cosigner_vkey(vkey: &str) -> String {
+    let Some(Verifier { name, key: PublicKey::Log(key), .. }) = Verifier::parse(vkey) else {
+        return vkey.to_owned();
+    };
+    let typed = [&[COSIGNATURE_ED25519][..], key.as_bytes()].concat();
+    format!("{name}+{}+{}", hex::encode(key_id(&name, &typed)), STANDARD.encode(&typed))
+}
+
 /// `typed` is the type of the signature, and the public key.
 fn key_id(name: &str, typed: &[u8]) -> [u8; 4] {
     sha256(&[name.as_bytes(), b"\n", typed].concat()).as_chunks().0[0]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_plain_ed25519_witness_key_verifies_cosignatures() {
+        let witness = LogSigner(SigningKey::from_bytes(&[7; 32]));
+        let id = sha256(&[&b"w.example\n\x04"[..], witness.0.verifying_key().as_bytes()].concat());
+        let signature = witness.0.sign(b"cosignature/v1\ntime 9\nbody\n").to_bytes();
+        let encoded = STANDARD.encode([&id[..4], &9_u64.to_be_bytes(), &signature].concat());
+        let verifier = Verifier::parse_witness(&witness.vkey("w.example")).unwrap();
+        assert!(verifier.has_signed(&format!("body\n\n\u{2014} w.example {encoded}\n")));
+        assert!(!verifier.has_signed(&format!("other\n\n\u{2014} w.example {encoded}\n")));
+    }
 }

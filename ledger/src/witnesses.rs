@@ -1,6 +1,6 @@
 //! What operators can do with witnesses.
 
-use crypto::note::Verifier;
+use crypto::note::{Verifier, cosigner_vkey};
 use decision::{ChangeCluster, Changed, Error, Invocation, ReadSinks, Seen};
 use domain::{SetWitnesses, Witness, view};
 use outbound::Url;
@@ -41,10 +41,14 @@ impl Ledger {
         for (at, WitnessConfig { name, url, vkey }) in new.iter().enumerate() {
             let invalid =
                 |field: &str, why: &str| Error::Invalid(format!("`witnesses[{at}].{field}` {why}"));
-            let (vkey, url) = (vkey.trim().to_owned(), url.clone());
+            // Nodes of version 0.2 read only this form.
+            let (vkey, url) = (cosigner_vkey(vkey.trim()), url.clone());
             let key = Verifier::parse_witness(&vkey).ok_or_else(|| {
-                invalid("vkey", "must be `name+id+key` of a cosigner, of type 0x04 or 0x06")
+                invalid("vkey", "must be `name+id+key` of a cosigner, of type 0x01, 0x04 or 0x06")
             })?;
+            if key.name() == self.log()?.0.origin() {
+                return Err(invalid("vkey", "must be the key of a cosigner, not that of this log"));
+            }
             let name = name.as_deref().unwrap_or(key.name()).to_owned();
             if !audit::is_name(&name) {
                 return Err(invalid(
