@@ -17,11 +17,12 @@ use std::future::{Future, ready};
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use axum::Router;
 use axum::body::Body;
-use axum::http::header::CONNECTION;
+use axum::http::header::{AUTHORIZATION, CONNECTION, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, Request, Response};
 use futures_util::future::Either;
 use hyper::body::Incoming;
@@ -227,8 +228,11 @@ impl Server {
         let builder = if is_http2 { &self.http2 } else { &self.http1 };
         let mut connection = pin!(builder.serve_connection(TokioIo::new(stream), service));
         let stop = async {
-            // Its sender outlives the connections.
-            let _ = stopping.wait_for(|stopping| *stopping).await;
+            tokio::select! {
+                // Its sender outlives the connections.
+                _ = stopping.wait_for(|stopping| *stopping) => {}
+                () = end.certificate_expires() => guest.is_expiring.store(true, Relaxed),
+            }
         };
         let ended = tokio::select! {
             ended = connection.as_mut() => Some(ended),
@@ -303,6 +307,8 @@ impl Server {
                 )));
             }
         };
+        let uses_certificate =
+            !from.certificates.is_empty() && !head.headers.contains_key(AUTHORIZATION);
         head.extensions.insert(from);
         let is_hurried = in_lane.as_ref().is_some_and(|it| it.is_hurried);
         if is_hurried {
@@ -321,12 +327,16 @@ impl Server {
             }
             guest.answered(answer.status());
             let headers = answer.headers_mut();
+            if uses_certificate && headers.contains_key(WWW_AUTHENTICATE) {
+                // The client needs a new connection to present another certificate.
+                headers.insert(CONNECTION, HeaderValue::from_static("close"));
+            }
             if is_http2 {
                 // HTTP/2 says it of the connection, and not in an answer.
                 if headers.remove(CONNECTION).is_some() {
                     guest.last.notify_one();
                 }
-            } else if *server.stopping.borrow() {
+            } else if *server.stopping.borrow() || guest.is_expiring.load(Relaxed) {
                 headers.insert(CONNECTION, HeaderValue::from_static("close"));
             }
             Ok(answer

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue};
 use rustls::pki_types::CertificateDer;
@@ -14,6 +15,8 @@ use super::forwarded_for;
 use super::proxy_header::{self, Origin};
 
 const FORWARDED_FOR: &str = "x-forwarded-for";
+/// Leaves time for the last requests to reach the leader.
+const EXPIRY_MARGIN: Duration = Duration::from_secs(2);
 
 /// In the extensions of each request.
 #[derive(Clone, Debug, Default)]
@@ -39,6 +42,22 @@ impl Connection {
         }
         let certificates = chain.iter().map(|certificate| certificate.to_vec()).collect();
         Self { certificates, ..self }
+    }
+
+    /// Completes shortly before the client's certificate expires, because only a new handshake can present the
+    /// renewed one. Never completes for a certificate that is not valid now: that client may use a token.
+    pub(super) async fn certificate_expires(&self) {
+        let remaining = |der: &Vec<u8>| {
+            let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+            let remaining =
+                Duration::try_from(certificate.validity().time_to_expiration()?).ok()?;
+            remaining.checked_sub(EXPIRY_MARGIN)
+        };
+        match self.certificates.iter().filter_map(remaining).min() {
+            // A new connection must be able to send its first request.
+            Some(remaining) => tokio::time::sleep(remaining.max(EXPIRY_MARGIN / 2)).await,
+            None => std::future::pending().await,
+        }
     }
 }
 

@@ -28,6 +28,8 @@ pub(super) struct Guest {
     place: Weak<Place>,
     /// The connection is to take no more requests.
     pub(super) last: Notify,
+    /// The client certificate is about to expire, so the next response is the last.
+    pub(super) is_expiring: AtomicBool,
     strangers: Arc<Strangers>,
     is_known: AtomicBool,
     /// A keyed hash of the credential that was known last, so that the state is not asked each time.
@@ -59,6 +61,7 @@ impl Guest {
         Self {
             place: Arc::downgrade(place),
             last: Notify::new(),
+            is_expiring: false.into(),
             strangers,
             is_known: false.into(),
             credential: 0.into(),

@@ -1,10 +1,14 @@
 //! Client certificates as credentials, at the leader and at the followers that pass them on.
 
+use std::process::Stdio;
+use std::time::Duration;
+
 use chaos_tests::issuer::Name::{Common, Dns, Email, Uri};
 use chaos_tests::issuer::{Authority, now, sha256};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use serde_json::json;
+use tokio::io::AsyncWriteExt;
 use wire::{AuthMethod, PutIssuer, SubjectSource};
 
 use super::access_issuers::{Realm, Shown, typed};
@@ -51,6 +55,7 @@ async fn a_certificate_names_its_holder_under_its_own_authority_only() {
         }
     }
     refused += spiffe(&realm).await;
+    connections_end_with_their_certificate(&realm).await;
     figure("certificates, each refused by three nodes in two calls", refused);
 }
 
@@ -112,4 +117,30 @@ async fn spiffe(realm: &Realm) -> usize {
     realm.put_issuer("mesh", &PutIssuer { roots_pem, ..issuer }).await;
     assert_eq!(open.whoami().await.unwrap_err().code(), Some(wire::Code::Unauthenticated));
     cases.len()
+}
+
+/// The client never closes its side, and the node's idle timeouts are longer than this test waits.
+async fn connections_end_with_their_certificate(realm: &Realm) {
+    let (root, name) = (Authority::new("Short"), [Uri(WORKLOAD)]);
+    realm.put_issuer("short", &root.issuer(SubjectSource::Uri)).await;
+    for (end, status) in [(now() + 8, "HTTP/1.1 200"), (now() - 1, "HTTP/1.1 401")] {
+        let certificate = root.certificate_during(&name, now() - 60..end);
+        let file = realm.cluster.folder().join("short.pem");
+        std::fs::write(&file, certificate.chain_pem + &certificate.key_pem).unwrap();
+        let mut command = tokio::process::Command::new("openssl");
+        command
+            .args(["s_client", "-quiet", "-connect", &realm.cluster.nodes[0].address, "-cert"])
+            .arg(file);
+        let mut client = command
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .unwrap();
+        let request = b"GET /v1/auth/self HTTP/1.1\r\nHost: localhost\r\n\r\n";
+        client.stdin.as_mut().unwrap().write_all(request).await.unwrap();
+        let output = tokio::time::timeout(Duration::from_secs(40), client.wait_with_output()).await;
+        let response = String::from_utf8(output.expect("the node closes").unwrap().stdout).unwrap();
+        assert!(response.starts_with(status), "{response}");
+    }
 }
