@@ -1,23 +1,21 @@
-//! What the leader asks of issuers: their keys, and of Kubernetes whether a token is good.
+//! The leader fetches the keys of issuers.
 //!
 //! Admins choose where that goes, so it is bounded: in time, in size, by `[access] hosts`, and for a JWT with an
 //! unknown key, which anybody can send, to once a minute.
 
+use std::path::PathBuf;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use decision::{Credential, Error, Invocation, digests};
+use decision::Error;
 use domain::{Fetch, Issuer, IssuerBody, IssuerConfig, JwtIssuer, NoteKeys, view};
-use identity::Jwt;
 use outbound::{Hosts, Undelivered, Url};
 use terms::Name;
 use terms::issuer::{IssuerKind, JwtKey};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;
-use wire::LoginMethod;
 use zeroize::Zeroizing;
 
-use crate::login::Shown;
 use crate::metrics::{FETCH_FAILURES, FETCHES};
 use crate::service::{Access, Fetches, Kubernetes};
 
@@ -27,7 +25,7 @@ const AGAIN_AFTER: Duration = Duration::from_mins(1);
 const COMMIT: Duration = Duration::from_secs(5);
 /// Characters of an error that are kept.
 const ERROR_MAX: usize = 256;
-const REVIEWS: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
+const DISCOVERY: &str = "/.well-known/openid-configuration";
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Unfetched {
@@ -41,6 +39,12 @@ pub(crate) enum Unfetched {
     File(#[from] files::Unread),
     #[error("its keys are on another host: name them in `jwks_url`")]
     OtherHost,
+    #[error(
+        "the API server responds with 403: the reviewer needs the cluster role `system:auth-delegator`"
+    )]
+    ReviewForbidden,
+    #[error("the response is not a TokenReview")]
+    NoReview,
 }
 
 impl Access {
@@ -144,13 +148,13 @@ impl Access {
     }
 
     async fn keys(&self, kind: IssuerKind, of: &JwtIssuer) -> Result<Vec<JwtKey>, Unfetched> {
-        let jwks = if let Some(own) = self.own_kubernetes(kind, of) {
+        let jwks = if let Some(own) = self.own_kubernetes(kind, of).await? {
             let (url, token) = own.at("/openid/v1/jwks")?;
             url.get_json(Some(token.trim())).await?
         } else if let Some(url) = of.fetching.as_ref().and_then(|it| it.jwks_url.as_ref()) {
             self.url(of, url, "")?.get_json(None).await?
         } else {
-            let discovery = self.url(of, &of.rules.url, "/.well-known/openid-configuration")?;
+            let discovery = self.url(of, &of.rules.url, DISCOVERY)?;
             let uri = identity::jwks_uri(&discovery.get_json(None).await?, &of.rules.url)?;
             let url = Some(self.url(of, &uri, "")?).filter(|url| url.host() == discovery.host());
             url.ok_or(Unfetched::OtherHost)?.get_json(None).await?
@@ -164,7 +168,7 @@ impl Access {
         let Some(of) = config
             .jwts()
             .filter(is_asked)
-            .filter(|of| self.own_kubernetes(config.kind, of).is_none())
+            .filter(|of| self.candidate_kubernetes(config.kind, of).is_none())
         else {
             return Ok(());
         };
@@ -173,75 +177,51 @@ impl Access {
         self.url(of, url, "").map(drop).map_err(|why| Error::Invalid(format!("`{field}`: {why}")))
     }
 
-    /// What Kubernetes says of the token of a login, where its issuer wants that asked.
-    pub(crate) async fn review(
+    /// The node's own API server, if it is the one that issues this issuer's tokens.
+    pub(crate) async fn own_kubernetes(
         &self,
-        invocation: &Invocation,
-        shown: &Shown,
-    ) -> Result<Option<Credential>, Error> {
-        let jwt = Jwt::parse(shown.text.as_bytes())
-            .ok()
-            .filter(|_| shown.method == LoginMethod::Kubernetes);
-        let Some(jwt) = jwt else { return Ok(None) };
-        self.lane.barrier().await?;
-        for issuer in self.lane.replica().read(|view| view::issuers(view))? {
-            if issuer.kind != IssuerKind::Kubernetes
-                || shown.of.as_deref().is_some_and(|of| issuer.name != of)
-            {
-                continue;
-            }
-            let (issuer, IssuerBody { config, .. }) = self.stored_issuer(&issuer.name)?;
-            // Another cluster's `url` is that of its API server. Our own knows its tokens under any issuer's name.
-            let is_its = |of: &&JwtIssuer| {
-                let is_elsewhere = self.own_kubernetes(issuer.kind, of).is_none();
-                of.review && (of.rules.url == jwt.issuer() || (shown.of.is_some() && is_elsewhere))
-            };
-            let Some(of) = config.jwts().filter(is_its) else { continue };
-            let _place = self.reviews.place(invocation).await?;
-            let answer = self.ask_kubernetes(of, &shown.text).await.map_err(|error| {
-                tracing::debug!(issuer = %issuer.name, %error, "a token could not be reviewed");
-                Error::Unauthenticated
-            })?;
-            let identity =
-                identity::reviewed(&answer, &of.rules.audiences, &config.patterns, self.lane.now());
-            let mut identity = identity.map_err(|_| Error::Unauthenticated)?;
-            // Or a revoked principal could log in again with the token that it had.
-            identity.issued_at = identity.issued_at.min(jwt.issued_at().unwrap_or_default());
-            return Ok(Some(Credential::Reviewed {
-                issuer: issuer.name,
-                revision: issuer.revision,
-                digests: digests(shown.text.as_bytes(), jwt.twin().as_deref()),
-                identity: Arc::new(identity),
-            }));
+        kind: IssuerKind,
+        of: &JwtIssuer,
+    ) -> Result<Option<&Kubernetes>, Unfetched> {
+        let Some(own) = self.candidate_kubernetes(kind, of) else { return Ok(None) };
+        let (url, token) = own.at(DISCOVERY)?;
+        match url.get_json(Some(&token)).await {
+            Ok(document) => Ok((identity::jwks_uri(&document, &of.rules.url)
+                != Err(identity::Unfit::OtherIssuer))
+            .then_some(own)),
+            // Discovery can be turned off. A review is still safe, because the server accepts only its own tokens.
+            Err(Undelivered::Refused { status: 403 | 404, .. }) if of.review => Ok(Some(own)),
+            Err(error) => Err(error.into()),
         }
-        Ok(None)
     }
 
-    /// Another cluster is asked with the token itself.
-    async fn ask_kubernetes(&self, of: &JwtIssuer, token: &str) -> Result<Vec<u8>, Unfetched> {
-        let (url, reviewer) = match self.own_kubernetes(IssuerKind::Kubernetes, of) {
-            Some(own) => own.at(REVIEWS)?,
-            None => (self.url(of, &of.rules.url, REVIEWS)?, token.to_owned().into()),
-        };
-        let request = identity::review_request(token, &of.rules.audiences);
-        Ok(url.post_json(Some(reviewer.trim()), request).await?.into())
-    }
-
-    /// An issuer that says where or whom to trust means another cluster.
-    fn own_kubernetes(&self, kind: IssuerKind, of: &JwtIssuer) -> Option<&Kubernetes> {
-        let is_elsewhere =
-            of.ca_pem.is_some() || of.fetching.as_ref().is_some_and(|it| it.jwks_url.is_some());
+    /// An issuer with its own CA, key URL or reviewer is always another cluster.
+    fn candidate_kubernetes(&self, kind: IssuerKind, of: &JwtIssuer) -> Option<&Kubernetes> {
+        let is_elsewhere = of.ca_pem.is_some()
+            || of.fetching.as_ref().is_some_and(|it| it.jwks_url.is_some())
+            || self.reviewer_file(of).is_some();
         self.options.kubernetes.as_ref().filter(|_| kind == IssuerKind::Kubernetes && !is_elsewhere)
     }
 
-    fn url(&self, of: &JwtIssuer, base: &str, path: &str) -> Result<Url, outbound::Unfit> {
-        Url::parse(&joined(base, path), of.ca_pem.as_deref(), &self.options.hosts)?.private()
+    pub(crate) fn reviewer_file(&self, of: &JwtIssuer) -> Option<&PathBuf> {
+        self.options.reviewers.get(of.rules.url.trim_end_matches('/'))
+    }
+
+    pub(crate) fn url(
+        &self,
+        of: &JwtIssuer,
+        base: &str,
+        path: &str,
+    ) -> Result<Url, outbound::Unfit> {
+        Url::parse(&joined(base, path), of.ca_pem.as_deref(), &self.options.hosts)?
+            .through(self.options.proxy.as_ref())
+            .private()
     }
 }
 
 impl Kubernetes {
     /// The files are read each time: the kubelet replaces the token.
-    fn at(&self, path: &str) -> Result<(Url, Zeroizing<String>), Unfetched> {
+    pub(crate) fn at(&self, path: &str) -> Result<(Url, Zeroizing<String>), Unfetched> {
         let ca = self.ca_file.as_deref().map(files::read_text).transpose()?;
         let url = Url::parse(
             &joined(&self.url, path),

@@ -1,10 +1,12 @@
 //! Issuers are put, shown and deleted.
 
+mod check;
 mod config;
 mod show;
+mod warnings;
 
 use decision::{ChangeAccess, Changed, Error, Invocation, Page, Seen, Sight};
-use domain::{DeleteIssuer, Issuer, PutIssuer, view};
+use domain::{DeleteIssuer, ISSUER_OPTIONS_FORMAT, Issuer, PutIssuer, view};
 use terms::issuer::IssuerKind;
 use terms::{Name, Revision};
 
@@ -18,9 +20,11 @@ impl Access {
         invocation: &Invocation,
         name: &Name,
         asked: &wire::PutIssuer,
+        options: &wire::IssuerOptions,
     ) -> Result<Changed<(wire::Issuer, bool)>, Error> {
         self.admit_to_fetch(invocation).await?;
-        let (config, mut keys) = config::read(name, asked)?;
+        let config = config::read(name, asked, options, self.verified_email_default(name)?)?;
+        let (mut keys, skipped) = config::pasted_keys(asked, &config)?;
         self.check_reach(&config)?;
         let _fetches = self.fetches_of(name).lock_owned().await;
         let mut fetch = None;
@@ -37,9 +41,11 @@ impl Access {
                 expected: expected(sight, invocation, name)?,
             })
         };
-        self.change_rules(invocation, decide)
-            .await?
-            .try_map(|put| Ok((self.shown_issuer(name)?, put.is_new)))
+        self.change_rules(invocation, decide).await?.try_map(|put| {
+            let mut issuer = self.shown_issuer(name)?;
+            issuer.warnings.extend(skipped);
+            Ok((issuer, put.is_new))
+        })
     }
 
     pub async fn refresh_issuer(
@@ -76,7 +82,7 @@ impl Access {
         let look = |sight: &Sight<'_>| {
             let issuer = view::issuer(sight, name)?
                 .ok_or_else(|| Error::NotFound(format!("the issuer {name}")))?;
-            seen(sight, &issuer)
+            self.seen_issuer(sight, &issuer)
         };
         self.read(invocation, look).await
     }
@@ -90,7 +96,10 @@ impl Access {
             let mut all = view::issuers(sight)?;
             all.retain(|it| Some(it.name.as_str()) > page.after.as_deref());
             let (found, next) = paged(all, page, |it| it.name.to_string());
-            Ok((found.iter().map(|it| seen(sight, it)).collect::<Result<_, _>>()?, next))
+            Ok((
+                found.iter().map(|it| self.seen_issuer(sight, it)).collect::<Result<_, _>>()?,
+                next,
+            ))
         };
         self.read(invocation, look).await
     }
@@ -108,7 +117,8 @@ impl Access {
                 };
                 let (name, kind, url) =
                     (issuer.name.to_string(), issuer.kind.into(), of.rules.url.clone());
-                all.push(wire::LoginIssuer { name, kind, url, client_id, scopes });
+                let client_secret = config.options().client_secret.clone();
+                all.push(wire::LoginIssuer { name, kind, url, client_id, client_secret, scopes });
             }
             Ok(wire::LoginIssuers(all))
         })
@@ -131,12 +141,28 @@ impl Access {
 
     fn shown_issuer(&self, name: &Name) -> Result<wire::Issuer, Error> {
         let (issuer, body) = self.stored_issuer(name)?;
-        Ok(show(&issuer, &body, self.lane.replica().read(|view| view::keys_fetched(view, name))?))
+        let fetched = self.lane.replica().read(|view| view::keys_fetched(view, name))?;
+        Ok(show(&issuer, &body, fetched, self.reviews.last_failure(&issuer)))
     }
-}
 
-fn seen(sight: &Sight<'_>, issuer: &Issuer) -> Result<wire::Issuer, Error> {
-    Ok(show(issuer, &*sight.issuer_body(issuer)?, view::keys_fetched(sight, &issuer.name)?))
+    fn seen_issuer(&self, sight: &Sight<'_>, issuer: &Issuer) -> Result<wire::Issuer, Error> {
+        let (body, fetched) =
+            (sight.issuer_body(issuer)?, view::keys_fetched(sight, &issuer.name)?);
+        Ok(show(issuer, &body, fetched, self.reviews.last_failure(issuer)))
+    }
+
+    /// The stricter default applies to new issuers only, so running an old script again locks no user out.
+    fn verified_email_default(&self, name: &Name) -> Result<Option<bool>, Error> {
+        match self.stored_issuer(name) {
+            Ok((_, body)) if body.config.jwts().is_some_and(|it| it.rules.has_email_subject()) => {
+                Ok(body.config.options().require_verified_email)
+            }
+            Ok(_) | Err(Error::NotFound(_)) => {
+                Ok((self.lane.state_format()? >= ISSUER_OPTIONS_FORMAT).then_some(true))
+            }
+            Err(error) => Err(error),
+        }
+    }
 }
 
 fn expected(

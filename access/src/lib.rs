@@ -13,6 +13,7 @@ mod explain;
 mod fetch;
 mod given;
 mod issuers;
+mod kubernetes;
 mod login;
 mod machines;
 mod metrics;

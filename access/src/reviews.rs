@@ -1,11 +1,17 @@
-//! How many reviews of tokens are under way. Anybody can cause one, so no address gets all places.
+//! The token reviews that are under way, and those that failed. Anybody can cause one, so no address gets all places.
 
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
+use std::sync::{Mutex, PoisonError};
 
 use decision::{Error, Invocation};
+use domain::Issuer;
+use terms::{Name, Revision};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
+
+use crate::metrics::REVIEW_FAILURES;
 
 const AT_ONCE: usize = 32;
 const AT_ONCE_OF_ONE: usize = 4;
@@ -16,16 +22,41 @@ pub(crate) struct Reviews {
     /// By a byte of the hash of an address.
     queues: Vec<Semaphore>,
     hash: RandomState,
+    /// Why the last review of an issuer failed, and the revision of its configuration at that time.
+    failures: Mutex<BTreeMap<Name, (Revision, String)>>,
 }
 
 impl Default for Reviews {
     fn default() -> Self {
         let queues = (0..=u8::MAX).map(|_| Semaphore::new(AT_ONCE_OF_ONE)).collect();
-        Self { all: Semaphore::new(AT_ONCE), queues, hash: RandomState::new() }
+        Self {
+            all: Semaphore::new(AT_ONCE),
+            queues,
+            hash: RandomState::new(),
+            failures: Mutex::default(),
+        }
     }
 }
 
 impl Reviews {
+    /// Logs only the first of consecutive failures, because unauthenticated clients can cause them.
+    pub(crate) fn record(&self, issuer: &Issuer, failure: Option<String>) {
+        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let previous = failures.remove(&issuer.name).filter(|it| it.0 == issuer.configured);
+        if let Some(error) = failure {
+            REVIEW_FAILURES.inc();
+            if previous.is_none() {
+                tracing::warn!(issuer = %issuer.name, error, "Kubernetes cannot review tokens, so logins fail");
+            }
+            failures.insert(issuer.name.clone(), (issuer.configured, error));
+        }
+    }
+
+    pub(crate) fn last_failure(&self, issuer: &Issuer) -> Option<String> {
+        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        failures.get(&issuer.name).filter(|it| it.0 == issuer.configured).map(|it| it.1.clone())
+    }
+
     pub(crate) async fn place(
         &self,
         invocation: &Invocation,

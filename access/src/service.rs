@@ -9,7 +9,7 @@ use decision::{
     ChangeAccess, Changed, Error, Invocation, Lane, Page, Permits, ReadAccess, Seen, Sight,
 };
 use domain::{Asks, Change, ReceiptOf, Reject, view};
-use outbound::Hosts;
+use outbound::{Hosts, Proxy};
 use terms::Name;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -25,6 +25,9 @@ pub struct Options {
     /// From where keys may be fetched.
     pub hosts: Hosts,
     pub kubernetes: Option<Kubernetes>,
+    /// From the URL of another Kubernetes API server to the file with a token that may create `TokenReview`s there.
+    pub reviewers: BTreeMap<String, PathBuf>,
+    pub proxy: Option<Proxy>,
 }
 
 /// The API server of the Kubernetes cluster in which this node runs. Its token goes nowhere else.

@@ -279,6 +279,13 @@ where
             // The leader knows a fresh token. For the body of anybody else nobody waits.
             Box::pin(self.edge.authenticate(&headers.request())).await?;
         }
+        if let Some(needed) = line.route.action.required_format()
+            && let current = self.edge.node().state_format()?
+            && current < needed
+        {
+            Box::pin(self.edge.authenticate(&headers.request())).await?;
+            return Err(Error::from(domain::Reject::NeedsFormat { needed, current }).into());
+        }
         let uri = parts.uri.clone();
         let answer = async {
             headers.read_conditions(&parts.headers, &line.route)?;

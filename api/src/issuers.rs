@@ -1,6 +1,6 @@
 //! `/v1/issuers`: those who vouch for callers.
 
-use edge::asks::{DeleteIssuer, ListIssuers, PutIssuer, RefreshIssuer, ShowIssuer};
+use edge::asks::{CheckIssuer, DeleteIssuer, ListIssuers, PutIssuer, RefreshIssuer, ShowIssuer};
 use edge::{Edge, Services};
 
 use crate::answer::Answer;
@@ -9,7 +9,9 @@ use crate::page;
 use crate::reply::Reply;
 
 pub(crate) async fn put(edge: Edge<Services>, call: Call) -> Answer {
-    let ask = PutIssuer { name: call.name_of("issuer")?, asked: call.json()? };
+    let name = call.name_of("issuer")?;
+    let wire::Extended { base: asked, extension: options } = call.json()?;
+    let ask = PutIssuer { name, asked, options };
     Reply::changed(edge.ask(&call.request, &ask).await?, |(put, is_new)| Reply::put(&put, is_new))
 }
 
@@ -25,6 +27,11 @@ pub(crate) async fn show(edge: Edge<Services>, call: Call) -> Answer {
         edge.ask(&call.request, &ShowIssuer { name: call.name_of("issuer")? }).await?,
         |shown| Ok(Reply::json(&shown)?.at(shown.revision)),
     )
+}
+
+pub(crate) async fn check(edge: Edge<Services>, call: Call) -> Answer {
+    let request = CheckIssuer { name: call.name_of("issuer")?, credential: call.json()? };
+    Reply::seen(edge.ask(&call.request, &request).await?, |result| Reply::json(&result))
 }
 
 pub(crate) async fn refresh(edge: Edge<Services>, call: Call) -> Answer {

@@ -302,6 +302,7 @@ impl From<Error> for Problem {
             Error::Cryptographic => Self::because(Code::CryptographicFailure, NOT_OPENED),
             Error::TooFewSigners { .. } => Self::because(Code::CryptographicFailure, error.to_string()),
             Error::RateLimited(why) => Self::because(Code::RateLimited, why),
+            Error::IssuerUnavailable => Self::because(Code::IssuerUnavailable, error.to_string()),
             Error::AuditDegraded(why) => Self::because(Code::AuditDegraded, why),
             Error::LimitReached | Error::BoundReached => Self::because(Code::LimitReached, error.to_string()),
             Error::HsmUnavailable => Self::new(Code::HsmUnavailable),

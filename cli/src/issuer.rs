@@ -1,6 +1,7 @@
 //! `issuer`: identity providers and certificate authorities that vouch for callers.
 
 mod changes;
+mod check;
 mod put;
 
 use clap::Subcommand;
@@ -21,6 +22,8 @@ pub enum Command {
     },
     /// List issuers
     List,
+    /// Check a JWT or client certificate against an issuer; exits with 2 and the reason if it is rejected
+    Check(check::Check),
     /// Fetch the keys of an issuer now; ends with 2 if that fails
     Refresh {
         /// The name of the issuer
@@ -45,20 +48,26 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
                 Err(error) if error.code().is_none() => return Err(error.into()),
                 old => old.ok(),
             };
-            let issuer = client.put_issuer(&name, &body).await?;
+            let issuer = client.put_issuer_with(&name, &body.base, body.extension).await?;
             global.show(&issuer, page)?;
             if let Some(changes) = old.and_then(|old| changes::between(&old, &issuer)) {
                 notice(changes);
             }
-            if let Some(trouble) = trouble(&issuer) {
-                notice(format!("warning: {trouble}"));
-            }
+            print_warnings(&issuer);
             Ok(())
         }
-        Command::Show { name } => global.show(&client.issuer(&name).await?, page),
+        Command::Show { name } => {
+            let issuer = client.issuer(&name).await?;
+            global.show(&issuer, page)?;
+            print_warnings(&issuer);
+            Ok(())
+        }
+        Command::Check(check) => check.run(&client, global).await,
         Command::List => {
             let all = Issuers { issuers: client.issuers().await?, next_page_token: None };
-            global.show(&all, |all| table(&all.issuers))
+            global.show(&all, |all| table(&all.issuers))?;
+            all.issuers.iter().for_each(print_warnings);
+            Ok(())
         }
         Command::Refresh { name } => {
             let issuer = client.refresh_issuer(&name).await?;
@@ -78,7 +87,17 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
     }
 }
 
-pub(crate) fn trouble(issuer: &Issuer) -> Option<String> {
+pub(crate) fn warnings(issuer: &Issuer) -> impl Iterator<Item = String> {
+    let reported =
+        issuer.warnings.iter().map(|warning| format!("issuer {}: {warning}", issuer.name));
+    trouble(issuer).into_iter().chain(reported)
+}
+
+fn print_warnings(issuer: &Issuer) {
+    warnings(issuer).for_each(|warning| notice(format!("warning: {warning}")));
+}
+
+fn trouble(issuer: &Issuer) -> Option<String> {
     let state = issuer.keys_state.as_ref()?;
     let since = state.fetched_at.map(|at| format!(" since {at}")).unwrap_or_default();
     let (name, why) = (&issuer.name, state.error.as_ref()?);
@@ -117,12 +136,16 @@ fn page(issuer: &Issuer) -> Page {
         ("subject type", text(issuer.subject.r#type)),
         ("subject claim", issuer.subject.claim.clone()),
         ("subject from", text(issuer.subject.from)),
+        ("require verified email", text(issuer.options.require_verified_email)),
         ("groups claim", groups.claim),
+        ("require groups", text(issuer.options.require_groups.then_some(true))),
+        ("groups filter", any(&issuer.options.groups_filter)),
         ("group patterns", any(groups.patterns.iter().map(|(of, group)| format!("{of}={group}")))),
         ("mfa amr", any(&mfa.amr)),
         ("mfa acr", any(&mfa.acr)),
         ("review", text(issuer.review.then_some(true))),
         ("client id", issuer.login.as_ref().map(|login| login.client_id.clone())),
+        ("client secret", issuer.options.client_secret.clone()),
         ("scopes", any(issuer.login.iter().flat_map(|login| &login.scopes))),
         ("revision", text(Some(issuer.revision))),
     ];

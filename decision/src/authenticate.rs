@@ -22,6 +22,8 @@ use crate::noting::Noting;
 #[derive(Debug)]
 pub(crate) enum Stranger {
     Unknown,
+    /// The reason is for admins only.
+    Rejected(Refused),
     /// This issuer may have a newer key than the state knows.
     KeyOf(Name),
     Broken(Broken),
@@ -111,7 +113,9 @@ impl Authenticating<'_> {
         issued_at: Time,
     ) -> Result<Caller, Stranger> {
         let account = view::account(self.view, &principal)?;
-        require(issued_at >= account.not_before)?;
+        if issued_at < account.not_before {
+            return Err(Stranger::Rejected(Refused::PrincipalRevoked));
+        }
         let holdings = self.derived.holdings(&self.view.covered(), &principal, account)?;
         let (token, verified, parent, expires_at) = Default::default();
         Ok(Caller { principal, subject, token, verified, parent, expires_at, holdings })
@@ -133,12 +137,15 @@ impl Authenticating<'_> {
         require(identity.valid_from <= self.view.now)?;
         self.check_end(Some(identity.valid_until))?;
         for digest in &vouched.digests {
-            require(view::refused(self.view, digest)?.is_none_or(|it| it.until <= self.view.now))?;
+            if view::refused(self.view, digest)?.is_some_and(|it| it.until > self.view.now) {
+                return Err(Stranger::Rejected(Refused::Revoked));
+            }
         }
         let (_, body) = self.issuer(&vouched.issuer)?;
         if let Some(fetching) = body.config.fetching() {
             let fetched = view::keys_fetched(self.view, &vouched.issuer)?.succeeded_at;
-            self.check_end(Some(known(fetched)?.plus(fetching.stale_for)))?;
+            let end = fetched.map_or(Time(0), |at| at.plus(fetching.stale_for));
+            self.check_end(Some(end)).or(Err(Stranger::Rejected(Refused::StaleKeys)))?;
         }
         let caller = self.of_principal(principal.clone(), subject.clone(), identity.issued_at)?;
         Ok(Caller { expires_at: Some(identity.valid_until), verified: Some(verified), ..caller })
@@ -199,14 +206,8 @@ impl Authenticating<'_> {
     fn jwt(&self, text: &[u8]) -> Result<Verified, Stranger> {
         let jwt = Jwt::parse(text).map_err(|why| refused(None, why))?;
         let check = |body: &IssuerBody| {
-            let of = body.config.jwts().filter(|it| !it.review && it.rules.url == jwt.issuer())?;
-            let checked = jwt.verify(&of.rules, &body.keys, &body.config.patterns, self.view.now);
-            Some(checked.and_then(|(mut identity, key)| {
-                if body.config.kind == IssuerKind::Kubernetes {
-                    identity = identity::service_account(identity)?;
-                }
-                Ok((identity, Some(identity::fingerprint(&body.keys[key]))))
-            }))
+            body.config.jwts().filter(|it| !it.review && it.rules.url == jwt.issuer())?;
+            verify_jwt(&jwt, body, self.view.now)
         };
         self.vouched(&check, &|| digests(text, jwt.twin().as_deref()))
     }
@@ -245,6 +246,21 @@ impl Authenticating<'_> {
         }
         Err(failure)
     }
+}
+
+/// Checks a JWT against the keys and rules of one issuer. `None` if that is an issuer of certificates.
+pub fn verify_jwt(
+    jwt: &Jwt<'_>,
+    IssuerBody { config, keys }: &IssuerBody,
+    now: Time,
+) -> Option<Checked> {
+    let checked = jwt.verify(&config.jwts()?.rules, config.options(), keys, &config.patterns, now);
+    Some(checked.and_then(|(mut identity, key)| {
+        if config.kind == IssuerKind::Kubernetes {
+            identity = identity::service_account(identity)?;
+        }
+        Ok((identity, Some(identity::fingerprint(&keys[key]))))
+    }))
 }
 
 fn verified(

@@ -81,6 +81,9 @@ pub enum Error {
     /// No answer: the request is served again. See [`crate::Turn`].
     #[error("what the decision rested on has changed")]
     Superseded,
+    /// The credential may be valid. Nodes that are older than format 5 cannot decode this.
+    #[error("Kubernetes could not review the token; `strongroom issuer show` tells an admin why")]
+    IssuerUnavailable,
 }
 
 impl From<domain::Broken> for Error {
@@ -157,6 +160,7 @@ impl Error {
             | Self::NotLeader { .. }
             | Self::ShuttingDown
             | Self::Superseded
+            | Self::IssuerUnavailable
             | Self::OutcomeUnknown => return None,
             Self::Forbidden | Self::NeedsSignatures(_) | Self::AboveCeiling(_) => "forbidden",
             Self::Frozen => "frozen",

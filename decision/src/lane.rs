@@ -134,6 +134,12 @@ impl Lane {
         self.0.tags.of(text)
     }
 
+    /// The format in force in this node's state.
+    pub fn state_format(&self) -> Result<u16, Error> {
+        let cluster = self.0.replica.read(|view| view::cluster(view))?;
+        Ok(cluster.map_or(domain::FORMAT_OLDEST, |cluster| cluster.format))
+    }
+
     /// Whether this node's state has an audit log.
     pub fn is_audited(&self) -> bool {
         if !self.0.is_audited.load(Ordering::Relaxed)

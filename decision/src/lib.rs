@@ -50,6 +50,7 @@ mod trace;
 mod turn;
 mod uses;
 
+pub use authenticate::verify_jwt;
 pub use caller::{Caller, MACHINES, Verified, principal_of};
 pub use consent::Consent;
 pub use counts::Counts;

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use domain::{
     Anchor, Basis, Broken, Issuer, IssuerBody, Key, KeyVersion, Principal, Record, Records, view,
 };
+use identity::Refused;
 use policy::{Context, Mentions, Verdict};
 use terms::{AuthMethod, KeyId, KeyName, Right, Roles, Scope, Time, Version};
 
@@ -20,7 +21,7 @@ use crate::derived::Derived;
 use crate::metrics::{POLICY_ERRORS, POLICY_MISMATCHES};
 use crate::noting::Noting;
 use crate::site::Site;
-use crate::{Error, Invocation};
+use crate::{Credential, Error, Invocation};
 
 /// Statements that Cedar evaluates for one request. Nothing is applied meanwhile.
 const EVALUATED_MAX: u32 = 20_000;
@@ -162,6 +163,22 @@ impl<'a> Sight<'a> {
         self.permit_at(other.as_ref().unwrap_or(&self.site), right, context)
     }
 
+    /// Authenticates another party's credential, to explain the result. It grants nothing. The error has the reason
+    /// if one is known.
+    pub fn check_credential(
+        &self,
+        credential: &Credential,
+    ) -> Result<Result<Caller, Option<Refused>>, Error> {
+        let authenticating =
+            Authenticating { derived: self.derived, view: self.view, source: Source::Anywhere };
+        match authenticating.caller(credential) {
+            Ok(caller) => Ok(Ok(caller)),
+            Err(Stranger::Rejected(reason)) => Ok(Err(Some(reason))),
+            Err(Stranger::Unknown | Stranger::KeyOf(_)) => Ok(Err(None)),
+            Err(Stranger::Broken(broken)) => Err(broken.into()),
+        }
+    }
+
     /// Somebody as he would be if he called now, to ask about. `None` for a token or a machine that can not.
     pub fn imagine(
         &self,
@@ -290,7 +307,7 @@ fn check_namespace(site: &Site, right: Right) -> Result<(), Error> {
 fn imagined(found: Result<Caller, Stranger>) -> Result<Option<Caller>, Error> {
     match found {
         Ok(caller) => Ok(Some(caller)),
-        Err(Stranger::Unknown | Stranger::KeyOf(_)) => Ok(None),
+        Err(Stranger::Unknown | Stranger::Rejected(_) | Stranger::KeyOf(_)) => Ok(None),
         Err(Stranger::Broken(broken)) => Err(broken.into()),
     }
 }

@@ -11,6 +11,7 @@ mod exposures;
 mod formats;
 mod founding;
 mod golden;
+mod integrations;
 mod key_format_5;
 mod keys;
 mod kits;

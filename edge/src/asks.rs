@@ -265,12 +265,14 @@ table::asks! {
         |services, invocation| services.access.refuse_credential(invocation, asked);
 
     // Issuers and machines
-    PutIssuer { name: Name, asked: Box<wire::PutIssuer> } Change -> Changed<(wire::Issuer, bool)> =
-        |services, invocation| services.access.put_issuer(invocation, name, asked);
+    PutIssuer { name: Name, asked: Box<wire::PutIssuer>, #[serde(default, skip_serializing_if = "wire::Extension::is_default")] options: wire::IssuerOptions } Change -> Changed<(wire::Issuer, bool)> =
+        |services, invocation| services.access.put_issuer(invocation, name, asked, options);
     ListIssuers { page: Page } Read -> Listed<wire::Issuer> =
         |services, invocation| services.access.issuers(invocation, page);
     ShowIssuer { name: Name } Read -> Seen<wire::Issuer> =
         |services, invocation| services.access.issuer(invocation, name);
+    CheckIssuer { name: Name, credential: wire::CheckCredential } Read -> Seen<wire::CredentialCheck> =
+        |services, invocation| services.access.check_credential(invocation, name, credential);
     RefreshIssuer { name: Name } Change -> Changed<wire::Issuer> =
         |services, invocation| services.access.refresh_issuer(invocation, name);
     DeleteIssuer { name: Name } Change -> Changed<()> =

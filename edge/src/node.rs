@@ -121,6 +121,9 @@ pub trait Node: Clone + Send + Sync + 'static {
     /// Returns when its own state has this index.
     fn applied(&self, index: u64, until: Instant) -> Serving<'_, ()>;
 
+    /// The format in force in this node's state.
+    fn state_format(&self) -> Result<u16, Error>;
+
     /// Whether its cluster has an audit log.
     fn is_audited(&self) -> bool;
 

@@ -63,6 +63,10 @@ impl Node for Services {
         self.lane.knows(credential)
     }
 
+    fn state_format(&self) -> Result<u16, Error> {
+        self.lane.state_format()
+    }
+
     fn is_audited(&self) -> bool {
         self.lane.is_audited()
     }

@@ -190,6 +190,10 @@ impl Node for Member {
         Box::pin(ready(Ok(())))
     }
 
+    fn state_format(&self) -> Result<u16, Error> {
+        Ok(domain::FORMAT)
+    }
+
     fn is_audited(&self) -> bool {
         false
     }

@@ -10,7 +10,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use identity::{Identity, Jwt};
 use terms::issuer::{
-    CertificateRules, GroupPatterns, JwtAlgorithm, JwtKey, JwtRules, SubjectSource,
+    CertificateRules, GroupPatterns, JwtAlgorithm, JwtKey, JwtOptions, JwtRules, SubjectSource,
 };
 use terms::limits::{GROUPS_MAX, SUBJECT_NAME_MAX};
 use terms::text::is_plain_line;
@@ -64,7 +64,9 @@ pub(crate) fn jwt(bytes: &[u8]) -> bool {
         mfa_acr: ["gold".into()].into(),
     };
     let twin = |text: &[u8]| Jwt::parse(text).ok()?.twin();
-    let verify = |text: &[u8]| Jwt::parse(text)?.verify(&rules, &KEYS, &patterns(), NOW);
+    let verify = |text: &[u8]| {
+        Jwt::parse(text)?.verify(&rules, &JwtOptions::default(), &KEYS, &patterns(), NOW)
+    };
     let shown = verify(bytes);
     if let Some(other) = twin(bytes) {
         assert_eq!((&verify(&other), twin(&other).as_deref()), (&shown, Some(bytes)));

@@ -35,7 +35,7 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     one::<wire::MakeBackup>,
     one::<wire::PinRecoveryKit>,
     one::<wire::PruneAudit>,
-    one::<wire::PutIssuer>,
+    one::<wire::Extended<wire::PutIssuer, wire::IssuerOptions>>,
     one::<wire::PutPolicy>,
     one::<wire::RefuseCredential>,
     one::<wire::RenewToken>,

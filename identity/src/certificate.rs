@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::time::Duration;
 
-use rustls_pki_types::{CertificateDer, TrustAnchor, UnixTime};
+use rustls_pki_types::{CertificateDer, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
 use terms::Time;
 use terms::issuer::{CertificateRules, GroupPatterns};
 use terms::limits::{CLIENT_CHAIN_BYTES_MAX, CLIENT_CHAIN_MAX};
@@ -15,6 +15,7 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::time::ASN1Time;
 
 use crate::error::{Refused, Unfit};
+use crate::name_constraints::{self, MaskedCertificate, UnmaskingAlgorithm, unmask};
 use crate::names;
 use crate::subject::{Identity, groups_of};
 
@@ -27,15 +28,13 @@ pub fn verify_chain(
 ) -> Result<Identity, Refused> {
     let bytes: usize = chain.iter().map(Vec::len).sum();
     if !(1..=CLIENT_CHAIN_MAX).contains(&chain.len()) || bytes > CLIENT_CHAIN_BYTES_MAX {
-        return Err(Refused::Malformed);
+        return Err(Refused::ChainSize);
     }
-    let shown: Vec<_> = chain.iter().map(|der| CertificateDer::from(&der[..])).collect();
-    let valid = path(&shown[0], &shown[1..], &rules.roots, now)?;
+    let valid = path(&chain[0][..].into(), &chain[1..], &rules.roots, now)?;
     if now >= valid.end {
         return Err(Refused::Expired);
     }
 
-    // The lenient parser sees only what an authority has signed.
     let leaf = parse(&chain[0]).ok_or(Refused::Malformed)?;
     let usage = leaf.key_usage().map_err(|_| Refused::Malformed)?.map(|it| it.value);
     let is_misused = usage.is_some_and(|usage| {
@@ -44,7 +43,7 @@ pub fn verify_chain(
         !usage.digital_signature() || (is_signer && rules.trust_domain.is_some())
     });
     if is_misused {
-        return Err(Refused::Chain);
+        return Err(Refused::Usage);
     }
     let subject = names::subject(&leaf, rules).ok_or(Refused::Subject)?;
     Ok(Identity {
@@ -64,7 +63,8 @@ pub fn check_root(der: &[u8]) -> Result<(), Unfit> {
 }
 
 fn root(der: &[u8]) -> Result<(TrustAnchor<'static>, X509Certificate<'_>), Unfit> {
-    let anchor = webpki::anchor_from_trusted_cert(&der.into()).map(|anchor| anchor.to_owned());
+    let masked = MaskedCertificate::new(der).masked.into();
+    let anchor = webpki::anchor_from_trusted_cert(&masked).map(|anchor| anchor.to_owned());
     let (anchor, certificate) = anchor.ok().zip(parse(der)).ok_or(Unfit::NoCertificate)?;
     if may_sign(&certificate, 0) { Ok((anchor, certificate)) } else { Err(Unfit::NoAuthority) }
 }
@@ -73,44 +73,73 @@ fn root(der: &[u8]) -> Result<(TrustAnchor<'static>, X509Certificate<'_>), Unfit
 /// encoding but DER. It reads neither the dates and the path length of a root nor any key usage: that is done here.
 fn path(
     leaf: &CertificateDer<'_>,
-    intermediates: &[CertificateDer<'_>],
+    intermediates: &[Vec<u8>],
     roots: &[Vec<u8>],
     now: Time,
 ) -> Result<Range<Time>, Refused> {
-    let end_entity = EndEntityCert::try_from(leaf).map_err(|_| Refused::Malformed)?;
+    let end_entity = EndEntityCert::try_from(leaf)
+        .map_err(|error| cause(&error).unwrap_or(Refused::Malformed))?;
     let mut roots: Vec<_> = roots.iter().filter_map(|der| root(der).ok()).collect();
     roots.retain(|(_, root)| validity(root).contains(&now));
     // Of a root and its renewal, the later end counts.
     roots.sort_by_key(|(_, root)| Reverse(validity(root).end));
     let (anchors, roots): (Vec<_>, Vec<_>) = roots.into_iter().unzip();
 
-    let valid = |path: &VerifiedPath<'_>| {
+    let masked: Vec<_> = intermediates.iter().map(|der| MaskedCertificate::new(der)).collect();
+    let intermediates: Vec<_> =
+        masked.iter().map(|it| CertificateDer::from(&it.masked[..])).collect();
+    let algorithms: Vec<_> = ALL_VERIFICATION_ALGS
+        .iter()
+        .map(|&inner| UnmaskingAlgorithm { inner, certificates: &masked })
+        .collect();
+    let algorithms: Vec<_> =
+        algorithms.iter().map(|it| it as &dyn SignatureVerificationAlgorithm).collect();
+
+    let originals = |path: &VerifiedPath<'_>| -> Option<Vec<_>> {
         let root = &roots[anchors.iter().position(|it| std::ptr::eq(it, path.anchor()))?];
-        let (mut valid, mut below) = (overlap(validity(root), &parse(leaf)?), 0);
-        for intermediate in path.intermediate_certificates() {
-            let der = intermediate.der();
-            valid = overlap(valid, &parse(&der).filter(|it| may_sign(it, below))?);
-            below += 1;
-        }
-        may_sign(root, below).then_some(valid)
+        let between = path.intermediate_certificates().map(|it| parse(unmask(&masked, &it.der())?));
+        [parse(leaf)].into_iter().chain(between).chain([Some(root.clone())]).collect()
     };
-    let is_valid =
-        |path: &VerifiedPath<'_>| valid(path).map(drop).ok_or(webpki::Error::UnknownIssuer);
+    let check =
+        |path: &VerifiedPath<'_>| check_path(&originals(path).ok_or(webpki::Error::BadDer)?);
     let found = end_entity.verify_for_usage(
-        ALL_VERIFICATION_ALGS,
+        &algorithms,
         &anchors,
-        intermediates,
+        &intermediates,
         UnixTime::since_unix_epoch(Duration::from_millis(now.0)),
         KeyUsage::client_auth(),
         None,
-        Some(&is_valid),
+        Some(&|path| check(path).map(drop)),
     );
-    match found {
-        Ok(path) => valid(&path).ok_or(Refused::Chain),
-        Err(webpki::Error::CertExpired { .. }) => Err(Refused::Expired),
-        Err(webpki::Error::CertNotValidYet { .. }) => Err(Refused::Early),
-        Err(_) => Err(Refused::Chain),
+    found.and_then(|path| check(&path)).map_err(|error| cause(&error).unwrap_or(Refused::Chain))
+}
+
+/// The checks that webpki leaves out. `path` begins with the leaf and ends with the root.
+fn check_path(path: &[X509Certificate<'_>]) -> Result<Range<Time>, webpki::Error> {
+    for ((index, ca), below) in path.iter().enumerate().skip(1).zip(0..) {
+        if !may_sign(ca, below) {
+            return Err(webpki::Error::UnknownIssuer);
+        }
+        if !path[..index].iter().all(|certificate| name_constraints::permits(ca, certificate)) {
+            return Err(webpki::Error::NameConstraintViolation);
+        }
     }
+    Ok(path.iter().fold(Time(0)..Time(u64::MAX), overlap))
+}
+
+#[expect(clippy::wildcard_enum_match_arm, reason = "the other errors tell an admin no more")]
+fn cause(error: &webpki::Error) -> Option<Refused> {
+    use webpki::Error;
+    Some(match error {
+        Error::CertExpired { .. } => Refused::Expired,
+        Error::CertNotValidYet { .. } => Refused::Early,
+        Error::UnsupportedCertVersion => Refused::Version1,
+        Error::UnsupportedCriticalExtension => Refused::CriticalExtension,
+        Error::NameConstraintViolation => Refused::NameConstraint,
+        Error::CaUsedAsEndEntity | Error::RequiredEkuNotFoundContext(_) => Refused::Usage,
+        Error::UnsupportedSignatureAlgorithmContext(_) => Refused::Algorithm,
+        _ => return None,
+    })
 }
 
 fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use serde_json::Value;
-use terms::issuer::{GroupPatterns, JwtRules};
+use terms::issuer::{GroupPatterns, JwtOptions, JwtRules};
 use terms::{Span, Time};
 
 use crate::error::Refused;
 use crate::json;
-use crate::subject::{Identity, groups_of};
+use crate::subject::{Identity, groups_of, matches};
 
 /// How far the issuer's clock may be from ours.
 const LEEWAY: Span = Span(30_000);
@@ -16,14 +16,16 @@ const LEEWAY: Span = Span(30_000);
 pub(crate) fn identity(
     claims: &Value,
     rules: &JwtRules,
+    options: &JwtOptions,
     patterns: &GroupPatterns,
     now: Time,
 ) -> Result<Identity, Refused> {
     if !json::texts(&claims["aud"]).any(|audience| rules.audiences.contains(audience)) {
         return Err(Refused::Audience);
     }
-    let (issued_at, expires_at) = (time(&claims["iat"])?, time(&claims["exp"])?);
-    let begins_at = claims.get("nbf").map_or(Ok(issued_at), time)?.max(issued_at);
+    let (issued_at, expires_at) = (time(claims, "iat")?, time(claims, "exp")?);
+    let begins_at =
+        claims.get("nbf").map_or(Ok(issued_at), |_| time(claims, "nbf"))?.max(issued_at);
     let valid_from = Time(begins_at.0.saturating_sub(LEEWAY.0));
     let session_until = issued_at.plus(rules.max_age);
     let oldest_at = session_until.plus(LEEWAY);
@@ -33,13 +35,14 @@ pub(crate) fn identity(
     if now < valid_from {
         return Err(Refused::Early);
     }
-    if expires_at.max(now) > oldest_at {
-        return Err(Refused::TooLong);
+    // Providers choose lifetimes of up to a day. The age is what limits the use of a stolen token.
+    if now > oldest_at {
+        return Err(Refused::TooOld);
     }
 
-    let subject = subject(claims, &rules.subject_claim).ok_or(Refused::Subject)?;
+    let subject = subject(claims, rules, options)?;
     let claimed = match &rules.groups_claim {
-        Some(name) => groups(claims, name).ok_or(Refused::Groups)?,
+        Some(name) => groups(claims, name, options)?,
         None => Vec::new(),
     };
     Ok(Identity {
@@ -55,30 +58,62 @@ pub(crate) fn identity(
 }
 
 /// Seconds since the epoch, with or without a fraction.
-pub(crate) fn time(value: &Value) -> Result<Time, Refused> {
-    let since = value.as_f64().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-    since.and_then(|since| since.as_millis().try_into().ok()).map(Time).ok_or(Refused::Malformed)
+pub(crate) fn time(claims: &Value, name: &'static str) -> Result<Time, Refused> {
+    let since = claims[name].as_f64().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    since.and_then(|since| since.as_millis().try_into().ok()).map(Time).ok_or(Refused::Claim(name))
 }
 
-/// By its name, or by a JSON pointer. `null` where it is absent.
-fn claim<'a>(claims: &'a Value, name: &str) -> &'a Value {
-    if name.starts_with('/') { claims.pointer(name).unwrap_or(&Value::Null) } else { &claims[name] }
+/// By its name, by a path such as `realm_access.roles`, or by a JSON pointer. `null` if it is absent.
+pub(crate) fn claim<'a>(claims: &'a Value, name: &str) -> &'a Value {
+    let found = if name.starts_with('/') { claims.pointer(name) } else { at_path(claims, name) };
+    found.unwrap_or(&Value::Null)
 }
 
-fn subject<'a>(claims: &'a Value, name: &str) -> Option<&'a str> {
-    // Some issuers write the flag as a string, and some verify every address and write none.
-    let is_unverified = claims.get("email_verified").is_some_and(|it| it != true && it != "true");
-    if is_unverified && matches!(name, "email" | "/email") {
-        return None;
+/// Names may contain dots themselves, as `kubernetes.io` does. The longest name that exists wins.
+fn at_path<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
+    value.get(path).or_else(|| {
+        path.rmatch_indices('.')
+            .find_map(|(dot, _)| at_path(value.get(&path[..dot])?, &path[dot + 1..]))
+    })
+}
+
+fn subject<'a>(
+    claims: &'a Value,
+    rules: &JwtRules,
+    options: &JwtOptions,
+) -> Result<&'a str, Refused> {
+    let subject = claim(claims, &rules.subject_claim).as_str().ok_or(Refused::Subject)?;
+    let is_verified = match claims.get("email_verified") {
+        // Some providers write the flag as a string.
+        Some(flag) => flag == true || flag == "true",
+        None => options.require_verified_email != Some(true),
+    };
+    if rules.has_email_subject() && !is_verified {
+        Err(Refused::UnverifiedEmail)
+    } else {
+        Ok(subject)
     }
-    claim(claims, name).as_str()
 }
 
-fn groups(claims: &Value, name: &str) -> Option<Vec<String>> {
-    // Groups that are too many for a token are left out and pointed to (OIDC Core, section 5.6.2).
-    // That is not the same as having none.
-    if !claim(&claims["_claim_names"], name).is_null() {
-        return None;
+fn groups(claims: &Value, name: &str, options: &JwtOptions) -> Result<Vec<String>, Refused> {
+    let claimed = claim(claims, name);
+    // Groups that are too many for a token are left out and pointed to (OIDC Core, section 5.6.2), or replaced by
+    // Entra ID's `hasgroups`. That is not the same as having none.
+    let is_replaced = claimed.is_null()
+        && matches!(name, "groups" | "/groups")
+        && claims.get("hasgroups").is_some();
+    if is_replaced || !claim(&claims["_claim_names"], name).is_null() {
+        return Err(Refused::GroupsOverage);
     }
-    json::one_or_many(claim(claims, name)).iter().map(|it| it.as_str().map(str::to_owned)).collect()
+    if claimed.is_null() && options.require_groups {
+        return Err(Refused::GroupsAbsent);
+    }
+    let names: Option<Vec<_>> = json::one_or_many(claimed).iter().map(Value::as_str).collect();
+    let names = names.ok_or(Refused::Groups)?.into_iter();
+    Ok(names.filter(|name| passes_group_filter(options, name)).map(str::to_owned).collect())
+}
+
+/// Whether the issuer keeps a claimed group of this name.
+pub fn passes_group_filter(options: &JwtOptions, group: &str) -> bool {
+    options.groups_filter.is_empty() || options.groups_filter.iter().any(|it| matches(it, group))
 }

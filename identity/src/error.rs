@@ -1,34 +1,88 @@
 //! Why a credential is refused, and why a key, a root or a fetched document can not be used.
 
-use terms::limits::ISSUER_KEYS_MAX;
+use terms::limits::{
+    CLIENT_CHAIN_BYTES_MAX, CLIENT_CHAIN_MAX, GROUPS_BYTES_MAX, GROUPS_MAX, ISSUER_KEYS_MAX,
+    JWT_MAX, SUBJECT_NAME_MAX,
+};
 
-/// For logs. Callers get one answer for all of these.
+/// For logs and `issuer check`. The caller who presented the credential gets the same 401 for all of these.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum Refused {
-    #[error("it is malformed or too large")]
+    #[error("it is not a well-formed signed JWT or X.509 certificate")]
     Malformed,
-    #[error("its algorithm is not allowed, or is not that of its key")]
+    #[error("it has {0} bytes, and a JWT may have {JWT_MAX}")]
+    JwtTooLarge(usize),
+    #[error("its header has a `{0}` that is not accepted")]
+    Header(&'static str),
+    #[error("its claim `{0}` is missing or has the wrong type")]
+    Claim(&'static str),
+    #[error("its signature algorithm is not allowed, or is not that of its key")]
     Algorithm,
-    #[error("the issuer has no such key")]
+    #[error("the issuer has no key with its `kid`")]
     UnknownKey,
-    #[error("the issuer does not vouch for it")]
+    #[error("its signature is not valid")]
     Signature,
-    #[error("it names another issuer")]
+    #[error(
+        "Kubernetes does not accept it: it has expired, has another audience, or its pod is gone"
+    )]
+    Review,
+    #[error("its `iss` is not exactly the issuer's `url`")]
     Issuer,
-    #[error("it names none of the issuer's audiences")]
+    #[error("its `aud` has none of the issuer's audiences")]
     Audience,
     #[error("it has expired")]
     Expired,
-    #[error("it is not valid yet")]
+    #[error("it is not valid yet: check the clocks")]
     Early,
-    #[error("its life or its age is above the issuer's `max_age`")]
-    TooLong,
-    #[error("it does not name exactly one usable subject")]
+    #[error("it is older than the issuer's `max_age`")]
+    TooOld,
+    #[error("it must name exactly one subject, as text of 1 to {SUBJECT_NAME_MAX} bytes")]
     Subject,
-    #[error("its groups are malformed, incomplete or too many")]
+    #[error("its subject is an e-mail address, but `email_verified` is not true")]
+    UnverifiedEmail,
+    #[error("its groups must be strings of 1 to {SUBJECT_NAME_MAX} bytes")]
     Groups,
-    #[error("no path for client authentication leads from it to a root of the issuer")]
+    #[error("it lacks the groups claim, which the issuer requires: request the scope that adds it")]
+    GroupsAbsent,
+    #[error(
+        "the provider left its groups out because they are too many: have it send only the assigned ones"
+    )]
+    GroupsOverage,
+    #[error(
+        "it has {count} groups of {bytes} bytes, and the limits are {GROUPS_MAX} and {GROUPS_BYTES_MAX}: \
+         select groups with `issuer put --groups-filter`"
+    )]
+    TooManyGroups { count: usize, bytes: usize },
+    #[error(
+        "a chain must have 1 to {CLIENT_CHAIN_MAX} certificates of at most {CLIENT_CHAIN_BYTES_MAX} bytes in all"
+    )]
+    ChainSize,
+    #[error(
+        "no path leads from it to a current root of the issuer: an intermediate may be missing"
+    )]
     Chain,
+    #[error("it is a CA certificate, or its key usages do not allow client authentication")]
+    Usage,
+    #[error(
+        "a certificate of its chain has X.509 version 1: issue it again with an extension, such as \
+         `extendedKeyUsage=clientAuth` in the `-extfile` of `openssl x509 -req`"
+    )]
+    Version1,
+    #[error(
+        "a certificate of its chain has a critical extension that is not supported, such as \
+         `certificatePolicies`, `policyConstraints` or `inhibitAnyPolicy`"
+    )]
+    CriticalExtension,
+    #[error(
+        "it violates a CA's name constraints, or these constrain directory names, which is not supported"
+    )]
+    NameConstraint,
+    #[error("it, or a CA of its chain, was revoked with `credential refuse`")]
+    Revoked,
+    #[error("it was issued before its principal was revoked with `principal revoke`")]
+    PrincipalRevoked,
+    #[error("the issuer's keys could not be fetched for longer than its `stale_for`")]
+    StaleKeys,
 }
 
 /// Shown to admins. No message repeats what was pasted or fetched.

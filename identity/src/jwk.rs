@@ -27,7 +27,8 @@ pub fn read_key(jwk: &Value, algorithms: &BTreeSet<JwtAlgorithm>) -> Result<JwtK
     if let Some(member) = PRIVATE.into_iter().find(|member| jwk.get(member).is_some()) {
         return Err(Unfit::Private(member));
     }
-    let is_for_signing = (jwk["use"].is_null() || jwk["use"] == "sig")
+    // SPIFFE bundles mark their signing keys with `jwt-svid`.
+    let is_for_signing = (jwk["use"].is_null() || jwk["use"] == "sig" || jwk["use"] == "jwt-svid")
         && (jwk["key_ops"].is_null() || json::texts(&jwk["key_ops"]).any(|it| it == "verify"));
     if !is_for_signing {
         return Err(Unfit::NotForSigning);

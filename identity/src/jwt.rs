@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::Value;
 use terms::Time;
-use terms::issuer::{GroupPatterns, JwtAlgorithm, JwtKey, JwtRules};
+use terms::issuer::{GroupPatterns, JwtAlgorithm, JwtKey, JwtOptions, JwtRules};
 use terms::limits::JWT_MAX;
 
 use crate::error::Refused;
@@ -37,7 +37,7 @@ pub struct Jwt<'a> {
 impl<'a> Jwt<'a> {
     pub fn parse(text: &'a [u8]) -> Result<Self, Refused> {
         if text.len() > JWT_MAX {
-            return Err(Refused::Malformed);
+            return Err(Refused::JwtTooLarge(text.len()));
         }
         let parts: Vec<_> = text.splitn(4, |byte| *byte == b'.').collect();
         let [header, claims, signature] = parts[..] else { return Err(Refused::Malformed) };
@@ -47,16 +47,16 @@ impl<'a> Jwt<'a> {
         let header = object(header)?;
         let algorithm = header["alg"].as_str().and_then(|word| word.parse().ok());
         let algorithm = algorithm.ok_or(Refused::Algorithm)?;
-        if FORBIDDEN.iter().any(|member| header.get(member).is_some())
-            || is_media_type(&header["cty"], "jwt")
-            || NOTICES.iter().any(|notice| is_media_type(&header["typ"], notice))
-        {
-            return Err(Refused::Malformed);
+        let forbidden = FORBIDDEN.into_iter().find(|member| header.get(member).is_some());
+        let nested = is_media_type(&header["cty"], "jwt").then_some("cty");
+        let notice = NOTICES.iter().any(|it| is_media_type(&header["typ"], it)).then_some("typ");
+        if let Some(member) = forbidden.or(nested).or(notice) {
+            return Err(Refused::Header(member));
         }
         let text_of = |value: &Value| value.as_str().map(str::to_owned).ok_or(Refused::Malformed);
         let kid = header.get("kid").map(text_of).transpose()?;
         let claims = object(claims)?;
-        let issuer = text_of(&claims["iss"])?;
+        let issuer = text_of(&claims["iss"]).or(Err(Refused::Claim("iss")))?;
         Ok(Self { signed, signature: decode(signature)?, algorithm, kid, issuer, claims })
     }
 
@@ -67,7 +67,12 @@ impl<'a> Jwt<'a> {
 
     /// Not verified either: for a token that somebody else has vouched for.
     pub fn issued_at(&self) -> Option<Time> {
-        claims::time(&self.claims["iat"]).ok()
+        claims::time(&self.claims, "iat").ok()
+    }
+
+    /// Not verified: for explaining a rejection. `null` if it is absent.
+    pub fn unverified_claim(&self, name: &str) -> &Value {
+        claims::claim(&self.claims, name)
     }
 
     pub fn kid(&self) -> Option<&str> {
@@ -79,6 +84,7 @@ impl<'a> Jwt<'a> {
     pub fn verify(
         &self,
         rules: &JwtRules,
+        options: &JwtOptions,
         keys: &[JwtKey],
         patterns: &GroupPatterns,
         now: Time,
@@ -87,7 +93,7 @@ impl<'a> Jwt<'a> {
             return Err(Refused::Issuer);
         }
         let signer = self.signer(rules, keys)?;
-        Ok((claims::identity(&self.claims, rules, patterns, now)?, signer))
+        Ok((claims::identity(&self.claims, rules, options, patterns, now)?, signer))
     }
 
     /// The one other text that verifies if this does, and that anybody can make of it: with the other `s` of ECDSA.

@@ -44,7 +44,7 @@ pub fn reviewed(
     let answer = json::object(answer).ok_or(Refused::Malformed)?;
     let status = &answer["status"];
     if status["authenticated"] != true {
-        return Err(Refused::Signature);
+        return Err(Refused::Review);
     }
     // A server that names no audience has checked the token against its own.
     if !json::texts(&status["audiences"]).any(|audience| audiences.contains(audience)) {

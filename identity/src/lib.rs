@@ -16,6 +16,7 @@ mod json;
 mod jwk;
 mod jwt;
 mod kubernetes;
+mod name_constraints;
 mod names;
 mod signature;
 mod subject;
@@ -24,6 +25,7 @@ mod tests;
 mod twin;
 
 pub use certificate::{check_root, verify_chain};
+pub use claims::passes_group_filter;
 pub use discovery::jwks_uri;
 pub use error::{Refused, Unfit};
 pub use jwk::{fingerprint, read_key, read_keys, write_key};

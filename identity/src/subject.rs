@@ -44,10 +44,11 @@ pub(crate) fn groups_of(
 pub(crate) fn bounded(mut groups: Vec<String>) -> Result<Vec<String>, Refused> {
     groups.sort_unstable();
     groups.dedup();
-    let fit = groups.len() <= GROUPS_MAX
-        && groups.iter().map(String::len).sum::<usize>() <= GROUPS_BYTES_MAX
-        && groups.iter().all(|group| is_name(group));
-    if fit { Ok(groups) } else { Err(Refused::Groups) }
+    let (count, bytes) = (groups.len(), groups.iter().map(String::len).sum());
+    if count > GROUPS_MAX || bytes > GROUPS_BYTES_MAX {
+        return Err(Refused::TooManyGroups { count, bytes });
+    }
+    if groups.iter().all(|group| is_name(group)) { Ok(groups) } else { Err(Refused::Groups) }
 }
 
 /// Linear: the leftmost place of a piece is never worse than a later one, so nothing is tried again.

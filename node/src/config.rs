@@ -278,7 +278,7 @@ impl Config {
         });
         reader.finish(section);
         let proxy = outbound_proxy::read(&mut reader, &mut root);
-        let access = access_control::read(&mut reader, &mut root);
+        let access = access_control::read(&mut reader, &mut root, proxy.clone());
         let audit = audit_log::read(&mut reader, &mut root, proxy);
         if audit_log::UNAUDITED && api.as_ref().is_some_and(|it| !it.listen.ip().is_loopback()) {
             reader.wrong(0, "this build has no audit log, and serves on loopback only");

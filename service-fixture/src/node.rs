@@ -253,7 +253,7 @@ async fn bootstrap(dir: &Path, seams: Seams, operator: &OperatorKey, options: Op
     let pinned = roster.pinned();
     let access = Access::new(
         lane.clone(),
-        access::Options { hosts: hosts.clone(), kubernetes: None },
+        access::Options { hosts: hosts.clone(), ..access::Options::default() },
         Arc::new(move || Pinned::clone(&pinned)),
     );
     let pinned = roster.pinned();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use terms::issuer::{IssuerKind, JwtAlgorithm, SubjectSource, SubjectType};
 
-use crate::{Span, Time, Word};
+use crate::{Extension, SecretText, Span, Time, Word};
 
 /// An issuer to create or to replace. A change ends the sessions that it vouched for.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -32,7 +32,7 @@ pub struct PutIssuer {
     /// How long fetched keys stay in force while fetching fails; `24h` when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale_for: Option<Span>,
-    /// The longest life of a JWT; `1h` when absent.
+    /// How long after its `iat` a JWT is accepted, however late it expires; `1h` when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_age: Option<Span>,
     /// All when absent.
@@ -60,6 +60,63 @@ pub struct PutIssuer {
     pub login: Option<IssuerLogin>,
 }
 
+/// Further settings of an issuer of JWTs.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct IssuerOptions {
+    /// Rejects a JWT that lacks `groups.claim`. Set it if a policy forbids something to one of the groups.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub require_groups: bool,
+    /// Only claimed groups that match one of these patterns count; `*` matches any text. All count when absent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups_filter: Vec<String>,
+    /// If `subject.claim` is `email`: whether a JWT must have `email_verified`. When absent, it is true for a new
+    /// issuer, and an existing one keeps its value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub require_verified_email: Option<bool>,
+    /// For providers that require a secret from the public client of `login`. Anyone can read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_secret: Option<String>,
+}
+
+impl Extension for IssuerOptions {
+    const FIELD: &'static str = "options";
+}
+
+/// A credential to check against an issuer. Give exactly one of the fields.
+#[derive(Debug, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct CheckCredential {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
+    pub jwt: Option<SecretText>,
+    /// A client certificate, followed by its intermediates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate_pem: Option<String>,
+}
+
+/// Whether an issuer accepts a credential now, and as whom.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct CredentialCheck {
+    pub accepted: bool,
+    /// Why it is rejected, for people. The text may change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub principal: Option<String>,
+    pub groups: Vec<String>,
+    pub mfa: bool,
+    /// When it stops being accepted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub expires_at: Option<Time>,
+    /// Why an accepted credential may not have the expected rights.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
+}
+
 /// How an issuer's credentials name a principal.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
@@ -68,7 +125,7 @@ pub struct IssuerSubject {
     /// When absent: `user` for `jwt` and for e-mail addresses, else `service`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub r#type: Option<SubjectType>,
-    /// Of a JWT: a name, or a JSON pointer; `sub` when absent.
+    /// Of a JWT: a name, a path such as `a.b`, or a JSON pointer; `sub` when absent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<String>,
     /// Of a certificate; `uri` when absent.
@@ -81,7 +138,7 @@ pub struct IssuerSubject {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct IssuerGroups {
-    /// Of a JWT: a name, or a JSON pointer.
+    /// Of a JWT: a name, a path such as `a.b`, or a JSON pointer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<String>,
     /// From a pattern of subjects, in which `*` stands for any text, to their group.
@@ -156,6 +213,11 @@ pub struct Issuer {
     pub review: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login: Option<IssuerLogin>,
+    #[serde(default, skip_serializing_if = "Extension::is_default")]
+    pub options: IssuerOptions,
+    /// Unsafe or ineffective settings, skipped keys and failing token reviews, for people.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     pub revision: u64,
 }
 
@@ -192,6 +254,9 @@ pub struct LoginIssuer {
     pub kind: Word<IssuerKind>,
     pub url: String,
     pub client_id: String,
+    /// Some providers require it even from a public client.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub client_secret: Option<String>,
     pub scopes: Vec<String>,
 }
 

@@ -101,6 +101,7 @@ words! {
         Frozen = "frozen",
         InvalidPolicy = "invalid_policy",
         QuotaExceeded = "quota_exceeded",
+        IssuerUnavailable = "issuer_unavailable",
         ..Unknown
     }
 }
@@ -145,6 +146,7 @@ impl Code {
             Self::NoLeader => (503, "No leader answered in time"),
             Self::HsmUnavailable => (503, "The leader has no healthy HSM slot"),
             Self::StorageFull => (503, "The storage is full"),
+            Self::IssuerUnavailable => (503, "The issuer cannot check the credential"),
             Self::AuditDegraded => (503, "The audit log cannot be written"),
             Self::ShuttingDown => (503, "The node is shutting down"),
             Self::OutcomeUnknown => (504, "The outcome is unknown: repeat the request with the same Idempotency-Key"),

@@ -4,15 +4,17 @@ use std::collections::BTreeSet;
 
 use decision::{Error, MACHINES};
 use domain::{Fetching, IssuerConfig, JwtIssuer, Vouches};
+use identity::Unfit;
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use terms::issuer::{
-    CertificateRules, IssuerKind, JwtAlgorithm, JwtKey, JwtRules, SubjectSource, SubjectType,
+    CertificateRules, IssuerKind, JwtAlgorithm, JwtKey, JwtOptions, JwtRules, SubjectSource,
+    SubjectType,
 };
 use terms::limits::{GROUPS_MAX, ISSUER_KEYS_MAX, SINK_TEXT_MAX, SUBJECT_NAME_MAX};
 use terms::text::is_plain_line;
 use terms::{Name, Span};
-use wire::PutIssuer;
+use wire::{IssuerOptions, PutIssuer};
 
 use crate::given::{self, invalid};
 
@@ -24,15 +26,17 @@ const WORDS_MAX: usize = 16;
 /// What Kubernetes calls itself unless it is told otherwise.
 const KUBERNETES: &str = "https://kubernetes.default.svc.cluster.local";
 
-/// With the keys that were pasted.
+/// `verified_email` applies if the subject is an e-mail address and `options` does not say otherwise.
 pub(super) fn read(
     name: &Name,
     asked: &PutIssuer,
-) -> Result<(IssuerConfig, Option<Vec<JwtKey>>), Error> {
+    options: &IssuerOptions,
+    verified_email: Option<bool>,
+) -> Result<IssuerConfig, Error> {
     if *name == MACHINES {
         return Err(invalid(format!("`{MACHINES}` names machines in policies, and no issuer")));
     }
-    check_fields(asked)?;
+    check_fields(asked, options)?;
     let subject = asked.subject.clone().unwrap_or_default();
     let patterns = asked.groups.clone().unwrap_or_default().patterns;
     if patterns.len() > GROUPS_MAX {
@@ -41,34 +45,35 @@ pub(super) fn read(
     for text in patterns.keys().chain(patterns.values()) {
         line("groups.patterns", text, SUBJECT_NAME_MAX)?;
     }
-    let (vouches, keys) = match asked.kind {
-        IssuerKind::Certificate => (Vouches::Certificates(certificates(asked)?), None),
+    let vouches = match asked.kind {
+        IssuerKind::Certificate => Vouches::Certificates(certificates(asked)?),
         IssuerKind::Jwt | IssuerKind::Kubernetes => {
-            let of = jwts(asked)?;
-            let keys = keys(asked, &of.rules)?;
-            (Vouches::Jwts(Box::new(of)), keys)
+            let of = Box::new(jwts(asked)?);
+            match jwt_options(options, verified_email.filter(|_| of.rules.has_email_subject()))? {
+                // Format 4 can store this variant, and an unchanged issuer keeps its sessions.
+                options if options == JwtOptions::default() => Vouches::Jwts(of),
+                options => Vouches::JwtsWithOptions(of, options),
+            }
         }
     };
     let are_people = asked.kind == IssuerKind::Jwt || subject.from == Some(SubjectSource::Email);
     let usual = if are_people { SubjectType::User } else { SubjectType::Service };
-    Ok((
-        IssuerConfig {
-            kind: asked.kind,
-            subject_type: subject.r#type.unwrap_or(usual),
-            patterns,
-            vouches,
-        },
-        keys,
-    ))
+    Ok(IssuerConfig {
+        kind: asked.kind,
+        subject_type: subject.r#type.unwrap_or(usual),
+        patterns,
+        vouches,
+    })
 }
 
 /// A field that would do nothing is refused: its author believes that it protects something.
-fn check_fields(it: &PutIssuer) -> Result<(), Error> {
+fn check_fields(it: &PutIssuer, options: &IssuerOptions) -> Result<(), Error> {
     let (subject, groups) =
         (it.subject.clone().unwrap_or_default(), it.groups.clone().unwrap_or_default());
     let (certificates, jwts) =
         (it.kind == IssuerKind::Certificate, it.kind != IssuerKind::Certificate);
     let (reads_claims, fetches) = (jwts && !it.review, jwts && !it.review && it.keys.is_none());
+    let is_email = matches!(subject.claim.as_deref(), Some("email" | "/email"));
     let fields = [
         ("url", it.url.is_some(), jwts),
         ("audiences", !it.audiences.is_empty(), jwts),
@@ -85,6 +90,10 @@ fn check_fields(it: &PutIssuer) -> Result<(), Error> {
         ("subject.from", subject.from.is_some(), certificates),
         ("roots_pem", it.roots_pem.is_some(), certificates),
         ("trust_domain", it.trust_domain.is_some(), certificates),
+        ("options.require_groups", options.require_groups, groups.claim.is_some()),
+        ("options.groups_filter", !options.groups_filter.is_empty(), groups.claim.is_some()),
+        ("options.require_verified_email", options.require_verified_email.is_some(), is_email),
+        ("options.client_secret", options.client_secret.is_some(), it.login.is_some()),
     ];
     match fields.into_iter().find(|(_, is_given, applies)| *is_given && !applies) {
         Some((field, ..)) => {
@@ -151,29 +160,73 @@ fn jwts(asked: &PutIssuer) -> Result<JwtIssuer, Error> {
     Ok(JwtIssuer { rules, fetching, ca_pem, review: asked.review, login: login.transpose()? })
 }
 
-fn keys(asked: &PutIssuer, rules: &JwtRules) -> Result<Option<Vec<JwtKey>>, Error> {
-    let Some(keys) = &asked.keys else { return Ok(None) };
-    if keys.len() > ISSUER_KEYS_MAX {
+fn jwt_options(options: &IssuerOptions, verified_email: Option<bool>) -> Result<JwtOptions, Error> {
+    if options.groups_filter.len() > GROUPS_MAX {
+        return Err(invalid(format!("`options.groups_filter` has at most {GROUPS_MAX} entries")));
+    }
+    let patterns =
+        options.groups_filter.iter().map(|it| line("options.groups_filter", it, SUBJECT_NAME_MAX));
+    let secret = options
+        .client_secret
+        .as_ref()
+        .map(|it| line("options.client_secret", it, SUBJECT_NAME_MAX));
+    Ok(JwtOptions {
+        require_groups: options.require_groups,
+        groups_filter: patterns.collect::<Result<_, _>>()?,
+        require_verified_email: options.require_verified_email.or(verified_email),
+        client_secret: secret.transpose()?,
+    })
+}
+
+/// The usable keys, and a warning for each key that is meant for something else: providers publish their
+/// encryption keys in the same set.
+pub(super) fn pasted_keys(
+    asked: &PutIssuer,
+    config: &IssuerConfig,
+) -> Result<(Option<Vec<JwtKey>>, Vec<String>), Error> {
+    let (Some(jwks), Some(of)) = (&asked.keys, config.jwts()) else {
+        return Ok((None, Vec::new()));
+    };
+    if jwks.len() > ISSUER_KEYS_MAX {
         return Err(invalid(format!("`keys` has at most {ISSUER_KEYS_MAX} entries")));
     }
-    let read = |(at, jwk)| {
-        identity::read_key(jwk, &rules.algorithms)
-            .map_err(|why| invalid(format!("`keys[{at}]`: {why}")))
-    };
-    Ok(Some(
-        keys.iter()
-            .enumerate()
-            .map(read)
-            .collect::<Result<BTreeSet<_>, _>>()?
-            .into_iter()
-            .collect(),
+    let (mut keys, mut skipped) = (BTreeSet::new(), Vec::new());
+    for (at, jwk) in jwks.iter().enumerate() {
+        match identity::read_key(jwk, &of.rules.algorithms) {
+            Ok(key) => drop(keys.insert(key)),
+            Err(
+                why @ (Unfit::NotForSigning
+                | Unfit::KeyType
+                | Unfit::Algorithm
+                | Unfit::NotAllowed
+                | Unfit::RsaBits(_)),
+            ) => {
+                skipped.push(format!("`keys[{at}]`: {why}"));
+            }
+            Err(why) => return Err(invalid(format!("`keys[{at}]`: {why}"))),
+        }
+    }
+    if keys.is_empty()
+        && let Some(first) = skipped.first()
+    {
+        return Err(invalid(first));
+    }
+    Ok((
+        Some(keys.into_iter().collect()),
+        skipped.iter().map(|it| format!("skipped {it}")).collect(),
     ))
 }
 
+/// In DER.
+pub(super) fn certificates_of(field: &str, text: &str) -> Result<Vec<Vec<u8>>, Error> {
+    Ok(CertificateDer::pem_slice_iter(pem_of(field, text)?.as_bytes())
+        .flatten()
+        .map(|it| it.to_vec())
+        .collect())
+}
+
 fn certificates(asked: &PutIssuer) -> Result<CertificateRules, Error> {
-    let pem = pem_of("roots_pem", asked.roots_pem.as_deref().unwrap_or_default())?;
-    let roots: Vec<_> =
-        CertificateDer::pem_slice_iter(pem.as_bytes()).flatten().map(|it| it.to_vec()).collect();
+    let roots = certificates_of("roots_pem", asked.roots_pem.as_deref().unwrap_or_default())?;
     if !(1..=ISSUER_KEYS_MAX).contains(&roots.len()) {
         return Err(invalid(format!("`roots_pem` has 1 to {ISSUER_KEYS_MAX} certificates")));
     }

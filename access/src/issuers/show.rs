@@ -5,12 +5,14 @@ use base64::engine::general_purpose::STANDARD;
 use domain::{Issuer, IssuerBody, KeysFetched, Vouches};
 use wire::{IssuerGroups, IssuerLogin, IssuerMfa, IssuerSubject, KeysState, Span};
 
+use super::warnings::warnings;
 use crate::shown;
 
 pub(super) fn show(
     issuer: &Issuer,
     IssuerBody { config, keys }: &IssuerBody,
     fetched: KeysFetched,
+    review_failure: Option<String>,
 ) -> wire::Issuer {
     let (jwts, fetching) = (config.jwts(), config.fetching());
     let rules = jwts.map(|it| &it.rules);
@@ -25,6 +27,7 @@ pub(super) fn show(
         acr: it.mfa_acr.iter().cloned().collect(),
     });
     let KeysFetched { succeeded_at, by, error, .. } = fetched;
+    let options = config.options().clone();
     wire::Issuer {
         name: issuer.name.to_string(),
         kind: issuer.kind.into(),
@@ -58,6 +61,13 @@ pub(super) fn show(
         login: jwts
             .and_then(|it| it.login.clone())
             .map(|(client_id, scopes)| IssuerLogin { client_id, scopes }),
+        options: wire::IssuerOptions {
+            require_groups: options.require_groups,
+            groups_filter: options.groups_filter.into_iter().collect(),
+            require_verified_email: options.require_verified_email,
+            client_secret: options.client_secret,
+        },
+        warnings: review_failure.into_iter().chain(warnings(config)).collect(),
         revision: issuer.revision.0,
     }
 }

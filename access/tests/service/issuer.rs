@@ -20,28 +20,48 @@ pub(crate) struct Issuer<'n> {
 impl<'n> Issuer<'n> {
     /// Registers the issuer together with its public key, so the node fetches nothing.
     pub(crate) fn register(node: &'n TestNode) -> Self {
-        let key = Key::generate(Algorithm::Ed25519).unwrap();
-        let x = URL_SAFE_NO_PAD.encode(key.public().unwrap().raw());
-        let asked = parse(json!({
-            "kind": "jwt", "url": URL, "audiences": ["strongroom"],
-            "keys": [{"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": x}],
+        let issuer = Self { node, key: Key::generate(Algorithm::Ed25519).unwrap() };
+        issuer.put(&json!({})).unwrap();
+        issuer
+    }
+
+    pub(crate) fn jwk(&self) -> Value {
+        let x = URL_SAFE_NO_PAD.encode(self.key.public().unwrap().raw());
+        json!({"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": x})
+    }
+
+    /// Puts the issuer with these fields replaced.
+    pub(crate) fn put(&self, changes: &Value) -> Result<wire::Issuer, decision::Error> {
+        let body = json!({
+            "kind": "jwt", "url": URL, "audiences": ["strongroom"], "keys": [self.jwk()],
             "groups": {"claim": "groups"}, "mfa": {"amr": ["mfa"]},
-        }));
-        node.root().send(&asks::PutIssuer { name: name("corp"), asked }).unwrap();
-        Self { node, key }
+        });
+        let wire::Extended { base: asked, extension: options } =
+            parse(merged(body, changes.clone()));
+        Ok(self.node.root().send(&asks::PutIssuer { name: name("corp"), asked, options })?.value.0)
     }
 
     /// `user:corp/<subject>`, with a JWT that is valid for ten minutes and has these additional claims.
-    pub(crate) fn user(&self, subject: &str, mut claims: Value) -> Caller<'n> {
+    pub(crate) fn user(&self, subject: &str, claims: Value) -> Caller<'n> {
+        self.node.root().with_bearer(&self.jwt(subject, claims), &format!("user:corp/{subject}"))
+    }
+
+    pub(crate) fn jwt(&self, subject: &str, claims: Value) -> String {
         let now = self.node.now().0 / 1_000;
-        (claims["iss"], claims["aud"]) = (URL.into(), "strongroom".into());
-        (claims["sub"], claims["iat"], claims["exp"]) =
-            (subject.into(), now.into(), (now + 600).into());
+        let usual =
+            json!({"iss": URL, "aud": "strongroom", "sub": subject, "iat": now, "exp": now + 600});
+        let claims = merged(usual, claims);
         let header = json!({"alg": "EdDSA", "typ": "JWT", "kid": "1"});
         let input = [header, claims].map(|part| URL_SAFE_NO_PAD.encode(part.to_string())).join(".");
         let message = Signed::Message(input.as_bytes());
         let signature = self.key.sign(Scheme::Ed25519, message, &[], Encoding::Raw).unwrap();
-        let jwt = format!("{input}.{}", URL_SAFE_NO_PAD.encode(signature));
-        self.node.root().with_bearer(&jwt, &format!("user:corp/{subject}"))
+        format!("{input}.{}", URL_SAFE_NO_PAD.encode(signature))
     }
+}
+
+fn merged(mut object: Value, changes: Value) -> Value {
+    if let Value::Object(changes) = changes {
+        object.as_object_mut().unwrap().extend(changes);
+    }
+    object
 }

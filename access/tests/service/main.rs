@@ -4,6 +4,7 @@ mod bindings;
 mod escalation;
 mod explain;
 mod issuer;
+mod issuer_checks;
 mod machines;
 mod namespaces;
 mod policies;

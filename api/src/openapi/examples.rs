@@ -18,7 +18,9 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
 /// Of the bodies that say who may do what.
 fn of_access(schema: &str, field: &str) -> Option<Value> {
     Some(match (schema, field) {
-        ("Login", "jwt") => json!("eyJhbGciOiJFZERTQSJ9.eyJzdWIiOiJhbm4ifQ.c2lnbmF0dXJl"),
+        ("Login" | "CheckCredential", "jwt") => {
+            json!("eyJhbGciOiJFZERTQSJ9.eyJzdWIiOiJhbm4ifQ.c2lnbmF0dXJl")
+        }
         ("Session", "token") => json!("sr.9f86d081884c7d659a2feaa0c55ad015.c2VjcmV0"),
         ("CreatedMachineSecret", "secret") => {
             json!("srm.9f86d081884c7d659a2feaa0c55ad015.c2VjcmV0")

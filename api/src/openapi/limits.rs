@@ -39,6 +39,7 @@ pub(super) fn of_schema(name: &str) -> Option<Value> {
         "Time" => json!({"pattern": TIME, "format": "date-time"}),
         "Span" => json!({"pattern": SPAN}),
         "Sign" | "Verify" => one_of("message", "digest"),
+        "CheckCredential" => one_of("jwt", "certificate_pem"),
         "Wrap" => one_of("key_material", "key"),
         "CertificateRequest" => one_of("self_signed", "pem"),
         // The name that a released document gave to the ids of nodes.
@@ -168,7 +169,7 @@ fn of_access(schema: &str, field: &str) -> Option<Value> {
         ("Explain" | "WhoCan", "key") => key_name(),
         ("Explain", "groups") => json!({"maxItems": GROUPS_MAX}),
         ("CallContext", "source") => json!({"pattern": "^[0-9A-Fa-f:.]+$"}),
-        ("CallContext", "aad") | ("PutIssuer", "roots_pem" | "ca_pem") => {
+        ("CallContext", "aad") | ("CheckCredential", _) | ("PutIssuer", "roots_pem" | "ca_pem") => {
             json!({"maxLength": wire::BODY_MAX})
         }
         ("PutIssuer", "url" | "jwks_url") => line(1, SINK_TEXT_MAX),
@@ -179,9 +180,10 @@ fn of_access(schema: &str, field: &str) -> Option<Value> {
         ("PutIssuer", "audiences") | ("IssuerMfa", _) | ("IssuerLogin", "scopes") => {
             list(ISSUER_WORDS_MAX, line(1, SUBJECT_NAME_MAX))
         }
-        ("IssuerSubject" | "IssuerGroups", "claim") | ("IssuerLogin", "client_id") => {
-            line(1, SUBJECT_NAME_MAX)
-        }
+        ("IssuerSubject" | "IssuerGroups", "claim")
+        | ("IssuerLogin", "client_id")
+        | ("IssuerOptions", "client_secret") => line(1, SUBJECT_NAME_MAX),
+        ("IssuerOptions", "groups_filter") => list(GROUPS_MAX, line(1, SUBJECT_NAME_MAX)),
         ("IssuerGroups", "patterns") => {
             let name = string(line(1, SUBJECT_NAME_MAX));
             json!({"maxProperties": GROUPS_MAX, "propertyNames": name, "additionalProperties": name})

@@ -38,7 +38,7 @@ const LINKS: &[(Action, Takes, &[Action])] = &[
     (Action::CreateJoinToken, ID, &[Action::RevokeJoinToken]),
     (Action::CreateBinding, ID, &[Action::DeleteBinding]),
     (Action::PutPolicy, Field("id", "policy"), &[Action::ShowPolicy, Action::DeletePolicy]),
-    (Action::PutIssuer, Field("name", "issuer"), &[Action::ShowIssuer, Action::RefreshIssuer, Action::DeleteIssuer]),
+    (Action::PutIssuer, Field("name", "issuer"), &[Action::ShowIssuer, Action::CheckIssuer, Action::RefreshIssuer, Action::DeleteIssuer]),
     (Action::CreateMachine, Field("name", "machine"), &[
         Action::ShowMachine, Action::CreateMachineSecret, Action::RevokeMachine,
     ]),

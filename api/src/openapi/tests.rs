@@ -55,7 +55,7 @@ const CONTRACT: &str = "
     POST /v1/auth/login  POST /v1/auth/logout  GET /v1/auth/self  GET /v1/auth/issuers
     POST /v1/tokens/{id}/renew  POST /v1/principals/revoke  POST /v1/credentials/refuse
     PUT /v1/issuers/{issuer}  GET /v1/issuers/{issuer}  DELETE /v1/issuers/{issuer}
-    GET /v1/issuers  POST /v1/issuers/{issuer}/refresh
+    GET /v1/issuers  POST /v1/issuers/{issuer}/refresh  POST /v1/issuers/{issuer}/check
     POST /v1/machines  GET /v1/machines  GET /v1/machines/{machine}  DELETE /v1/machines/{machine}
     POST /v1/machines/{machine}/secrets  DELETE /v1/machines/{machine}/secrets/{id}
     POST /v1/bindings  GET /v1/bindings  DELETE /v1/bindings/{id}

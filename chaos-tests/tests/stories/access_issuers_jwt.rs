@@ -86,12 +86,12 @@ fn wrong_claims(key: &Signer, unknown: &str, partner: &Signer) -> Cases {
         ("not yet valid", json!({"nbf": now + 600})),
         ("issued in the future", json!({"iat": now + 600})),
         ("no time of issue", json!({"iat": null})),
-        ("a life above max_age", json!({"exp": now + 7_200})),
+        ("older than max_age", json!({"iat": now - 3_700, "exp": now + 7_200})),
         ("no subject", json!({"sub": null})),
         ("an empty subject", json!({"sub": ""})),
         ("a subject of two lines", json!({"sub": "alice\nbob"})),
         ("65 groups", json!({"groups": many_groups})),
-        ("more than 8 KiB", json!({"padding": "x".repeat(6_200)})),
+        ("more than 16 KiB", json!({"padding": "x".repeat(12_400)})),
     ];
     changes.map(|(what, changes)| (what.to_owned(), key.jwt_with("alice", &changes))).into()
 }

@@ -4,9 +4,10 @@ use std::fs;
 
 use chaos_tests::issuer::{AUDIENCE, Fault, Provider, Signer};
 use serde_json::{Value, json};
-use wire::{IssuerKind, PutIssuer, Time};
+use wire::{Code, IssuerKind, PutIssuer, Time};
 
 use super::access_issuers::{Realm, Shown, log_in};
+use super::support::metric;
 
 const ACCOUNT: &str = "system:serviceaccount:payments:api";
 
@@ -95,10 +96,22 @@ async fn by_review_at_the_issuer(realm: &Realm, server: &Provider, key: &Signer)
     server.review_as(&token, authenticated());
     server.fail(Fault::Dead);
     let client = realm.client(realm.follower().await, Shown::Nothing).await;
-    let status = client.send(log_in(&login(&token))).await.unwrap().status;
-    assert!(status == 401 || status == 503, "{status}");
+    // More often than an address may fail to authenticate.
+    for _ in 0..25 {
+        let problem = client.send(log_in(&login(&token))).await.unwrap().problem().unwrap();
+        assert_eq!((problem.status, problem.code), (503, Code::IssuerUnavailable));
+    }
+    let warnings = async || realm.admin.issuer("reviewed").await.unwrap().warnings.concat();
+    assert!(warnings().await.contains("cannot be reviewed"));
+    let leader = realm.cluster.leader().await;
+    assert_eq!(
+        metric(&realm.cluster, leader, "strongroom_issuer_review_failures_total").await,
+        Some(25)
+    );
     assert!(realm.encrypts(&session).await, "no review is on the path of a use");
     server.fail(Fault::None);
+    realm.login(Shown::Nothing, &login(&token)).await;
+    assert_eq!(warnings().await, "");
 }
 
 async fn by_review_with_the_token_of_the_node(realm: &mut Realm, other: &Provider, key: &Signer) {
@@ -112,13 +125,17 @@ async fn by_review_with_the_token_of_the_node(realm: &mut Realm, other: &Provide
         token_file.display(),
         ca_file.display()
     );
+    let (second, reviewer_file) = (Provider::start().await, folder.join("reviewer"));
+    fs::write(&reviewer_file, "of-the-reviewer\r\n").unwrap();
+    let table =
+        format!("\n[access]\nreviewers = ['{}/={}']{table}", second.url, reviewer_file.display());
     let node = realm.follower().await;
     realm.cluster.reconfigure(node, |config| config + &table).await;
     realm.cluster.lead(node).await;
 
-    // An issuer that names no authority of its own is the cluster in which the node runs.
-    let own = Signer::es256(&realm.url("own"));
-    for (name, url) in [("own", &own.url), ("second", &realm.url("second"))] {
+    // The discovery document of the node's API server says which issuer it is.
+    let own = Signer::es256(&server.url);
+    for (name, url) in [("own", &own.url), ("second", &second.url)] {
         let issuer = PutIssuer { review: true, url: Some(url.clone()), ..kubernetes(own.issuer()) };
         realm.put_issuer(name, &issuer).await;
     }
@@ -143,4 +160,13 @@ async fn by_review_with_the_token_of_the_node(realm: &mut Realm, other: &Provide
     assert_eq!(reviewer(other), foreign);
     let as_another = json!({"method": "kubernetes", "jwt": token, "issuer": "second"});
     realm.login_refused("under the name of another issuer", Shown::Nothing, &as_another).await;
+    assert_eq!(reviewer(&second), "of-the-reviewer");
+
+    // A cluster that publishes its keys needs no CA or key URL, and must not get the keys of ours.
+    let public = Provider::start().await;
+    let key = Signer::es256(&public.url);
+    public.publish(&[&key]);
+    realm.put_issuer("public", &kubernetes(public.issuer())).await;
+    realm.known(&projected(&key, "payments", AUDIENCE)).await;
+    assert!(public.asked().iter().all(|request| request.bearer.is_none()));
 }

@@ -1,5 +1,7 @@
 //! docs/access.md as people type it, and the commands about access that its recipes leave out.
 
+mod providers;
+
 use std::fs;
 use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
@@ -12,7 +14,7 @@ use tokio::process::Command;
 
 const PAGE: &str = include_str!("../../../docs/access.md");
 const DEVELOPERS: &str = include_str!("../../../docs/developers.md");
-const KUBERNETES: &str = "https://kubernetes.default.svc";
+const KUBERNETES: &str = "https://kubernetes.default.svc.cluster.local";
 
 /// A folder with a shell, and with the place of a session.
 struct Desk {
@@ -78,11 +80,13 @@ async fn each_recipe_permits_its_purpose_and_no_more() {
     let (corp, kubernetes) = (Signer::es256(&provider.url), Signer::es256(KUBERNETES));
     provider.publish(&[&corp]);
     desk.write("k8s.json", json!({"keys": [kubernetes.jwk()]}).to_string());
+    desk.write("discovery.json", json!({"issuer": KUBERNETES, "jwks_uri": "unused"}).to_string());
     desk.write("pod.jwt", kubernetes.jwt("system:serviceaccount:shop:checkout"));
     // What a story has in place of a company, a browser and Kubernetes.
     let page = PAGE
         .replace("https://id.example", &provider.url)
         .replace("login --issuer corp", "login --issuer corp --jwt-file person.jwt")
+        .replace("kubectl get --raw /.well-known/openid-configuration", "cat discovery.json")
         .replace("kubectl get --raw /openid/v1/jwks", "cat k8s.json")
         .replace("/var/run/secrets/strongroom/token", "pod.jwt");
     let recipes: Vec<_> = page.split_once("\n## Recipes\n").unwrap().1.split("\n### ").collect();

@@ -158,6 +158,7 @@ def tenants(walk: Walk) -> None:
     for name in ["list_issuers", "list_login_issuers", "show_policy_schema"]:
         walk.ask(name)
     walk.ask("show_issuer", issuer="tour")
+    walk.ask("check_issuer", {"jwt": "a.b.c"}, issuer="tour")
     # The cluster itself is asked for these keys, and has none.
     fetched = {"kind": "jwt", "url": os.environ["STRONGROOM_ADDR"], "audiences": ["tour"], "ca_pem": CA.read_text()}
     walk.ask("put_issuer", fetched, issuer="fetched")

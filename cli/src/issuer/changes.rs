@@ -42,7 +42,17 @@ fn lines(old: &Settings, new: &Settings) -> Vec<String> {
 fn settings(issuer: &Issuer) -> Settings {
     let keys = if issuer.keys_state.is_some() { Vec::new() } else { issuer.keys.clone() };
     let mut all = Settings::new();
-    flatten("", &json!(Issuer { keys, keys_state: None, revision: 0, ..issuer.clone() }), &mut all);
+    flatten(
+        "",
+        &json!(Issuer {
+            keys,
+            keys_state: None,
+            warnings: Vec::new(),
+            revision: 0,
+            ..issuer.clone()
+        }),
+        &mut all,
+    );
     all
 }
 

@@ -1,16 +1,18 @@
 //! `issuer put`: an issuer from options, or from a file.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, ValueHint};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use wire::{
-    IssuerGroups, IssuerKind, IssuerLogin, IssuerMfa, IssuerSubject, JwtAlgorithm, PutIssuer, Span,
-    SubjectSource, SubjectType,
+    Extended, IssuerGroups, IssuerKind, IssuerLogin, IssuerMfa, IssuerOptions, IssuerSubject,
+    JwtAlgorithm, PutIssuer, Span, SubjectSource, SubjectType,
 };
 
 use crate::choice::one_of;
+use crate::output::notice;
 use crate::{Failure, source};
 
 #[derive(Args, Debug)]
@@ -50,7 +52,7 @@ struct Options {
     /// How long keys stay in force while fetching fails; default: 24h
     #[arg(long, value_name = "DURATION")]
     stale_for: Option<Span>,
-    /// The longest life of a JWT; default: 1h
+    /// How long after it was issued a JWT is accepted, however late it expires; default: 1h
     #[arg(long, value_name = "DURATION")]
     max_age: Option<Span>,
     /// The algorithms of its JWTs, comma-separated; default: all
@@ -59,15 +61,24 @@ struct Options {
     /// Whether it vouches for people or for workloads
     #[arg(long, value_name = "TYPE", value_parser = one_of!(SubjectType))]
     subject_type: Option<SubjectType>,
-    /// The claim that names the subject, or a JSON pointer; default: sub
+    /// The claim that names the subject: a name, a path with dots, or a JSON pointer; default: sub
     #[arg(long, value_name = "CLAIM")]
     subject_claim: Option<String>,
+    /// With `--subject-claim email`: reject a JWT without `email_verified`; default: true for a new issuer
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    require_verified_email: Option<bool>,
     /// The part of a certificate that names the subject; default: uri
     #[arg(long, value_name = "PART", value_parser = one_of!(SubjectSource))]
     subject_from: Option<SubjectSource>,
-    /// The claim that lists groups, or a JSON pointer
+    /// The claim that lists groups: a name, a path such as `realm_access.roles`, or a JSON pointer
     #[arg(long, value_name = "CLAIM")]
     groups_claim: Option<String>,
+    /// Reject a JWT without the groups claim; set it if a policy forbids something to a group
+    #[arg(long, requires = "groups_claim")]
+    require_groups: bool,
+    /// Keep only the claimed groups that match this pattern, where `*` is any text; repeat it for each
+    #[arg(long, value_name = "PATTERN", requires = "groups_claim")]
+    groups_filter: Vec<String>,
     /// Put the subjects that match a pattern, where `*` is any text, into a group; repeat it for each
     #[arg(long = "group-pattern", value_name = "PATTERN=GROUP", value_parser = pattern)]
     patterns: Vec<(String, String)>,
@@ -89,6 +100,9 @@ struct Options {
     /// The public client as which `strongroom login` asks the issuer
     #[arg(long, value_name = "ID")]
     client_id: Option<String>,
+    /// The secret of that public client, if the provider requires one; anyone can read it from the cluster
+    #[arg(long, value_name = "SECRET", requires = "client_id")]
+    client_secret: Option<String>,
     /// The scopes that `strongroom login` asks for, comma-separated; default: openid
     #[arg(long = "scope", value_name = "SCOPE", value_delimiter = ',', requires = "client_id")]
     scopes: Vec<String>,
@@ -96,7 +110,7 @@ struct Options {
 
 impl Put {
     /// The name of the issuer, and the issuer.
-    pub(super) fn request(self) -> Result<(String, PutIssuer), Failure> {
+    pub(super) fn request(self) -> Result<(String, Extended<PutIssuer, IssuerOptions>), Failure> {
         let body = match &self.file {
             Some(file) => json(file)?,
             None => self.options.issuer()?,
@@ -106,7 +120,7 @@ impl Put {
 }
 
 impl Options {
-    fn issuer(mut self) -> Result<PutIssuer, Failure> {
+    fn issuer(mut self) -> Result<Extended<PutIssuer, IssuerOptions>, Failure> {
         let keys = self.keys_file.as_deref().map(key_set).transpose()?;
         if keys.iter().flatten().any(|key| key.get("d").or(key.get("k")).is_some()) {
             return Err(Failure::local("--keys-file has a private or secret key: nothing is sent"));
@@ -117,7 +131,19 @@ impl Options {
         }
         let usual =
             if self.roots_file.is_some() { IssuerKind::Certificate } else { IssuerKind::Jwt };
-        Ok(PutIssuer {
+        let patterns: BTreeMap<_, _> = self.patterns.iter().cloned().collect();
+        if let Some((pattern, group)) = self.patterns.iter().find(|it| patterns[&it.0] != it.1) {
+            notice(format!(
+                "warning: a pattern can name only one group, so `{pattern}={group}` is ignored"
+            ));
+        }
+        let extension = IssuerOptions {
+            require_groups: self.require_groups,
+            groups_filter: self.groups_filter,
+            require_verified_email: self.require_verified_email,
+            client_secret: self.client_secret,
+        };
+        let base = PutIssuer {
             kind: self.kind.unwrap_or(usual),
             url: self.url,
             jwks_url: self.jwks_url,
@@ -132,17 +158,15 @@ impl Options {
                 claim: self.subject_claim,
                 from: self.subject_from,
             }),
-            groups: given(IssuerGroups {
-                claim: self.groups_claim,
-                patterns: self.patterns.into_iter().collect(),
-            }),
+            groups: given(IssuerGroups { claim: self.groups_claim, patterns }),
             mfa: given(IssuerMfa { amr: self.mfa_amr, acr: self.mfa_acr }),
             roots_pem: self.roots_file.as_deref().map(certificates).transpose()?,
             trust_domain: self.trust_domain,
             ca_pem: self.ca_file.as_deref().map(certificates).transpose()?,
             review: self.review,
             login: self.client_id.map(|client_id| IssuerLogin { client_id, scopes: self.scopes }),
-        })
+        };
+        Ok(Extended { base, extension })
     }
 }
 
@@ -173,7 +197,7 @@ fn key_set(file: &Path) -> Result<Vec<serde_json::Value>, Failure> {
 }
 
 /// The certificates alone: a private key in the same file stays here.
-fn certificates(file: &Path) -> Result<String, Failure> {
+pub(super) fn certificates(file: &Path) -> Result<String, Failure> {
     let bytes = files::read(source::named(file)).map_err(Failure::unread)?;
     files::pem::certificates(&bytes).map_err(|why| source::unread(file, why))
 }

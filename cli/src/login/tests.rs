@@ -49,6 +49,7 @@ impl Script {
 fn issuer(name: &str, url: &str) -> LoginIssuer {
     let (name, url, client_id) = (name.to_owned(), url.to_owned(), "cli".to_owned());
     LoginIssuer {
+        client_secret: None,
         name,
         kind: IssuerKind::Jwt.into(),
         url,

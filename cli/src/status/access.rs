@@ -52,7 +52,7 @@ pub(super) async fn warnings(client: &Client) -> Vec<String> {
             count(inherited as u64, "inherited binding")
         ));
     }
-    lines.extend(issuers.iter().filter_map(issuer::trouble));
+    lines.extend(issuers.iter().flat_map(issuer::warnings));
     lines.extend(policies.iter().filter(|policy| policy.is_unreadable).map(|policy| {
         let id = &policy.id;
         format!("the policy {id} of the cluster is unreadable and denies nearly all: put it again, or delete it")

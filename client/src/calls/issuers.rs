@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use http::Method;
-use wire::{Issuer, Issuers, PutIssuer};
+use wire::{CheckCredential, CredentialCheck, Extended, Issuer, IssuerOptions, Issuers, PutIssuer};
 
 use super::Call;
 use crate::request::encode;
@@ -16,6 +16,26 @@ impl Client {
     /// Creates or replaces an issuer. That its keys could not be fetched is no error: see `keys_state`.
     pub async fn put_issuer(&self, name: &str, body: &PutIssuer) -> Result<Issuer, Error> {
         self.fetching().value(self.putting(path(name, ""), body)).await
+    }
+
+    /// As [`Self::put_issuer`], with further settings.
+    pub async fn put_issuer_with(
+        &self,
+        name: &str,
+        base: &PutIssuer,
+        options: IssuerOptions,
+    ) -> Result<Issuer, Error> {
+        let request = self.putting(path(name, ""), &Extended { base, extension: options });
+        self.fetching().value(request).await
+    }
+
+    /// Whether the issuer accepts a JWT or certificate. A rejection is not an error: see `reason`.
+    pub async fn check_credential(
+        &self,
+        issuer: &str,
+        body: &CheckCredential,
+    ) -> Result<CredentialCheck, Error> {
+        self.fetching().value(Request::usage(path(issuer, "/check")).json(body)).await
     }
 
     /// All issuers, page by page.

@@ -210,7 +210,7 @@ impl Lane {
         let caller = match (Authenticating { derived, view, source }).caller(&invocation.credential)
         {
             Ok(caller) => Arc::new(caller),
-            Err(Stranger::Unknown) => return Err(Error::Unauthenticated),
+            Err(Stranger::Unknown | Stranger::Rejected(_)) => return Err(Error::Unauthenticated),
             Err(Stranger::KeyOf(issuer)) => {
                 invocation.trace.lock().lacks_key = Some(issuer);
                 return Err(Error::Unauthenticated);

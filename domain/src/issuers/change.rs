@@ -5,7 +5,7 @@ use sha2::{Digest, Sha256};
 use terms::issuer::JwtKey;
 use terms::{Name, NodeId, Revision};
 
-use super::state::{IssuerConfig, Vouches};
+use super::state::{ISSUER_OPTIONS_FORMAT, IssuerConfig, Vouches};
 use crate::access::{ACCESS_FORMAT, Put};
 use crate::machine::changes;
 use crate::machine::details::{Details, listed, span, text};
@@ -21,9 +21,12 @@ changes! {
 
 impl IssuerChange {
     /// The oldest format of the state in which it may be applied.
-    #[expect(clippy::unused_self, reason = "every noun is asked the same")]
     pub(crate) fn format(&self) -> u16 {
-        ACCESS_FORMAT
+        let Self::PutIssuer(put) = self else { return ACCESS_FORMAT };
+        match put.config.vouches {
+            Vouches::Jwts(_) | Vouches::Certificates(_) => ACCESS_FORMAT,
+            Vouches::JwtsWithOptions(..) => ISSUER_OPTIONS_FORMAT,
+        }
     }
 
     /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
@@ -68,7 +71,7 @@ fn of_config(config: &IssuerConfig) -> Details {
         ("groups.patterns", listed(patterns)),
     ];
     let own = match &config.vouches {
-        Vouches::Jwts(it) => vec![
+        Vouches::Jwts(it) | Vouches::JwtsWithOptions(it, _) => vec![
             ("url", text(&it.rules.url)),
             ("jwks_url", it.fetching.as_ref().and_then(|it| it.jwks_url.clone())),
             ("audiences", listed(&it.rules.audiences)),
@@ -86,7 +89,15 @@ fn of_config(config: &IssuerConfig) -> Details {
             ("trust_domain", it.trust_domain.clone()),
         ],
     };
-    [common, own].concat()
+    let mut details = [common, own].concat();
+    if let Vouches::JwtsWithOptions(_, options) = &config.vouches {
+        details.extend([
+            ("options.require_groups", text(options.require_groups)),
+            ("options.groups_filter", listed(&options.groups_filter)),
+            ("options.require_verified_email", options.require_verified_email.and_then(text)),
+        ]);
+    }
+    details
 }
 
 /// SHA-256.

@@ -1,8 +1,15 @@
 //! The records of an issuer.
 
+use std::sync::LazyLock;
+
 use serde::{Deserialize, Serialize};
-use terms::issuer::{CertificateRules, GroupPatterns, IssuerKind, JwtKey, JwtRules, SubjectType};
+use terms::issuer::{
+    CertificateRules, GroupPatterns, IssuerKind, JwtKey, JwtOptions, JwtRules, SubjectType,
+};
 use terms::{Name, NodeId, Revision, Span, Time};
+
+/// The first format in which an issuer can have [`JwtOptions`].
+pub const ISSUER_OPTIONS_FORMAT: u16 = 5;
 
 /// All that a request has to read of it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -34,6 +41,8 @@ pub struct IssuerConfig {
 pub enum Vouches {
     Jwts(Box<JwtIssuer>),
     Certificates(CertificateRules),
+    /// Needs [`ISSUER_OPTIONS_FORMAT`].
+    JwtsWithOptions(Box<JwtIssuer>, JwtOptions),
 }
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
@@ -66,7 +75,15 @@ pub struct KeysFetched {
 
 impl IssuerConfig {
     pub fn jwts(&self) -> Option<&JwtIssuer> {
-        if let Vouches::Jwts(jwts) = &self.vouches { Some(jwts) } else { None }
+        match &self.vouches {
+            Vouches::Jwts(jwts) | Vouches::JwtsWithOptions(jwts, _) => Some(jwts),
+            Vouches::Certificates(_) => None,
+        }
+    }
+
+    pub fn options(&self) -> &JwtOptions {
+        static DEFAULT: LazyLock<JwtOptions> = LazyLock::new(JwtOptions::default);
+        if let Vouches::JwtsWithOptions(_, options) = &self.vouches { options } else { &DEFAULT }
     }
 
     pub fn fetching(&self) -> Option<&Fetching> {

@@ -257,6 +257,12 @@ fn the_audit_log_is_the_golden_one() {
 }
 
 #[test]
+fn the_options_of_issuers_and_sinks_are_the_golden_ones() {
+    let files = ["commands-options.txt", "leaves-options.txt", "records-options.txt"];
+    compare_audited(super::integrations::applied(), files);
+}
+
+#[test]
 fn access_is_the_golden_one() {
     let files = ["commands-access.txt", "leaves-access.txt", "records-access.txt"];
     compare_audited(super::access_changes::life(), files);

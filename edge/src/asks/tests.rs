@@ -123,6 +123,7 @@ fn a_field_of_a_later_release_is_refused_in_what_gives_access() {
         recipient: recipient(),
     });
     refuses_what_it_does_not_know(&PutIssuer {
+        options: read(json!({"require_groups": true})),
         name: name(),
         asked: read(json!({
             "kind": "jwt", "subject": {"claim": "email"}, "groups": {"claim": "groups"},

@@ -154,10 +154,17 @@ words! {
         RevokeMachineSecret = "revoke_machine_secret",
         RecoverAccess = "recover_access",
         CatchUp = "catch_up",
+        CheckIssuer = "check_issuer",
     }
 }
 
 impl Action {
+    /// The state format that must be in force before this action is served. Even a denied request is recorded in
+    /// the Raft log with its action, and older nodes cannot decode one that they do not know.
+    pub const fn required_format(self) -> Option<u16> {
+        if self as usize > Self::CatchUp as usize { Some(5) } else { None }
+    }
+
     /// Its name in the audit log, which does not tell the two ways to decrypt apart.
     #[expect(clippy::wildcard_enum_match_arm, reason = "all others keep their name")]
     pub const fn recorded(self) -> &'static str {

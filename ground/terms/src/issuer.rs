@@ -67,12 +67,32 @@ pub struct JwtRules {
     pub audiences: BTreeSet<String>,
     pub algorithms: BTreeSet<JwtAlgorithm>,
     pub max_age: Span,
-    /// A name, or a JSON pointer where it begins with `/`; here and below.
+    /// A name, a path with dots, or a JSON pointer if it begins with `/`; here and below.
     pub subject_claim: String,
     pub groups_claim: Option<String>,
     /// Any of these in `amr`, or as `acr`, means a second factor.
     pub mfa_amr: BTreeSet<String>,
     pub mfa_acr: BTreeSet<String>,
+}
+
+/// The settings of a JWT issuer that state format 5 added.
+#[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
+pub struct JwtOptions {
+    /// Rejects a JWT without the groups claim.
+    pub require_groups: bool,
+    /// Patterns of the claimed groups that are kept. All are kept if it is empty.
+    pub groups_filter: BTreeSet<String>,
+    /// Whether an e-mail subject needs `email_verified`. `None` does not require it, but causes a warning.
+    pub require_verified_email: Option<bool>,
+    /// For providers that give public clients a secret. It is published.
+    pub client_secret: Option<String>,
+}
+
+impl JwtRules {
+    /// Whether the subject is the standard claim that `email_verified` refers to.
+    pub fn has_email_subject(&self) -> bool {
+        matches!(&*self.subject_claim, "email" | "/email")
+    }
 }
 
 /// What a client certificate must be, and what is read from it.

@@ -80,7 +80,7 @@ pub const ISSUER_KEYS_MAX: usize = 16;
 /// Bytes of all that is kept of one issuer.
 pub const ISSUER_BYTES_MAX: usize = 64 * 1024;
 /// Bytes of a JWT.
-pub const JWT_MAX: usize = 8 * 1024;
+pub const JWT_MAX: usize = 16 * 1024;
 /// Certificates that a client shows, and their bytes.
 pub const CLIENT_CHAIN_MAX: usize = 4;
 pub const CLIENT_CHAIN_BYTES_MAX: usize = 16 * 1024;

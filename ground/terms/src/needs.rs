@@ -43,7 +43,7 @@ needs! {
     ImportParameters: MakeImportParameters;
     ListTokens: ListSeenTokens;
     CreateToken: RenewToken;
-    ListIssuers: ShowIssuer;
+    ListIssuers: ShowIssuer CheckIssuer;
     ListMachines: ShowMachine;
     RevokeMachine: RevokeMachineSecret;
     ReadAudit: ShowAudit SearchAudit ShowAuditEntry TailAudit;

@@ -122,11 +122,11 @@ fn a_leaf_must_be_current_and_meant_for_a_client() {
     let rows: [(Change, _); 11] = [
         (|it| it.extended_key_usages.clear(), None),
         (|it| it.key_usages = vec![DigitalSignature, KeyEncipherment], None),
-        (|it| it.extended_key_usages = vec![ServerAuth], Some(Refused::Chain)),
-        (|it| it.key_usages = vec![KeyEncipherment], Some(Refused::Chain)),
-        (|it| it.key_usages = vec![DigitalSignature, KeyCertSign], Some(Refused::Chain)),
-        (|it| it.key_usages = vec![DigitalSignature, CrlSign], Some(Refused::Chain)),
-        (|it| it.is_ca = IsCa::Ca(BasicConstraints::Unconstrained), Some(Refused::Chain)),
+        (|it| it.extended_key_usages = vec![ServerAuth], Some(Refused::Usage)),
+        (|it| it.key_usages = vec![KeyEncipherment], Some(Refused::Usage)),
+        (|it| it.key_usages = vec![DigitalSignature, KeyCertSign], Some(Refused::Usage)),
+        (|it| it.key_usages = vec![DigitalSignature, CrlSign], Some(Refused::Usage)),
+        (|it| it.is_ca = IsCa::Ca(BasicConstraints::Unconstrained), Some(Refused::Usage)),
         (|it| it.not_after = date_time_ymd(2029, 1, 1), Some(Refused::Expired)),
         (|it| it.not_after = date_time_ymd(2030, 1, 1), Some(Refused::Expired)),
         (|it| it.not_before = date_time_ymd(2031, 1, 1), Some(Refused::Early)),
@@ -136,7 +136,7 @@ fn a_leaf_must_be_current_and_meant_for_a_client() {
                     .push(CustomExtension::from_oid_content(&[1, 2, 3], vec![5, 0]));
                 it.custom_extensions[0].set_criticality(true);
             },
-            Some(Refused::Malformed),
+            Some(Refused::CriticalExtension),
         ),
     ];
     for (row, (change, refused)) in rows.into_iter().enumerate() {
@@ -158,8 +158,8 @@ fn each_authority_on_the_path_must_be_allowed_to_sign() {
         (last, AS_IS, Some(Refused::Chain)),
         (AS_IS, |it| it.is_ca = IsCa::ExplicitNoCa, Some(Refused::Chain)),
         (AS_IS, |it| it.key_usages = vec![DigitalSignature], Some(Refused::Chain)),
-        (AS_IS, elsewhere, Some(Refused::Chain)),
-        (elsewhere, AS_IS, Some(Refused::Chain)),
+        (AS_IS, elsewhere, Some(Refused::NameConstraint)),
+        (elsewhere, AS_IS, Some(Refused::NameConstraint)),
         (AS_IS, expired, Some(Refused::Expired)),
         (expired, AS_IS, Some(Refused::Chain)),
     ];
@@ -181,10 +181,10 @@ fn a_second_authority_with_the_same_names_is_a_stranger() {
         vec![other.leaf(AS_IS), ours.leaf(AS_IS)],
         vec![other.below("middle", AS_IS).leaf(AS_IS), middle.der.clone()],
         vec![middle.leaf(AS_IS)],
-        vec![ours.der.clone()],
     ] {
         assert_eq!(verify(&chain, &ours.rules()), Err(Refused::Chain));
     }
+    assert_eq!(verify(std::slice::from_ref(&ours.der), &ours.rules()), Err(Refused::Usage));
 }
 
 #[test]
@@ -195,9 +195,10 @@ fn a_chain_is_bounded() {
     for chain in [vec![leaf.clone(); 4], filled(16_384)] {
         assert!(verify(&chain, &root.rules()).is_ok());
     }
-    for chain in [vec![], vec![vec![]], vec![leaf.clone(); 5], filled(16_385)] {
-        assert_eq!(verify(&chain, &root.rules()), Err(Refused::Malformed));
+    for chain in [vec![], vec![leaf.clone(); 5], filled(16_385)] {
+        assert_eq!(verify(&chain, &root.rules()), Err(Refused::ChainSize));
     }
+    assert_eq!(verify(&[vec![]], &root.rules()), Err(Refused::Malformed));
 }
 
 #[test]

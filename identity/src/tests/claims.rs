@@ -17,27 +17,31 @@ fn names(count: usize, bytes: usize) -> Vec<String> {
 
 #[test]
 fn each_claim_is_held_to_its_rule() {
-    use Refused::{Audience, Early, Expired, Groups, Issuer, Malformed, Subject, TooLong};
+    use Refused::{
+        Audience, Claim, Early, Expired, Groups, GroupsOverage, Issuer, Subject, TooManyGroups,
+        TooOld,
+    };
     for (claims, refused) in [
         (json!({"iss": "https://id.example/"}), Some(Issuer)),
-        (json!({"iss": null}), Some(Malformed)),
+        (json!({"iss": null}), Some(Claim("iss"))),
         (json!({"aud": ["other", "strongroom"]}), None),
         (json!({"aud": "KMS"}), Some(Audience)),
         (json!({"aud": []}), Some(Audience)),
         (json!({"aud": null}), Some(Audience)),
-        (json!({"exp": null}), Some(Malformed)),
-        (json!({"iat": null}), Some(Malformed)),
-        (json!({"iat": -1}), Some(Malformed)),
-        (json!({"exp": 1e300}), Some(Malformed)),
-        (json!({"nbf": SECONDS.to_string()}), Some(Malformed)),
+        (json!({"exp": null}), Some(Claim("exp"))),
+        (json!({"iat": null}), Some(Claim("iat"))),
+        (json!({"iat": -1}), Some(Claim("iat"))),
+        (json!({"exp": 1e300}), Some(Claim("exp"))),
+        (json!({"nbf": SECONDS.to_string()}), Some(Claim("nbf"))),
         (json!({"iat": SECONDS - 99, "exp": SECONDS - 29}), None),
         (json!({"iat": SECONDS - 99, "exp": SECONDS - 30}), Some(Expired)),
         (json!({"iat": SECONDS + 30, "nbf": SECONDS + 30}), None),
         (json!({"iat": SECONDS + 31, "nbf": 0}), Some(Early)),
         (json!({"nbf": SECONDS + 31}), Some(Early)),
         (json!({"exp": SECONDS + 3_630}), None),
-        (json!({"exp": SECONDS + 3_631}), Some(TooLong)),
-        (json!({"iat": SECONDS - 3_631, "exp": SECONDS - 10}), Some(TooLong)),
+        (json!({"iat": SECONDS - 3_630, "exp": SECONDS + 86_400}), None),
+        (json!({"iat": SECONDS - 3_631, "exp": SECONDS + 86_400}), Some(TooOld)),
+        (json!({"iat": SECONDS - 3_631, "exp": SECONDS - 10}), Some(TooOld)),
         (json!({"sub": "a".repeat(255)}), None),
         (json!({"sub": "a".repeat(256)}), Some(Subject)),
         (json!({"sub": ""}), Some(Subject)),
@@ -46,14 +50,18 @@ fn each_claim_is_held_to_its_rule() {
         (json!({"sub": "a\nb"}), Some(Subject)),
         (json!({"sub": "a\u{202e}b"}), Some(Subject)),
         (json!({"groups": names(64, 40)}), None),
-        (json!({"groups": names(65, 2)}), Some(Groups)),
-        (json!({"groups": names(13, 197)}), Some(Groups)),
-        (json!({"groups": names(64, 2), "sub": "bob"}), Some(Groups)),
+        (json!({"groups": names(65, 2)}), Some(TooManyGroups { count: 65, bytes: 130 })),
+        (json!({"groups": names(13, 197)}), Some(TooManyGroups { count: 13, bytes: 2_561 })),
+        (
+            json!({"groups": names(64, 2), "sub": "bob"}),
+            Some(TooManyGroups { count: 65, bytes: 136 }),
+        ),
         (json!({"groups": names(1, 256)}), Some(Groups)),
         (json!({"groups": ["a", ""]}), Some(Groups)),
         (json!({"groups": ["a", 7]}), Some(Groups)),
         (json!({"groups": {"a": true}}), Some(Groups)),
-        (json!({"_claim_names": {"groups": "src1"}}), Some(Groups)),
+        (json!({"_claim_names": {"groups": "src1"}}), Some(GroupsOverage)),
+        (json!({"hasgroups": true}), Some(GroupsOverage)),
         (json!({"_claim_names": {"address": "src1"}}), None),
     ] {
         assert_eq!(read(&claims, &rules(), NOW).err(), refused, "{claims}");
@@ -66,6 +74,7 @@ fn an_identity_says_exactly_when_its_jwt_is_accepted() {
         (json!({}), NOW.0 - 30_000, NOW.0 + 630_000),
         (json!({"nbf": SECONDS + 9, "exp": 1_800_000_060.25}), NOW.0 - 21_000, NOW.0 + 90_250),
         (json!({"exp": SECONDS + 3_630}), NOW.0 - 30_000, NOW.0 + 3_630_001),
+        (json!({"exp": SECONDS + 86_400}), NOW.0 - 30_000, NOW.0 + 3_630_001),
     ] {
         let identity = read(&claims, &rules(), NOW).unwrap();
         assert_eq!((identity.valid_from, identity.valid_until), (Time(from), Time(until)));
@@ -84,6 +93,9 @@ fn groups_come_from_the_claim_and_from_patterns() {
         (Some("groups"), json!({"groups": ["z", "a", "z"], "sub": "bob"}), &["a", "builders", "z"]),
         (Some("/realm/roles"), json!({"realm": {"roles": ["a"]}}), &["a"]),
         (Some("https://x.example/g"), json!({"https://x.example/g": ["a"]}), &["a"]),
+        (Some("realm_access.roles"), json!({"realm_access": {"roles": ["a"]}}), &["a"]),
+        (Some("apps.my.app.roles"), json!({"apps": {"my.app": {"roles": ["a"]}}}), &["a"]),
+        (Some("x.y"), json!({"x.y": ["a"], "x": {"y": ["b"]}}), &["a"]),
         (None, json!({"groups": ["a"]}), &[]),
     ] {
         let rules = JwtRules { groups_claim: name.map(str::to_owned), ..rules() };
@@ -97,8 +109,8 @@ fn an_address_that_is_not_verified_is_no_subject() {
         ("email", json!(true), Ok("a@x.example")),
         ("email", json!("true"), Ok("a@x.example")),
         ("email", json!(null), Ok("a@x.example")),
-        ("email", json!(false), Err(Refused::Subject)),
-        ("/email", json!("false"), Err(Refused::Subject)),
+        ("email", json!(false), Err(Refused::UnverifiedEmail)),
+        ("/email", json!("false"), Err(Refused::UnverifiedEmail)),
         ("sub", json!(false), Ok("alice")),
     ] {
         let rules = JwtRules { subject_claim: name.into(), ..rules() };

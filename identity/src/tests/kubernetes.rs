@@ -43,9 +43,9 @@ fn a_reviewed_account_is_believed_for_ten_minutes() {
 fn a_review_must_vouch_for_a_service_account_and_our_audience() {
     let named = |name: &str| json!({"user": {"username": name}});
     for (changes, refused) in [
-        (json!({"authenticated": false}), Refused::Signature),
-        (json!({"authenticated": "true"}), Refused::Signature),
-        (json!({"authenticated": null}), Refused::Signature),
+        (json!({"authenticated": false}), Refused::Review),
+        (json!({"authenticated": "true"}), Refused::Review),
+        (json!({"authenticated": null}), Refused::Review),
         (json!({"audiences": null}), Refused::Audience),
         (json!({"audiences": ["https://kubernetes.default.svc"]}), Refused::Audience),
         (json!({"user": null}), Refused::Subject),

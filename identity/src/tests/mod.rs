@@ -4,5 +4,6 @@ mod certificates;
 mod claims;
 mod keys;
 mod kubernetes;
+mod openssl;
 mod signatures;
 mod signer;

@@ -37,14 +37,14 @@ fn a_bad_header_is_refused_before_any_key_is_looked_up() {
         (json!({"alg": "HS256"}), Some(Refused::Algorithm)),
         (json!({"alg": "eddsa"}), Some(Refused::Algorithm)),
         (json!({"alg": null}), Some(Refused::Algorithm)),
-        (json!({"jku": "https://id.example/keys"}), Some(Refused::Malformed)),
-        (json!({"x5u": "https://id.example/chain"}), Some(Refused::Malformed)),
-        (json!({"jwk": signer.jwk()}), Some(Refused::Malformed)),
-        (json!({"crit": []}), Some(Refused::Malformed)),
-        (json!({"b64": true}), Some(Refused::Malformed)),
-        (json!({"cty": "JWT"}), Some(Refused::Malformed)),
-        (json!({"cty": "Application/jwt"}), Some(Refused::Malformed)),
-        (json!({"typ": "logout+jwt"}), Some(Refused::Malformed)),
+        (json!({"jku": "https://id.example/keys"}), Some(Refused::Header("jku"))),
+        (json!({"x5u": "https://id.example/chain"}), Some(Refused::Header("x5u"))),
+        (json!({"jwk": signer.jwk()}), Some(Refused::Header("jwk"))),
+        (json!({"crit": []}), Some(Refused::Header("crit"))),
+        (json!({"b64": true}), Some(Refused::Header("b64"))),
+        (json!({"cty": "JWT"}), Some(Refused::Header("cty"))),
+        (json!({"cty": "Application/jwt"}), Some(Refused::Header("cty"))),
+        (json!({"typ": "logout+jwt"}), Some(Refused::Header("typ"))),
         (json!({"kid": 7}), Some(Refused::Malformed)),
         (json!({"typ": "at+jwt", "x5c": ["AA"], "x5t": "AA"}), None),
     ] {
@@ -116,10 +116,10 @@ fn json_that_could_be_read_in_two_ways_is_refused() {
 #[test]
 fn a_jwt_has_a_longest_length() {
     let signer = Signer::new(EdDsa);
-    let texts = (5_900..6_000).map(|n| signer.jwt(&json!({}), &json!({"a": "a".repeat(n)})));
+    let texts = (12_044..12_144).map(|n| signer.jwt(&json!({}), &json!({"a": "a".repeat(n)})));
     let (short, long): (Vec<_>, Vec<_>) = texts.partition(|text| text.len() <= JWT_MAX);
     assert!(Jwt::parse(short.last().unwrap().as_bytes()).is_ok());
-    assert_eq!(Jwt::parse(long[0].as_bytes()).err(), Some(Refused::Malformed));
+    assert_eq!(Jwt::parse(long[0].as_bytes()).err(), Some(Refused::JwtTooLarge(long[0].len())));
 }
 
 #[test]

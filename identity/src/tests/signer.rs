@@ -9,7 +9,7 @@ use aws_lc_rs::signature::{self as aws, EcdsaKeyPair, Ed25519KeyPair, KeyPair, R
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde_json::{Value, json};
-use terms::issuer::{GroupPatterns, JwtAlgorithm, JwtKey, JwtRules};
+use terms::issuer::{GroupPatterns, JwtAlgorithm, JwtKey, JwtOptions, JwtRules};
 use terms::{Span, Time};
 
 use crate::{Identity, Jwt, Refused, der, read_key};
@@ -137,5 +137,5 @@ pub(super) fn verify(
     now: Time,
 ) -> Result<(Identity, usize), Refused> {
     let patterns = GroupPatterns::from([("b*".into(), "builders".into())]);
-    Jwt::parse(text.as_ref())?.verify(rules, keys, &patterns, now)
+    Jwt::parse(text.as_ref())?.verify(rules, &JwtOptions::default(), keys, &patterns, now)
 }

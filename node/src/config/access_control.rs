@@ -2,7 +2,7 @@
 
 use access::{Kubernetes, Options};
 use http::Uri;
-use outbound::{Hosts, Url};
+use outbound::{Hosts, Proxy, Url};
 
 use super::reader::{Reader, Section};
 use super::values::{Reason, allowed_host, path};
@@ -16,17 +16,28 @@ pub(crate) struct Access {
     pub(crate) failures_max: u32,
 }
 
-pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Access {
+pub(super) fn read<'a>(
+    reader: &mut Reader<'a>,
+    root: &mut Section<'a>,
+    proxy: Option<Proxy>,
+) -> Access {
     let mut section = reader.section(root, "access", false);
     let hosts = Hosts(reader.optional_list(&mut section, "hosts", allowed_host));
     let failures_max = reader.optional(&mut section, "failures_max", |text| {
         let reason = || format!("must be from 0 (no limit) to {FAILURES_MAX}").into();
         text.parse::<u32>().ok().filter(|count| *count <= FAILURES_MAX).ok_or_else(reason)
     });
+    let reviewers = reader.optional_list(&mut section, "reviewers", |text| {
+        let (url, file) = text
+            .split_once('=')
+            .ok_or("must be a URL and a file, such as https://api.example:6443=/etc/token")?;
+        Ok((private_url(url.trim_end_matches('/'))?, path(file)?))
+    });
+    let reviewers = reviewers.into_iter().flatten().collect();
     let kubernetes = kubernetes(reader, &mut section);
     reader.finish(section);
     Access {
-        options: Options { hosts, kubernetes },
+        options: Options { hosts, kubernetes, reviewers, proxy },
         failures_max: failures_max.unwrap_or(edge::Options::default().failures_max),
     }
 }

@@ -1,0 +1,144 @@
+//! Name constraints on URIs and e-mail addresses (RFC 5280, section 4.2.1.10).
+//!
+//! webpki rejects every path to which such a constraint applies. We therefore give it copies of the CA certificates
+//! in which these constraints have another name type, and check them here. Signatures are always verified over the
+//! original bytes.
+
+use rustls_pki_types::{
+    AlgorithmIdentifier, DnsName, InvalidSignature, SignatureVerificationAlgorithm,
+};
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::{GeneralName, GeneralSubtree};
+
+/// The tags of `GeneralName`.
+const RFC822_NAME: u8 = 0x81;
+const URI: u8 = 0x86;
+const REGISTERED_ID: u8 = 0x88;
+
+/// A CA certificate, and its copy for webpki. Both have the same length.
+#[derive(Debug)]
+pub(crate) struct MaskedCertificate<'a> {
+    original: &'a [u8],
+    pub(crate) masked: Vec<u8>,
+}
+
+impl<'a> MaskedCertificate<'a> {
+    /// A constraint that cannot be masked stays visible, so webpki rejects the paths that it applies to.
+    pub(crate) fn new(original: &'a [u8]) -> Self {
+        let mut masked = original.to_vec();
+        if let Ok((_, certificate)) = x509_parser::parse_x509_certificate(original)
+            && let Ok(Some(extension)) = certificate.name_constraints()
+        {
+            let subtrees =
+                [&extension.value.permitted_subtrees, &extension.value.excluded_subtrees];
+            for subtree in subtrees.into_iter().flatten().flatten() {
+                if let GeneralName::URI(base) | GeneralName::RFC822Name(base) = subtree.base
+                    && base.len() < 0x80
+                    && let Some(start) = offset(original, base.as_bytes())
+                    && let [.., tag @ (RFC822_NAME | URI), _length] = &mut masked[..start]
+                {
+                    *tag = REGISTERED_ID;
+                }
+            }
+        }
+        Self { original, masked }
+    }
+}
+
+/// The original bytes of a slice that was borrowed from one of the copies. It compares addresses, not content: a
+/// client could send a certificate that equals the masked copy of another.
+pub(crate) fn unmask<'a>(certificates: &[MaskedCertificate<'a>], part: &[u8]) -> Option<&'a [u8]> {
+    certificates.iter().find_map(|it| it.original[offset(&it.masked, part)?..].get(..part.len()))
+}
+
+fn offset(whole: &[u8], part: &[u8]) -> Option<usize> {
+    whole.element_offset(part.first()?)
+}
+
+/// Verifies the signature of a masked certificate over its original bytes.
+#[derive(Debug)]
+pub(crate) struct UnmaskingAlgorithm<'a> {
+    pub(crate) inner: &'a dyn SignatureVerificationAlgorithm,
+    pub(crate) certificates: &'a [MaskedCertificate<'a>],
+}
+
+impl SignatureVerificationAlgorithm for UnmaskingAlgorithm<'_> {
+    fn verify_signature(
+        &self,
+        key: &[u8],
+        message: &[u8],
+        signature: &[u8],
+    ) -> Result<(), InvalidSignature> {
+        self.inner.verify_signature(
+            key,
+            unmask(self.certificates, message).unwrap_or(message),
+            signature,
+        )
+    }
+
+    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
+        self.inner.public_key_alg_id()
+    }
+
+    fn signature_alg_id(&self) -> AlgorithmIdentifier {
+        self.inner.signature_alg_id()
+    }
+}
+
+/// Whether the constraints of `ca` allow all URIs and e-mail addresses of `certificate`.
+pub(crate) fn permits(ca: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {
+    // Otherwise nothing was masked.
+    let Ok(Some(extension)) = ca.name_constraints() else { return true };
+    let Ok(alternative) = certificate.subject_alternative_name() else { return false };
+    let mut names = alternative.map(|it| it.value.general_names.clone()).unwrap_or_default();
+    names.extend(
+        certificate
+            .subject()
+            .iter_email()
+            .map(|it| GeneralName::RFC822Name(it.as_str().unwrap_or(""))),
+    );
+    names.iter().all(|name| {
+        let permitted = compare(name, extension.value.permitted_subtrees.as_deref());
+        let excluded = compare(name, extension.value.excluded_subtrees.as_deref());
+        permitted.is_some_and(|it| it.is_empty() || it.contains(&true))
+            && excluded.is_some_and(|it| !it.contains(&true))
+    })
+}
+
+/// Whether the name is in each subtree of its type. `None` if it is too malformed to tell.
+fn compare(name: &GeneralName<'_>, subtrees: Option<&[GeneralSubtree<'_>]>) -> Option<Vec<bool>> {
+    let results =
+        subtrees.into_iter().flatten().filter_map(|subtree| match (name, &subtree.base) {
+            (GeneralName::URI(uri), GeneralName::URI(base)) => Some(uri_matches(uri, base)),
+            (GeneralName::RFC822Name(address), GeneralName::RFC822Name(base)) => {
+                Some(email_matches(address, base))
+            }
+            (GeneralName::Invalid(..), _) => Some(None),
+            _ => None,
+        });
+    results.collect()
+}
+
+fn uri_matches(uri: &str, base: &str) -> Option<bool> {
+    let authority = uri.split_once(':')?.1.strip_prefix("//")?.split(['/', '?', '#']).next()?;
+    let without_port = authority.rsplit_once(':').filter(|(_, port)| port.parse::<u16>().is_ok());
+    host_matches(without_port.map_or(authority, |(host, _)| host), base)
+}
+
+fn email_matches(address: &str, base: &str) -> Option<bool> {
+    let (local, host) =
+        address.split_once('@').filter(|(local, _)| !local.contains(['"', '\\']))?;
+    match base.split_once('@') {
+        Some((base_local, base_host)) => {
+            Some(host_matches(host, base_host)? && local == base_local)
+        }
+        None => host_matches(host, base),
+    }
+}
+
+/// A base with a leading dot matches the hosts below it, and any other base only itself.
+fn host_matches(host: &str, base: &str) -> Option<bool> {
+    let is_name = DnsName::try_from(host).is_ok() && !host.ends_with('.');
+    let (host, base) = (host.to_ascii_lowercase(), base.to_ascii_lowercase());
+    is_name.then(|| if base.starts_with('.') { host.ends_with(&base) } else { host == base })
+}

@@ -1,0 +1,115 @@
+//! Certificate chains that OpenSSL issues, with its verdict as the reference.
+
+use std::process::Command;
+
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
+use terms::Time;
+use terms::issuer::{CertificateRules, SubjectSource};
+
+use crate::name_constraints::MaskedCertificate;
+use crate::{Refused, der, verify_chain};
+
+const ISSUE: &str = r#"
+    issue() {
+        openssl req -x509 -config /dev/null -newkey ed25519 -nodes -days 36500 -subj /CN=$1 -keyout $1.key -out $1 "${@:2}"
+    }
+    issue root -addext basicConstraints=CA:TRUE ${1:+-addext "$1"}
+    issue middle -CA root -CAkey root.key -addext basicConstraints=CA:TRUE ${2:+-addext "$2"}
+    issue leaf -CA middle -CAkey middle.key -addext "$3"
+    cat leaf middle root
+    openssl verify -CAfile root -untrusted middle leaf >&2"#;
+
+/// Takes one extension each for the root, the intermediate and the leaf. Returns the chain, leaf first, and whether
+/// OpenSSL accepts it.
+fn issue(extensions: [&str; 3]) -> (Vec<Vec<u8>>, bool) {
+    let folder = tempfile::tempdir().unwrap();
+    let output = Command::new("bash")
+        .args(["-ec", ISSUE, "-"])
+        .args(extensions)
+        .current_dir(&folder)
+        .output()
+        .unwrap();
+    let chain: Vec<_> =
+        CertificateDer::pem_slice_iter(&output.stdout).map(|it| it.unwrap().to_vec()).collect();
+    assert_eq!(chain.len(), 3, "{}", String::from_utf8_lossy(&output.stderr));
+    (chain, output.status.success())
+}
+
+fn rejection(chain: &[Vec<u8>]) -> Option<Refused> {
+    let (root, presented) = chain.split_last().unwrap();
+    let rules = CertificateRules {
+        roots: vec![root.clone()],
+        subject_from: SubjectSource::CommonName,
+        trust_domain: None,
+    };
+    verify_chain(presented, &rules, &[].into(), Time(4_000_000_000_000)).err()
+}
+
+#[test]
+fn uri_and_email_constraints_agree_with_openssl() {
+    for (constraints, names, is_valid) in [
+        ("permitted;URI:a.example", "URI:spiffe://a.example/api", true),
+        ("permitted;URI:b.example,permitted;URI:a.example", "URI:https://A.example:1/", true),
+        ("permitted;URI:a.example", "URI:spiffe://b.example/a.example", false),
+        ("permitted;URI:a.example", "URI:spiffe://x.a.example/api", false),
+        ("permitted;URI:a.example", "URI:spiffe://a.example@b.example/api", false),
+        ("permitted;URI:a.example", "URI:spiffe://a.example/a,URI:spiffe://b.example/a", false),
+        ("permitted;URI:.a.example", "URI:spiffe://x.a.example/api", true),
+        ("permitted;URI:.a.example", "URI:spiffe://a.example/api", false),
+        ("excluded;URI:a.example", "URI:spiffe://a.example/api", false),
+        ("excluded;URI:a.example", "URI:spiffe://b.example/api", true),
+        ("excluded;URI:a.example", "URI:urn:a", false),
+        (
+            "permitted;URI:a.example,permitted;DNS:a.example",
+            "URI:spiffe://a.example/a,DNS:b.example",
+            false,
+        ),
+        ("permitted;email:a.example", "email:ann@A.example,URI:urn:a", true),
+        ("permitted;email:a.example", "email:ann@ba.example", false),
+        ("permitted;email:.example,excluded;email:ann@a.example", "email:ann@a.example", false),
+        ("permitted;email:.example,excluded;email:ann@a.example", "email:bob@a.example", true),
+    ] {
+        let (ca, leaf) = (
+            &*format!("nameConstraints=critical,{constraints}"),
+            &*format!("subjectAltName={names}"),
+        );
+        for extensions in [[ca, "", leaf], ["", ca, leaf]] {
+            let (chain, openssl_accepts) = issue(extensions);
+            assert_eq!(openssl_accepts, is_valid, "{extensions:?}");
+            assert_eq!(
+                rejection(&chain),
+                (!is_valid).then_some(Refused::NameConstraint),
+                "{extensions:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_client_cannot_remove_a_constraint_by_masking_it() {
+    let (mut chain, _) = issue([
+        "",
+        "nameConstraints=permitted;URI:a.example",
+        "subjectAltName=URI:spiffe://b.example/a",
+    ]);
+    chain.insert(1, MaskedCertificate::new(&chain[1]).masked);
+    assert_ne!(chain[1], chain[2]);
+    for _ in 0..2 {
+        assert!(rejection(&chain).is_some());
+        chain.swap(1, 2);
+    }
+}
+
+#[test]
+fn unsupported_features_are_named() {
+    let (mut chain, _) = issue(["", "inhibitAnyPolicy=critical,0", "extendedKeyUsage=clientAuth"]);
+    assert_eq!(rejection(&chain), Some(Refused::CriticalExtension));
+
+    // Version 1 has no version field. OpenSSL no longer issues it by default from 3.2 on.
+    let (signed, rest) =
+        der::read(der::SEQUENCE, der::read_last(der::SEQUENCE, &chain[0]).unwrap()).unwrap();
+    let signed = der::write(der::SEQUENCE, der::read(0xa0, signed).unwrap().1).unwrap();
+    chain[0] = der::write(der::SEQUENCE, &[&signed, rest].concat()).unwrap();
+    assert_eq!(rejection(&chain), Some(Refused::Version1));
+}
