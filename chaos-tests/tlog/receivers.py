@@ -89,7 +89,7 @@ class Http(BaseHTTPRequestHandler):
             status = 503
         elif len(body) > BODY_MAX:
             status = 413
-        elif self.path == "/v1/logs":
+        elif self.path.endswith("/v1/logs"):
             self.otlp(body)
         else:
             self.webhook(body)
@@ -103,7 +103,8 @@ class Http(BaseHTTPRequestHandler):
         (logs,) = json_format.Parse(body, ExportLogsServiceRequest()).resource_logs
         records = logs.scope_logs[0].log_records
         assert all(abs(it.time_unix_nano / 1e9 - time.time()) < 3600 for it in records)
-        keep("otlp", [it.body.string_value for it in records])
+        name = self.path.removesuffix("/v1/logs")[1:] or "otlp"
+        keep(name, [it.body.string_value for it in records])
 
     def webhook(self, body: bytes) -> None:
         mac = hmac.new(SECRET.encode(), body, "sha256").hexdigest()

@@ -1,5 +1,7 @@
 //! Sinks get every leaf, through their own outages and those of the leader.
 
+mod balancer;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::process::Command;
@@ -8,6 +10,8 @@ use chaos_tests::dev_cluster::{DevCluster, Plan, Signal};
 use client::Request;
 use http::Method;
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+use tokio::net::{TcpListener, TcpStream};
 
 use super::auditor::{change, each_entry, eventually, small_segments, typed, uses, with_uses};
 use super::outside::{Receivers, SECRET, leaves, records};
@@ -196,4 +200,59 @@ async fn a_node_sends_leaves_that_it_has_no_room_to_keep() {
                 .contains("with this path")
         );
     }
+}
+
+/// Only the proxy can resolve `behind.invalid`, which it maps to loopback.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn sinks_witnesses_and_issuers_are_reached_through_the_proxy() {
+    let mut cluster = with_uses(&Plan { nodes: 1, ..Plan::default() }, 1).await;
+    let (receivers, _running) = Receivers::start(cluster.folder()).await;
+    let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let section = format!("\n[outbound]\nproxy = 'http://{}/'\n", proxy.local_addr().unwrap());
+    tokio::spawn(async move {
+        while let Ok((stream, _)) = proxy.accept().await {
+            tokio::spawn(tunnel(BufReader::new(stream)));
+        }
+    });
+    cluster.reconfigure(0, |it| it + &section).await;
+    let [http, https, syslog] = [&receivers.http, &receivers.https, &receivers.syslog]
+        .map(|it| it.replace("localhost", "behind.invalid"));
+    for (name, options) in [
+        (
+            "webhook",
+            format!(
+                "webhook --url https://{https}/webhook --ca receivers.pem --secret-file secret"
+            ),
+        ),
+        ("syslog", format!("syslog --address {syslog}")),
+        ("direct", format!("webhook --url http://{}/direct --secret-file secret", receivers.http)),
+    ] {
+        typed(&cluster, &format!("audit sinks add {name} --position 0 --kind {options}"), 0);
+        eventually(name, async || {
+            leaves(&cluster.folder().join(format!("{name}.got"))).contains(&0)
+        })
+        .await;
+    }
+    let (client, witness) =
+        (cluster.client(), json!({"url": format!("http://{http}"), "vkey": receivers.vkey}));
+    change(&client, Method::PATCH, "/v1/audit/witnesses", json!({"witnesses": [witness]})).await;
+    eventually("it cosigns", async || client.witnesses().await.unwrap().witnesses[0].size > 0)
+        .await;
+    // The receiver does not implement GET, so this status shows that the request reached it.
+    let put = typed(
+        &cluster,
+        &format!("issuer put corp --url https://{https} --ca-file receivers.pem --audience a"),
+        0,
+    );
+    assert!(put.contains("status 501"), "{put}");
+}
+
+async fn tunnel(mut client: BufReader<TcpStream>) -> Option<()> {
+    let mut head = String::new();
+    while client.read_line(&mut head).await.ok()? > 2 {}
+    let port: u16 =
+        head.strip_prefix("CONNECT behind.invalid:")?.split(' ').next()?.parse().ok()?;
+    let mut server = TcpStream::connect(("127.0.0.1", port)).await.ok()?;
+    client.write_all(b"HTTP/1.1 200 OK\r\n\r\n").await.ok()?;
+    tokio::io::copy_bidirectional(&mut client, &mut server).await.ok().map(drop)
 }

@@ -279,3 +279,17 @@ fn a_cluster_founds_itself_within_unless_it_is_told() {
     let why = "bootstrap.minting must be \"within\" or \"open\"";
     assert_eq!(reasons(&with("minting = \"closed\""))[0].1, why);
 }
+
+#[test]
+fn outbound_settings_are_checked_without_repeating_a_password() {
+    for (section, expected) in [
+        ("[outbound]\nproxy = 'http://ann:hunter2@proxy:3128'", "proxy_credentials_file"),
+        ("[outbound]\nproxy = 'https://proxy:3128'", "must be `http://host:port`"),
+        ("[outbound]\nproxy = 'proxy:1'\nno_proxy = ['a:1']", "without a port"),
+        ("[audit]\nclient_key = '/k'", "must be set together"),
+        ("[access]\nreviewers = ['http://api.example=/t']", "loopback only"),
+    ] {
+        let [(_, reason)] = &reasons(&format!("{GOOD}{section}"))[..] else { panic!("{section}") };
+        assert!(reason.contains(expected) && !reason.contains("hunter2"), "{reason}");
+    }
+}
