@@ -13,8 +13,10 @@ HEAD = "# Written by generate.py from _async/{name}: change that file.\n"
 
 # In this order.
 REPLACED = [
-    (r"import anyio\n", "from .. import _blocking\n"),
-    (r"\banyio\.", "_blocking."),
+    (r"\b_nonblocking\b", "_blocking"),
+    (r"\bAwaitable, ", ""),
+    (r"\bAwaitable\[(\w+)\]", r"\1"),
+    (r"async_?context", "context"),
     (r"for `async` programs\. `generate\.py`[^\"]*", "for ordinary programs."),
     (r", for `async` programs\.", "."),
     (r"between tasks", "between threads"),

@@ -27,6 +27,8 @@ class Seen:
     path: str
     headers: dict[str, str]
     body: Any
+    certificate: str | None
+    """The first name in the client certificate."""
 
 
 @dataclass
@@ -72,6 +74,8 @@ def running(authority: trustme.CA, *script: Any) -> Iterator[Node]:
     node = Node(list(script))
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.issue_cert("127.0.0.1").configure_cert(context)
+    authority.configure_trust(context)
+    context.verify_mode = ssl.CERT_OPTIONAL
     server = Server(node, context)
     node.address = f"https://127.0.0.1:{server.server_address[1]}"
     thread = threading.Thread(target=server.serve_forever, args=(0.01,))
@@ -89,6 +93,7 @@ class Server(http.server.ThreadingHTTPServer):
     """A thread for each connection."""
 
     daemon_threads = True
+    request_queue_size = 256
 
     def __init__(self, node: Node, context: ssl.SSLContext) -> None:
         super().__init__(("127.0.0.1", 0), Connection)
@@ -102,6 +107,7 @@ class Connection(http.server.BaseHTTPRequestHandler):
     """Reads requests and does what the script says."""
 
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
     server: Server
 
     def setup(self) -> None:
@@ -122,10 +128,12 @@ class Connection(http.server.BaseHTTPRequestHandler):
         text = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         body = json.loads(text) if text else None
         headers = {name.lower(): value for name, value in self.headers.items()}
-        node.seen.append(Seen(self.number, self.command, self.path, headers, body))
+        peer = self.request.getpeercert()
+        seen = Seen(self.number, self.command, self.path, headers, body, peer and peer["subjectAltName"][0][1])
+        node.seen.append(seen)
         does = node.script[min(len(node.seen), len(node.script)) - 1]
         if callable(does):
-            does = does(node.seen[-1])
+            does = does(seen)
         if does == HANG:
             node.ended.wait(10)
         if does in (HANG, HANG_UP):

@@ -32,11 +32,13 @@ def test_it_opens_with_its_key_and_its_request_only() -> None:
 def test_the_recipient_is_sent_and_a_plaintext_is_refused(authority: trustme.CA, ca: str, connect: Connect) -> None:
     plain = {"plaintext": "s3cret==", "key": "a", "version": 1}
     sealed = {"sealed": "YQ==", "key": "a", "version": 1}
-    with running(authority, (200, sealed, {"X-Request-Id": "r1"}), (200, plain, {})) as node:
+    with running(
+        authority, lambda seen: (200, sealed, {"X-Request-Id": seen.headers["x-request-id"]}), (200, plain, {})
+    ) as node:
         client = connect(node.address, cacert=ca)
         answer = client.decrypt_sealed("a", b"b", recipient=bytes(32), aad=b"c")
         assert (answer.sealed, answer.key, answer.version) == (b"a", "a", 1)
-        assert answer.info == Sealed.of(SealedAnswer(b"", "a", 1), "r1", b"c").info
+        assert answer.info == Sealed.of(SealedAnswer(b"", "a", 1), node.seen[0].headers["x-request-id"], b"c").info
         recipient = base64.b64encode(bytes(32)).decode()
         assert node.seen[0].body == {"ciphertext": "Yg==", "aad": "Yw==", "recipient": recipient}
         with pytest.raises(problems.UnexpectedAnswer, match="sealed is missing"):

@@ -1,9 +1,11 @@
-"""What `anyio` is for `async` programs, for the others: `sleep` and `fail_after`."""
+"""How the blocking client waits. `_nonblocking` has the same names for the `async` client."""
 
 import math
+import queue
 import ssl
 import threading
 import time
+from asyncio import AbstractEventLoop
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -21,12 +23,37 @@ _limit = _Limit()
 
 @contextmanager
 def fail_after(seconds: float) -> Iterator[None]:
-    """Each `PunctualSocket` that this thread waits for times out when these seconds are over."""
-    _limit.until = time.monotonic() + seconds
+    """Each `PunctualSocket` and `Semaphore` that this thread waits for times out when these seconds are over."""
+    outer = _limit.until
     try:
+        _limit.until = time.monotonic() + seconds
         yield
     finally:
-        _limit.until = math.inf
+        _limit.until = outer
+
+
+def event_loop() -> AbstractEventLoop | None:
+    """Blocking sockets and locks are bound to no loop."""
+    return None
+
+
+class Semaphore:
+    """Built on `SimpleQueue`: an interrupt can leave the internal lock of `threading.Semaphore` held."""
+
+    def __init__(self, permits: int) -> None:
+        self._permits: queue.SimpleQueue[None] = queue.SimpleQueue()
+        for _ in range(permits):
+            self._permits.put(None)
+
+    def __enter__(self) -> None:
+        left = max(_limit.until - time.monotonic(), LEFT_MIN)
+        try:
+            self._permits.get(timeout=None if left == math.inf else left)
+        except queue.Empty:
+            raise TimeoutError from None
+
+    def __exit__(self, *_: object) -> None:
+        self._permits.put(None)
 
 
 class PunctualSocket(ssl.SSLSocket):

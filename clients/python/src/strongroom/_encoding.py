@@ -37,6 +37,8 @@ class TakesBytes:
             value = getattr(self, name)
             if hint is bytes or (hint == bytes | None and value is not None):
                 only_bytes(**{name: value})
+                # A generator may refill one buffer for each item of a batch.
+                object.__setattr__(self, name, bytes(value))
 
 
 def only_bytes(**values: object) -> dict[str, object]:

@@ -191,6 +191,10 @@ class Answer:
         """Whether this node cannot serve while another one may, perhaps behind the same address."""
         return (self.problem() or {}).get("code") in ("no_leader", "shutting_down")
 
+    def is_unauthenticated(self) -> bool:
+        """Whether the node rejected the credential, and so did nothing."""
+        return self.status == UNAUTHENTICATED or self.refuses_the_credential
+
     def raise_for_no_token(self) -> None:
         """Say what helps if the node refused a request that had no token."""
         if self.status == UNAUTHENTICATED and (problem := self.problem()):

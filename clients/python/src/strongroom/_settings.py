@@ -1,5 +1,6 @@
 """How a client reaches and trusts a cluster: arguments first, then the variables that the command line takes."""
 
+import codecs
 import os
 import re
 import ssl
@@ -11,7 +12,10 @@ from urllib.parse import urlsplit
 import httpx
 
 from ._blocking import PunctualSocket
+from ._reloading import Reloading
 from .problems import ConfigurationError
+
+File = str | os.PathLike[str]
 
 PORT = 8443
 LOCAL = f"https://127.0.0.1:{PORT}"
@@ -25,9 +29,15 @@ class Settings:
 
     addresses: list[str]
     token: str | None = field(repr=False)
-    trust: ssl.SSLContext
+    tls: Reloading[ssl.SSLContext]
+    may_have_certificate: bool
     distrust: str
     """What to say of a node whose certificate `trust` does not accept, and what helps."""
+
+    @property
+    def trust(self) -> ssl.SSLContext:
+        """The context for the current content of the CA and client certificate files."""
+        return self.tls.get()
 
     def headers(self) -> dict[str, str]:
         """What every request bears."""
@@ -40,6 +50,9 @@ class Settings:
         token: str | None,
         cacert: str | os.PathLike[str] | ssl.SSLContext | None,
         environment: Mapping[str, str] = os.environ,
+        *,
+        client_cert: File | None = None,
+        client_key: File | None = None,
     ) -> "Settings":
         """The settings, where an argument that is `None` stands for its variable."""
         if addresses is None:
@@ -54,7 +67,13 @@ class Settings:
         source = "`cacert`"
         if cacert is None:
             source, cacert = "STRONGROOM_CACERT", environment.get("STRONGROOM_CACERT") or None
-        return Settings(nodes, checked(token.strip()), trust(cacert), distrust(None if cacert is None else source))
+        # A context of the caller's is not changed, and may have a certificate.
+        is_foreign = isinstance(cacert, ssl.SSLContext)
+        if is_foreign and (client_cert or client_key):
+            raise ConfigurationError("with a context of your own, load the client certificate into it")
+        identity = [] if is_foreign else certificate_files(client_cert, client_key, environment)
+        advice = distrust(None if cacert is None else source)
+        return Settings(nodes, checked(token.strip()), tls(cacert, identity), is_foreign or bool(identity), advice)
 
 
 def checked_namespace(name: str | None, environment: Mapping[str, str] = os.environ) -> str | None:
@@ -65,27 +84,61 @@ def checked_namespace(name: str | None, environment: Mapping[str, str] = os.envi
     return name or None
 
 
-def load_certificate(
-    context: ssl.SSLContext,
-    chain: str | os.PathLike[str] | None,
-    key: str | os.PathLike[str] | None,
-    environment: Mapping[str, str] = os.environ,
-) -> bool:
-    """Has the context show a client certificate, and says whether one is given. Its file may have the key too."""
+def certificate_files(chain: File | None, key: File | None, environment: Mapping[str, str]) -> list[Path]:
+    """The file of the client certificate, if any, and that of its key if it is separate."""
     if chain is None:
         chain = environment.get("STRONGROOM_CLIENT_CERT") or None
         key = key or environment.get("STRONGROOM_CLIENT_KEY") or None
     if chain is None:
         if key is not None:
             raise ConfigurationError("a client key needs `client_cert` or STRONGROOM_CLIENT_CERT")
-        return False
+        return []
+    # Absolute, because a daemon changes its directory. Not resolved, because Kubernetes renews by moving a link.
+    return [Path(file).absolute() for file in (chain, key) if file is not None]
+
+
+def tls(cacert: File | ssl.SSLContext | None, identity: list[Path]) -> Reloading[ssl.SSLContext]:
+    """A context that follows the files of the CA and the client certificate."""
+    files = list(identity)
+    if isinstance(cacert, str | os.PathLike) and "-----BEGIN " not in os.fspath(cacert):
+        cacert = Path(cacert).absolute()
+        files.append(cacert)
+
+    def load() -> ssl.SSLContext:
+        context = trust(cacert)
+        if identity:
+            load_certificate(context, *identity)
+        return context
+
+    return Reloading(files, load)
+
+
+def load_certificate(context: ssl.SSLContext, chain: Path, key: Path | None = None) -> None:
+    """Make the context present a client certificate."""
     try:
         # Without a password OpenSSL would ask for one on the terminal.
         context.load_cert_chain(chain, key, password="")
     except (OSError, ValueError) as error:
         needs = "two files in PEM, with a key that is not encrypted"
         raise ConfigurationError(f"the client certificate cannot be used; it takes {needs}: {error}") from None
-    return True
+
+
+def credential_file(file: File) -> Reloading[str]:
+    """The token, JWT or secret in a file that may be renewed."""
+    # The name is left out of errors, in case the caller passed the credential in its place.
+    path = Path(file).absolute()
+
+    def load() -> str:
+        try:
+            content = path.read_bytes()
+        except OSError as error:
+            raise ConfigurationError(f"the credential file cannot be read: {error.strerror}") from None
+        is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+        if token := checked(content.decode("utf-16" if is_utf16 else "utf-8-sig", "replace").strip()):
+            return token
+        raise ConfigurationError(f"the credential file {path} is empty")
+
+    return Reloading([path], load)
 
 
 def checked(token: str) -> str | None:

@@ -2,29 +2,33 @@
 
 import copy
 import os
+import secrets
 import ssl
 import time
 from collections.abc import AsyncIterator, Iterable, Mapping
 from types import TracebackType
 from typing import Any, Self, TypeVar
 
-import anyio
 import httpx
 
+from .. import _nonblocking
 from .._encoding import decode
 from .._failure import Failure, Happened, judge
+from .._reloading import Reloading
 from .._request import LOGIN, Answer, DryRun, Request, path_in, with_receipt
 from .._search import Attempt, Done, Limits, Outcome, Pause, search
-from .._settings import Settings, checked, checked_namespace, load_certificate
-from ..problems import ConfigurationError, Unreachable
+from .._settings import Settings, checked, checked_namespace, credential_file
+from ..problems import ConfigurationError, UnexpectedAnswer, Unreachable
+from .pool import AsyncPool
+from .renewal import AsyncRenewal
 
 T = TypeVar("T")
 
 CONNECT_SECONDS = 1.0
+DEADLINE_MIN = 0.001
 ANSWER_BYTES_MAX = 16 * 1024 * 1024
 """Far above the longest answer of the API."""
 PAGE_SIZE = 1000
-POOL = httpx.Limits(max_connections=100, max_keepalive_connections=100, keepalive_expiry=30.0)
 
 
 class AsyncCaller:
@@ -35,35 +39,40 @@ class AsyncCaller:
         addresses: str | Iterable[str] | None = None,
         *,
         token: str | None = None,
+        token_file: str | os.PathLike[str] | None = None,
         cacert: str | os.PathLike[str] | ssl.SSLContext | None = None,
         namespace: str | None = None,
         client_cert: str | os.PathLike[str] | None = None,
         client_key: str | os.PathLike[str] | None = None,
         deadline: float = 30.0,
         attempt_timeout: float = 5.0,
+        check_request_id: bool = True,
     ) -> None:
         """Take what is not given from the variables of the command line, such as `STRONGROOM_ADDR`.
 
         - `addresses`: of some nodes, as a list or separated by commas, each as `host`, `host:port` or a URL.
+        - `token_file`: a file with the token or JWT, in place of `token`.
         - `cacert`: a file with the CA certificates to trust, their PEM text, or a context of your own.
         - `namespace`: where its keys and tokens are; `default` without one.
         - `client_cert`, `client_key`: files in PEM, to authenticate with a certificate.
         - `deadline`: seconds for a call, all attempts included.
         - `attempt_timeout`: seconds for one attempt. A node that exceeds it counts as hung.
+        - `check_request_id`: turn it off only behind a proxy that replaces `X-Request-Id`.
+
+        Files are read again when they change.
         """
-        settings = Settings.of(addresses, token, cacert)
+        if token is not None and token_file is not None:
+            raise ConfigurationError("pass either `token` or `token_file`, not both")
+        settings = Settings.of(addresses, token, cacert, client_cert=client_cert, client_key=client_key)
+        self._pool = AsyncPool(settings)
         self._addresses = settings.addresses
-        self._distrust, self._token = settings.distrust, settings.token
+        self._distrust, self._may_have_certificate = settings.distrust, settings.may_have_certificate
+        self._credential: str | Reloading[str] | AsyncRenewal | None
+        self._credential = settings.token if token_file is None else credential_file(token_file)
         self._namespace = checked_namespace(namespace)
-        # A context of the caller's is not changed, and may have a certificate.
-        is_foreign = isinstance(cacert, ssl.SSLContext)
-        if is_foreign and (client_cert or client_key):
-            raise ConfigurationError("with a context of your own, load the client certificate into it")
-        self._may_have_certificate = is_foreign or load_certificate(settings.trust, client_cert, client_key)
         self._limits = Limits(deadline, attempt_timeout)
+        self._check_request_id = check_request_id
         self._answered_last = [0]
-        # Proxies of the environment are not used: the command line does not use them either.
-        self._http = httpx.AsyncClient(headers=settings.headers(), verify=settings.trust, trust_env=False, limits=POOL)
 
     @property
     def addresses(self) -> list[str]:
@@ -79,7 +88,7 @@ class AsyncCaller:
     def with_token(self, token: str) -> Self:
         """The same client with another token, session or JWT. Both share their connections."""
         other = copy.copy(self)
-        other._token = checked(token.strip())
+        other._credential = checked(token.strip())
         return other
 
     def in_namespace(self, name: str) -> Self:
@@ -91,8 +100,8 @@ class AsyncCaller:
         return other
 
     async def aclose(self) -> None:
-        """Close all connections."""
-        await self._http.aclose()
+        """Close the connections of this process."""
+        await self._pool.aclose()
 
     async def __aenter__(self) -> Self:
         return self
@@ -132,12 +141,27 @@ class AsyncCaller:
             query = {**query, "page_token": token}
 
     async def _send(self, request: Request) -> Answer:
+        until, credential = time.monotonic() + self._limits.deadline, self._credential
+        if request.path == LOGIN:
+            return await self._search(request, None, until)
+        if not isinstance(credential, AsyncRenewal):
+            return await self._search(
+                request, credential.get() if isinstance(credential, Reloading) else credential, until
+            )
+        token = await credential.token(until)
+        answer = await self._search(request, token, until)
+        if not answer.is_unauthenticated():
+            return answer
+        # Safe for a change too: `search` raises if an earlier attempt may have made it.
+        return await self._search(request, await credential.replace(token, until), until)
+
+    async def _search(self, request: Request, token: str | None, until: float) -> Answer:
         is_change = request.idempotency_key is not None and not request.is_dry_run
         first = self._answered_last[0]
         steps = search(
             self._addresses,
             first,
-            self._limits,
+            Limits(max(until - time.monotonic(), DEADLINE_MIN), self._limits.attempt),
             is_change=is_change,
             clock=time.monotonic,
             is_repeated=request.is_repeated,
@@ -146,13 +170,13 @@ class AsyncCaller:
         while True:
             match steps.send(outcome):
                 case Attempt(node, limit):
-                    outcome = await self._attempt(node, limit, request)
+                    outcome = await self._attempt(node, limit, request, token)
                 case Pause(seconds):
-                    await anyio.sleep(seconds)
+                    await _nonblocking.sleep(seconds)
                     outcome = None
                 case Done(node, answer):
                     self._answered_last[0] = node
-                    if not (self._token or self._may_have_certificate or request.path == LOGIN):
+                    if not (token or self._may_have_certificate or request.path == LOGIN):
                         answer.raise_for_no_token()
                     return answer
 
@@ -161,14 +185,16 @@ class AsyncCaller:
         if address is not None and address not in self._addresses:
             raise ConfigurationError(f"{address!r} is not in {self._addresses}")
         node = self._answered_last[0] if address is None else self._addresses.index(address)
-        outcome = await self._attempt(node, min(self._limits.deadline, self._limits.attempt), request)
+        # Without a login, which needs a quorum.
+        token = self._credential if isinstance(self._credential, str) else None
+        outcome = await self._attempt(node, min(self._limits.deadline, self._limits.attempt), request, token)
         if isinstance(outcome, Failure):
             raise Unreachable([f"{self._addresses[node]}: {outcome.why}"], maybe_done=False)
         return outcome
 
-    async def _attempt(self, node: int, limit: float, request: Request) -> Outcome:
+    async def _attempt(self, node: int, limit: float, request: Request, token: str | None) -> Outcome:
         is_sent = False
-        if self._http.is_closed:
+        if self._pool.is_closed:
             return Failure(Happened.HOPELESS, "the client is closed")
 
         connected: list[Any] = []
@@ -184,8 +210,8 @@ class AsyncCaller:
 
         try:
             # The timeouts of httpx are for single steps.
-            with anyio.fail_after(limit):
-                return await self._exchange(node, limit, request, {"trace": note})
+            with _nonblocking.fail_after(limit):
+                return await self._exchange(node, limit, request, token, {"trace": note})
         except TimeoutError:
             return Failure(Happened.UNKNOWN if is_sent else Happened.NOTHING, f"no answer within {limit:.3g} seconds")
         except (httpx.HTTPError, OSError) as error:
@@ -193,26 +219,37 @@ class AsyncCaller:
         except httpx.InvalidURL as error:
             raise ConfigurationError(f"the path or the query cannot be sent: {error}") from None
 
-    async def _exchange(self, node: int, limit: float, request: Request, extensions: dict[str, Any]) -> Outcome:
+    async def _exchange(
+        self, node: int, limit: float, request: Request, token: str | None, extensions: dict[str, Any]
+    ) -> Outcome:
         until = time.monotonic() + limit
         timeout = httpx.Timeout(limit, connect=min(limit, CONNECT_SECONDS))
         url = self._addresses[node] + path_in(self._namespace, request.path)
-        bearer = {"Authorization": f"Bearer {self._token}"} if self._token and request.path != LOGIN else {}
-        async with self._http.stream(
-            request.method,
-            url,
-            content=request.content,
-            headers={**bearer, **request.headers},
-            timeout=timeout,
-            extensions=extensions,
-        ) as response:
-            content = bytearray()
-            async for piece in response.aiter_raw():
-                content += piece
-                if len(content) > ANSWER_BYTES_MAX or time.monotonic() > until:
-                    return Failure(Happened.UNKNOWN, "the answer is too long or too slow")
+        # From the system's generator: forked workers may share the state of any other.
+        request_id = secrets.token_hex(16)
+        bearer = {"Authorization": f"Bearer {token}"} if token else {}
+        headers = {**bearer, **request.headers, "X-Request-Id": request_id}
+        async with self._pool.borrow() as connection:
+            async with connection.http.stream(
+                request.method, url, content=request.content, headers=headers, timeout=timeout, extensions=extensions
+            ) as response:
+                self._verify_request_id(response, request_id)
+                content = bytearray()
+                async for piece in response.aiter_raw():
+                    content += piece
+                    if len(content) > ANSWER_BYTES_MAX or time.monotonic() > until:
+                        return Failure(Happened.UNKNOWN, "the answer is too long or too slow")
             answer = Answer.of(response.status_code, response.headers, bytes(content))
-            if answer.sends_elsewhere():
-                # One address may stand for many nodes: the next attempt opens a new connection.
-                await response.extensions["network_stream"].aclose()
+            # Only a new connection can present a renewed certificate, or reach another node behind the same address.
+            is_certificate_rejected = self._may_have_certificate and answer.is_unauthenticated()
+            connection.is_reusable = not (is_certificate_rejected or answer.sends_elsewhere())
             return answer
+
+    def _verify_request_id(self, response: httpx.Response, sent: str) -> None:
+        # A proxy's own error page has no id, and some proxies add theirs beside the node's.
+        echoed = response.headers.get_list("X-Request-Id", split_commas=True)
+        if self._check_request_id and echoed and sent not in echoed:
+            raise UnexpectedAnswer(
+                f"the response does not belong to request {sent}: it has another X-Request-Id. "
+                "If a proxy replaces this header, configure it to keep the header, or pass check_request_id=False"
+            )

@@ -1,17 +1,57 @@
 """Sessions, and who a caller is."""
 
+import copy
 from datetime import timedelta
 from types import NoneType
+from typing import Self
 
 from .. import models
 from .._encoding import without_none
 from .._request import Request
+from .._settings import File, credential_file
 from ..models import LoginMethod, Session
+from ..problems import ConfigurationError
 from .caller import AsyncCaller
+from .renewal import AsyncRenewal
 
 
 class AsyncSessions(AsyncCaller):
     """The part of a client that logs in and out."""
+
+    def with_login(
+        self,
+        method: LoginMethod,
+        *,
+        jwt: str | None = None,
+        jwt_file: File | None = None,
+        secret: str | None = None,
+        secret_file: File | None = None,
+        issuer: str | None = None,
+        ttl: timedelta | None = None,
+    ) -> Self:
+        """The same client, logging in at its first call and again whenever its session ends.
+
+        The arguments are those of `login`. Each login uses the current content of `jwt_file` or `secret_file`.
+        """
+        given = list(without_none({"jwt": jwt, "jwt_file": jwt_file, "secret": secret, "secret_file": secret_file}))
+        needed = {"certificate": None, "machine": "secret"}.get(method, "jwt")
+        if [name.removesuffix("_file") for name in given] != ([needed] if needed else []):
+            expected = f"either `{needed}` or `{needed}_file`" if needed else "no JWT or secret"
+            raise ConfigurationError(f"a {method} login takes {expected}; got {', '.join(given) or 'neither'}")
+        jwts, secrets = (None if file is None else credential_file(file) for file in (jwt_file, secret_file))
+
+        async def login(seconds: float) -> Session:
+            return await self.with_deadline(seconds).login(
+                method,
+                jwt=jwts.get() if jwts else jwt,
+                secret=secrets.get() if secrets else secret,
+                issuer=issuer,
+                ttl=ttl,
+            )
+
+        other = copy.copy(self)
+        other._credential = AsyncRenewal(login)
+        return other
 
     async def login(
         self,
@@ -24,15 +64,15 @@ class AsyncSessions(AsyncCaller):
     ) -> Session:
         """Exchange a credential for a session. This client stays as it is: `with_token` gives one that uses it.
 
-        `jwt` and `kubernetes` take `jwt`, `machine` takes `secret`, and `certificate` that of the client. Log in again
-        before `expires_at`. A login with a secret is not repeated, since the secret may be good for one only.
+        `jwt` and `kubernetes` take `jwt`, `machine` takes `secret`, and `certificate` that of the client. `with_login`
+        also renews it. A login with a secret is not repeated, since the secret may be good for one only.
         """
         shown = {name: text.strip() for name, text in without_none({"jwt": jwt, "secret": secret}).items()}
         body = without_none({"method": method, "issuer": issuer, "ttl": ttl, **shown})
         return await self._ask(Request.login(body), Session)
 
     async def logout(self) -> None:
-        """End the session that this client uses."""
+        """End the session that this client uses. A client from `with_login` logs in again at its next call."""
         await self._ask(Request.change("POST", "/v1/auth/logout"), NoneType)
 
     async def whoami(self) -> models.Caller:
