@@ -12,16 +12,22 @@
 
 from . import models, problems
 from ._async.client import AsyncClient
+from ._async.envelope import AsyncEnvelope
+from ._key_cache import CacheLimits
 from ._sync.client import Client
+from ._sync.envelope import Envelope
 from .models import Decrypt, Encrypt, MakeMac, Reencrypt, Sign, Verify, VerifyMac
 from .problems import Problem, StrongroomError
 from .sealing import Sealed
 
 __all__ = [
     "AsyncClient",
+    "AsyncEnvelope",
+    "CacheLimits",
     "Client",
     "Decrypt",
     "Encrypt",
+    "Envelope",
     "MakeMac",
     "Problem",
     "Reencrypt",

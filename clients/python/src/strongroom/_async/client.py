@@ -5,6 +5,7 @@ from typing import Any
 
 from .._batch import items_of
 from .._encoding import decode, given, given_fields, only_bytes
+from .._key_cache import CacheLimits
 from .._request import DataKeyRequest, Random, Request, consistency, key_path, with_query
 from ..models import (
     Algorithm,
@@ -22,6 +23,7 @@ from ..models import (
 from ..problems import Problem
 from ..sealing import Sealed
 from .agreement import AsyncAgreement
+from .envelope import AsyncEnvelope
 from .keys import AsyncKeys
 from .sessions import AsyncSessions
 from .signing import AsyncSigning
@@ -45,6 +47,14 @@ class AsyncClient(AsyncSigning, AsyncAgreement, AsyncWrapping, AsyncSessions):
     def tokens(self) -> AsyncTokens:
         """Create, list and revoke tokens."""
         return AsyncTokens(self)
+
+    def envelope(self, key: str, *, cache: CacheLimits | None = None) -> AsyncEnvelope:
+        """Encrypt large data locally, under data keys that `key` wraps. Needs the package `cryptography`.
+
+        With `cache`, data keys are reused. **A cached key outlives a revocation** by up to `cache.max_age`, and its
+        uses are not in the audit log.
+        """
+        return AsyncEnvelope(self, key, cache)
 
     async def encrypt(
         self, key: str, plaintext: bytes, *, aad: bytes = b"", scheme: Scheme | None = None, version: int | None = None

@@ -6,6 +6,7 @@ from typing import Any
 
 from .._batch import items_of
 from .._encoding import decode, given, given_fields, only_bytes
+from .._key_cache import CacheLimits
 from .._request import DataKeyRequest, Random, Request, consistency, key_path, with_query
 from ..models import (
     Algorithm,
@@ -23,6 +24,7 @@ from ..models import (
 from ..problems import Problem
 from ..sealing import Sealed
 from .agreement import Agreement
+from .envelope import Envelope
 from .keys import Keys
 from .sessions import Sessions
 from .signing import Signing
@@ -46,6 +48,14 @@ class Client(Signing, Agreement, Wrapping, Sessions):
     def tokens(self) -> Tokens:
         """Create, list and revoke tokens."""
         return Tokens(self)
+
+    def envelope(self, key: str, *, cache: CacheLimits | None = None) -> Envelope:
+        """Encrypt large data locally, under data keys that `key` wraps. Needs the package `cryptography`.
+
+        With `cache`, data keys are reused. **A cached key outlives a revocation** by up to `cache.max_age`, and its
+        uses are not in the audit log.
+        """
+        return Envelope(self, key, cache)
 
     def encrypt(
         self, key: str, plaintext: bytes, *, aad: bytes = b"", scheme: Scheme | None = None, version: int | None = None
