@@ -47,6 +47,7 @@ def walk(*outcomes: Outcome, nodes: int = 1, change: bool = False, deadline: flo
         # Only a change can be lost: this token was bad before.
         ([HUNG, BARRED], {}, [0, Pause(0.05), 0, BARRED]),
         ([BUSY], {"deadline": 0.1}, [0, Pause(0.05), 0, BUSY]),
+        ([BUSY, HUNG], {"deadline": 0.1}, [0, Pause(0.05), 0, BUSY]),
         ([LIMITED], {"deadline": 2.0}, [0, LIMITED]),
     ],
 )

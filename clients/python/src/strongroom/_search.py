@@ -83,6 +83,7 @@ def search(
     give_up = clock() + limits.deadline
     pause, maybe_done = PAUSE_FIRST, False
     last_round: dict[int, Outcome] = {}
+    refused: Answer | None = None
     while True:
         this_round: dict[int, Outcome] = {}
         for step in range(len(addresses)):
@@ -106,7 +107,8 @@ def search(
                 yield Done(node, outcome)
                 return
         last_round = this_round or last_round
-        refused = next((it for it in reversed(last_round.values()) if isinstance(it, Answer)), None)
+        # The deadline may cut the last round short, and an earlier response says more than that timeout.
+        refused = next((it for it in reversed(last_round.values()) if isinstance(it, Answer)), refused)
         seconds = wait(refused, pause)
         is_refused = refused is not None and refused.refuses_the_credential
         if is_refused or is_hopeless(last_round.values()) or clock() + seconds >= give_up:
