@@ -139,7 +139,9 @@ impl Global {
                 None => builder.ca_file(ca)?,
             };
         }
-        if let Some(token) = self.token()? {
+        if let Some(path) = &self.token_file {
+            builder = builder.token_file(path)?;
+        } else if let Some(token) = self.token()? {
             builder = builder.token(token.as_str());
         }
         match (&self.client_cert, &self.client_key) {

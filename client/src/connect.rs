@@ -1,7 +1,7 @@
 //! How a client is built: from addresses, trusted authorities and credentials.
 
 use std::fmt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
@@ -16,6 +16,8 @@ use rustls::ClientConfig;
 use zeroize::Zeroizing;
 
 use crate::connector::Connector;
+use crate::credential::{Credential, bearer};
+use crate::reloading::{Reloading, credential_file, reloadable};
 use crate::{Error, trust};
 
 const PORT: u16 = 8443;
@@ -28,7 +30,10 @@ pub(crate) type Http = hyper_util::client::legacy::Client<Connector, Full<Bytes>
 /// A client of one cluster. Clones are cheap and share their connections.
 #[derive(Clone)]
 pub struct Client {
-    pub(crate) http: Http,
+    /// New certificates get a new pool: TLS presents a certificate only in a full handshake.
+    pub(crate) http: Arc<Reloading<Http>>,
+    /// Used unless `headers` has a fixed token.
+    pub(crate) credential: Option<Credential>,
     pub(crate) nodes: Arc<[String]>,
     /// The node that answered last.
     pub(crate) good: Arc<AtomicUsize>,
@@ -46,6 +51,9 @@ pub struct Builder {
     ca: Option<Vec<u8>>,
     token: Option<Zeroizing<String>>,
     certificate: Option<(Vec<u8>, Zeroizing<Vec<u8>>)>,
+    ca_file: Option<PathBuf>,
+    certificate_files: Option<[PathBuf; 2]>,
+    credential: Option<Credential>,
     deadline: Duration,
     attempt_timeout: Duration,
     connect_timeout: Duration,
@@ -60,6 +68,9 @@ impl Client {
             ca: None,
             token: None,
             certificate: None,
+            ca_file: None,
+            certificate_files: None,
+            credential: None,
             deadline: Duration::from_secs(30),
             attempt_timeout: Duration::from_secs(5),
             connect_timeout: Duration::from_secs(1),
@@ -110,6 +121,7 @@ impl Client {
     pub fn without_token(&self) -> Self {
         let mut client = self.clone();
         client.headers.remove(AUTHORIZATION);
+        client.credential = None;
         client
     }
 
@@ -157,12 +169,13 @@ impl Builder {
     /// names.
     #[must_use]
     pub fn ca_pem(self, pem: impl Into<Vec<u8>>) -> Self {
-        Self { ca: Some(pem.into()), ..self }
+        Self { ca: Some(pem.into()), ca_file: None, ..self }
     }
 
+    /// Like [`Builder::ca_pem`], from a file that is read again when it changes.
     pub fn ca_file(self, path: &Path) -> Result<Self, Error> {
         let pem = trust::read_checked(path, pem::certificates)?.to_vec();
-        Ok(self.ca_pem(pem))
+        Ok(Self { ca_file: reloadable(path), ..self.ca_pem(pem) })
     }
 
     #[must_use]
@@ -170,16 +183,24 @@ impl Builder {
         Self { token: Some(Zeroizing::new(token.into())), ..self }
     }
 
+    /// A file with a token or JWT. It is read again when it changes.
+    pub fn token_file(self, path: &Path) -> Result<Self, Error> {
+        let credential = Credential::TokenFile(Arc::new(credential_file(path)?));
+        Ok(Self { token: None, credential: Some(credential), ..self })
+    }
+
     /// A client certificate with its chain, and its key, in PEM.
     #[must_use]
     pub fn certificate_pem(self, chain: impl Into<Vec<u8>>, key: Zeroizing<Vec<u8>>) -> Self {
-        Self { certificate: Some((chain.into(), key)), ..self }
+        Self { certificate: Some((chain.into(), key)), certificate_files: None, ..self }
     }
 
+    /// Like [`Builder::certificate_pem`], from files that are read again when they change.
     pub fn certificate_files(self, chain: &Path, key: &Path) -> Result<Self, Error> {
+        let certificate_files = reloadable(chain).zip(reloadable(key)).map(Into::into);
         let chain = trust::read_checked(chain, pem::certificates)?.to_vec();
         let key = trust::read_checked(key, pem::private_key)?;
-        Ok(self.certificate_pem(chain, key))
+        Ok(Self { certificate_files, ..self.certificate_pem(chain, key) })
     }
 
     /// The time limit for a call, all attempts included.
@@ -215,20 +236,13 @@ impl Builder {
         if let Some(token) = &self.token {
             headers.insert(AUTHORIZATION, bearer(token)?);
         }
-        let mut tls = self.tls()?;
-        if !self.http1_only {
-            tls.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
-        }
-        let connector = Connector { tls: Arc::new(tls), limit: self.connect_timeout };
-        let http = hyper_util::client::legacy::Client::builder(TokioExecutor::new())
-            .timer(TokioTimer::new())
-            .pool_timer(TokioTimer::new())
-            .pool_idle_timeout(Duration::from_secs(30))
-            .http2_keep_alive_interval(Duration::from_secs(5))
-            .http2_keep_alive_timeout(Duration::from_secs(2))
-            .build(connector);
+        let files =
+            self.ca_file.iter().chain(self.certificate_files.iter().flatten()).cloned().collect();
+        let options = self.clone();
+        let http = Reloading::new(self.pool()?, files, move || options.reread_files()?.pool());
         Ok(Client {
-            http,
+            http: Arc::new(http),
+            credential: self.credential,
             nodes: nodes.into(),
             good: Arc::default(),
             pinned: None,
@@ -237,6 +251,32 @@ impl Builder {
             deadline: self.deadline,
             attempt_timeout: self.attempt_timeout,
         })
+    }
+
+    fn reread_files(&self) -> Result<Self, Error> {
+        let mut builder = self.clone();
+        if let Some(ca) = &self.ca_file {
+            builder = builder.ca_file(ca)?;
+        }
+        if let Some([chain, key]) = &self.certificate_files {
+            builder = builder.certificate_files(chain, key)?;
+        }
+        Ok(builder)
+    }
+
+    fn pool(&self) -> Result<Http, Error> {
+        let mut tls = self.tls()?;
+        if !self.http1_only {
+            tls.alpn_protocols = PROTOCOLS.map(<[u8]>::to_vec).to_vec();
+        }
+        let connector = Connector { tls: Arc::new(tls), limit: self.connect_timeout };
+        Ok(hyper_util::client::legacy::Client::builder(TokioExecutor::new())
+            .timer(TokioTimer::new())
+            .pool_timer(TokioTimer::new())
+            .pool_idle_timeout(Duration::from_secs(30))
+            .http2_keep_alive_interval(Duration::from_secs(5))
+            .http2_keep_alive_timeout(Duration::from_secs(2))
+            .build(connector))
     }
 
     fn tls(&self) -> Result<ClientConfig, Error> {
@@ -255,14 +295,6 @@ impl Builder {
         let key = trust::private_key(key)?;
         config.with_client_auth_cert(chain, key).map_err(|error| trust::unfit(&error))
     }
-}
-
-fn bearer(token: &str) -> Result<HeaderValue, Error> {
-    let bearer = Zeroizing::new(format!("Bearer {}", token.trim()));
-    let mut value = HeaderValue::from_str(&bearer)
-        .map_err(|_| Error::Local("the token is not a valid header value".to_owned()))?;
-    value.set_sensitive(true);
-    Ok(value)
 }
 
 /// `https://host:port`, without a path.

@@ -29,7 +29,7 @@ type BoxError = Box<dyn std::error::Error + Send + Sync>;
 type Connecting<T> = Pin<Box<dyn Future<Output = Result<T, BoxError>> + Send>>;
 type Tls = MaybeHttpsStream<TokioIo<TcpStream>>;
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) struct Connector {
     pub(crate) tls: Arc<ClientConfig>,
     /// For TCP. TLS may take as long again.

@@ -31,24 +31,42 @@ pub struct Download {
 impl Client {
     /// Sends a request whose answer is a stream, and returns the first answer. It does not repeat a
     /// request whose answer breaks off later: the caller may have written the first part already.
-    pub async fn download(&self, request: Request) -> Result<Download, Error> {
+    pub async fn download(&self, mut request: Request) -> Result<Download, Error> {
         let give_up = Instant::now() + self.deadline;
+        let session = self.authenticate(&mut request, give_up).await?;
+        let mut outcome = self.download_until(&request, give_up).await?;
+        if let Err(response) = &outcome
+            && self.reauthenticate(session, &mut request, response, give_up).await?
+        {
+            outcome = self.download_until(&request, give_up).await?;
+        }
+        outcome.map_err(|response| response.refusal())
+    }
+
+    /// The inner error is a response that is not a success.
+    async fn download_until(
+        &self,
+        request: &Request,
+        give_up: Instant,
+    ) -> Result<Result<Download, Response>, Error> {
         let mut pause = PAUSE_FIRST;
         loop {
             let (mut refused, mut failures): (Option<Response>, _) = (None, Vec::new());
             for index in self.pinned.map_or_else(|| self.order().collect(), |index| vec![index]) {
-                let begun = timeout(HEAD, self.begin(index, &request)).await;
+                let begun = timeout(HEAD, self.begin(index, request)).await;
                 let answer = match begun.unwrap_or_else(|_| Err(late(HEAD))) {
                     Ok(answer) if answer.status().is_success() => {
                         self.good.store(index, Ordering::Relaxed);
-                        return Ok(Download::new(answer, self.nodes[index].clone()));
+                        return Ok(Ok(Download::new(answer, self.nodes[index].clone())));
                     }
-                    Ok(answer) => whole(&self.nodes[index], answer).await,
+                    Ok(answer) => timeout(self.attempt_timeout, whole(&self.nodes[index], answer))
+                        .await
+                        .unwrap_or_else(|_| Err(late(self.attempt_timeout))),
                     Err(failure) => Err(failure),
                 };
                 match answer {
                     Ok(response) => match after(&response) {
-                        After::Done => return Err(response.refusal()),
+                        After::Done => return Ok(Err(response)),
                         After::TryNext | After::MaybeDone => refused = Some(response),
                     },
                     Err(failure) => failures.push((index, failure)),
@@ -57,10 +75,7 @@ impl Client {
             let wake = Instant::now() + wait(refused.as_ref(), pause);
             let is_hopeless = refused.as_ref().is_some_and(Response::refuses_the_credential);
             if wake >= give_up || self.pinned.is_some() || is_hopeless {
-                return Err(refused.map_or_else(
-                    || self.unreachable(&failures, false),
-                    |response| response.refusal(),
-                ));
+                return refused.map(Err).ok_or_else(|| self.unreachable(&failures, false));
             }
             sleep_until(wake).await;
             pause = (pause * 2).min(PAUSE_MAX);

@@ -45,7 +45,11 @@
 //!
 //! A client works in the namespace `default`, and [`Client::in_namespace`] gives one for another.
 //! [`Client::login`] exchanges a JWT, the secret of a machine or a certificate for a session, and
-//! [`Client::with_token`] gives a client that uses it. The client does not log in again when a session ends.
+//! [`Client::with_token`] gives a client that uses it. For a program that outlives a session, use
+//! [`Client::with_login`] or [`Client::with_login_file`], which log in again by themselves.
+//!
+//! The files of [`Builder::ca_file`], [`Builder::certificate_files`] and [`Builder::token_file`] are read
+//! again when they change. While a file is missing or invalid, the client keeps its previous content.
 //!
 //! # What is repeated
 //!
@@ -70,11 +74,14 @@
 mod calls;
 mod connect;
 mod connector;
+mod credential;
 mod download;
 mod error;
 mod namespace;
+mod reloading;
 mod request;
 mod retry;
+mod session;
 mod trust;
 mod web;
 
@@ -83,5 +90,5 @@ pub use connect::{Builder, Client};
 pub use download::Download;
 pub use error::Error;
 pub use request::{Answered, Head, Repeat, Request, Response};
-pub use web::Web;
+pub use web::{Proxy, Web};
 pub use wire;

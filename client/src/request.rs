@@ -202,9 +202,15 @@ impl Response {
         self.status == StatusCode::TOO_MANY_REQUESTS && self.headers.contains_key(WWW_AUTHENTICATE)
     }
 
-    /// `Retry-After` in whole seconds.
+    /// Whether the node rejected the credential, and so did nothing.
+    pub(crate) fn is_unauthenticated(&self) -> bool {
+        self.status == StatusCode::UNAUTHORIZED || self.refuses_the_credential()
+    }
+
+    /// `Retry-After` in whole seconds, capped so that it can be added to any time.
     pub(crate) fn retry_after_s(&self) -> Option<u64> {
-        self.headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok()
+        let seconds: u64 = self.headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
+        Some(seconds.min(u32::MAX.into()))
     }
 
     fn unexpected(&self, what: String) -> Error {

@@ -73,10 +73,19 @@ impl Client {
     }
 
     /// Like [`Client::call`], but returns an answer with any status: problems are `Ok` here.
-    pub async fn send(&self, request: Request) -> Result<Response, Error> {
+    pub async fn send(&self, mut request: Request) -> Result<Response, Error> {
         let give_up = Instant::now() + self.deadline;
+        let session = self.authenticate(&mut request, give_up).await?;
+        let response = self.send_until(&request, give_up).await?;
+        if self.reauthenticate(session, &mut request, &response, give_up).await? {
+            return self.send_until(&request, give_up).await;
+        }
+        Ok(response)
+    }
+
+    async fn send_until(&self, request: &Request, give_up: Instant) -> Result<Response, Error> {
         if let Some(index) = self.pinned {
-            return match self.attempt(index, &request, give_up).await {
+            return match self.attempt(index, request, give_up).await {
                 Ok(response) => Ok(response),
                 Err(failure) => Err(self.unreachable(&[(index, failure)], false)),
             };
@@ -86,7 +95,7 @@ impl Client {
         loop {
             let before = std::mem::take(&mut round);
             round.maybe_done = before.maybe_done;
-            if let Some(outcome) = self.try_all(&request, give_up, &mut round).await {
+            if let Some(outcome) = self.try_all(request, give_up, &mut round).await {
                 return outcome;
             }
             // A node that refused and now is silent says more than one that never answered.
@@ -188,7 +197,7 @@ impl Client {
         &self,
         message: http::Request<Full<Bytes>>,
     ) -> Result<http::Response<Incoming>, Failure> {
-        self.http.request(message).await.map_err(|error| judge(&error))
+        self.http.current().request(message).await.map_err(|error| judge(&error))
     }
 
     fn message(

@@ -9,13 +9,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use http::header::{ACCEPT, CONTENT_TYPE};
-use http::{Method, Uri};
+use http::{HeaderValue, Method, Uri};
 use http_body_util::{BodyExt, Full, Limited};
+use hyper_rustls::HttpsConnector;
+use hyper_util::client::legacy::ResponseFuture;
+use hyper_util::client::legacy::connect::proxy::Tunnel;
 use hyper_util::rt::TokioExecutor;
 use rustls::{ClientConfig, RootCertStore};
 use zeroize::Zeroizing;
 
-use crate::connect::Http;
 use crate::connector::Connector;
 use crate::request::encode;
 use crate::{Error, Response, trust};
@@ -27,9 +29,27 @@ const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 /// A client of servers that are not nodes. It speaks https, and plain http to this machine alone.
 #[derive(Clone, Debug)]
 pub struct Web {
-    http: Http,
+    connector: Connector,
+    proxy_for: fn(&Uri) -> Result<Option<Proxy>, Error>,
     /// Why no authority is trusted. Plain http needs none.
     without_roots: Option<Error>,
+}
+
+/// An HTTP proxy that opens tunnels with `CONNECT`.
+#[derive(Clone, Debug, Eq, PartialEq)]
+pub struct Proxy {
+    uri: Uri,
+    authorization: Option<HeaderValue>,
+}
+
+impl Proxy {
+    /// `uri` appears in errors, so it must have no password. `authorization` is sent as `Proxy-Authorization`.
+    pub fn new(uri: Uri, mut authorization: Option<HeaderValue>) -> Self {
+        if let Some(value) = &mut authorization {
+            value.set_sensitive(true);
+        }
+        Self { uri, authorization }
+    }
 }
 
 impl Web {
@@ -51,11 +71,13 @@ impl Web {
             .with_root_certificates(roots)
             .with_no_client_auth();
         let connector = Connector { tls: Arc::new(tls), limit: CONNECT_TIMEOUT };
-        let http = hyper_util::client::legacy::Client::builder(TokioExecutor::new())
-            // Polls are seconds apart, which is when servers close idle connections.
-            .pool_max_idle_per_host(0)
-            .build(connector);
-        Ok(Self { http, without_roots })
+        Ok(Self { connector, proxy_for: |_| Ok(None), without_roots })
+    }
+
+    /// Lets `proxy_for` choose a proxy for each https URL. Plain http never leaves this machine.
+    #[must_use]
+    pub fn with_proxy(self, proxy_for: fn(&Uri) -> Result<Option<Proxy>, Error>) -> Self {
+        Self { proxy_for, ..self }
     }
 
     /// Refuses a URL to which a secret must not be sent.
@@ -97,7 +119,10 @@ impl Web {
         if let (Some("https"), Some(error)) = (uri.scheme_str(), &self.without_roots) {
             return Err(error.clone());
         }
-        let failed = |why: String| Error::Local(format!("{url}: {why}"));
+        let proxy = if uri.scheme_str() == Some("https") { (self.proxy_for)(&uri)? } else { None };
+        let route =
+            proxy.as_ref().map(|it| format!(" through the proxy {}", it.uri)).unwrap_or_default();
+        let failed = |why: String| Error::Local(format!("{url}{route}: {why}"));
         let mut request = http::Request::builder().uri(uri).header(ACCEPT, "application/json");
         if method == Method::POST {
             request = request.header(CONTENT_TYPE, "application/x-www-form-urlencoded");
@@ -105,7 +130,7 @@ impl Web {
         let request = request.method(method).body(Full::new(body));
         let request = request.map_err(|error| failed(error.to_string()))?;
         let exchange = async {
-            let answer = self.http.request(request).await.map_err(|error| failed(cause(&error)))?;
+            let answer = self.send(request, proxy).await.map_err(|error| failed(cause(&error)))?;
             let (head, body) = answer.into_parts();
             let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await;
             let body = body.map_err(|error| failed(error.to_string()))?.to_bytes();
@@ -114,6 +139,20 @@ impl Web {
         };
         let late = |_| Err(failed(format!("no answer within {TIMEOUT:?}")));
         tokio::time::timeout(TIMEOUT, exchange).await.unwrap_or_else(late)
+    }
+
+    fn send(&self, request: http::Request<Full<Bytes>>, proxy: Option<Proxy>) -> ResponseFuture {
+        let mut http = hyper_util::client::legacy::Client::builder(TokioExecutor::new());
+        // Polls are seconds apart, which is when servers close idle connections.
+        http.pool_max_idle_per_host(0);
+        let Some(Proxy { uri, authorization }) = proxy else {
+            return http.build(self.connector.clone()).request(request);
+        };
+        let mut tunnel = Tunnel::new(uri, self.connector.clone());
+        if let Some(authorization) = authorization {
+            tunnel = tunnel.with_auth(authorization);
+        }
+        http.build(HttpsConnector::from((tunnel, Arc::clone(&self.connector.tls)))).request(request)
     }
 }
 

@@ -1,5 +1,8 @@
 //! The client against nodes that misbehave in known ways.
 
+mod proxy;
+mod renewal;
+
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -11,6 +14,7 @@ use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo};
+use rustls::server::danger::ClientCertVerifier;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
@@ -26,6 +30,8 @@ enum Does {
     /// The 429 after many refused credentials.
     Shuns,
     Keys,
+    /// A session of an hour. Its token is `s` and the number of the request.
+    Session,
     HangUp,
     Hang,
     Nonsense,
@@ -56,6 +62,10 @@ impl Drop for Node {
 
 impl Node {
     async fn start(script: &[Does]) -> Self {
+        Self::verifying(script, Arc::new(rustls::server::NoClientAuth)).await
+    }
+
+    async fn verifying(script: &[Does], clients: Arc<dyn ClientCertVerifier>) -> Self {
         let made = rcgen::generate_simple_self_signed(vec!["127.0.0.1".to_owned()]).unwrap();
         let key = rustls_pki_types::PrivatePkcs8KeyDer::from(made.signing_key.serialize_der());
         let mut config = rustls::ServerConfig::builder_with_provider(Arc::new(
@@ -63,7 +73,7 @@ impl Node {
         ))
         .with_safe_default_protocol_versions()
         .unwrap()
-        .with_no_client_auth()
+        .with_client_cert_verifier(clients)
         .with_single_cert(vec![made.cert.der().clone()], key.into())
         .unwrap();
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
@@ -136,9 +146,15 @@ async fn answer(
             let mut refusal =
                 json(429, serde_json::to_string(&Problem::new(Code::RateLimited)).unwrap())?;
             refusal.headers_mut().insert("www-authenticate", "Bearer".parse().unwrap());
+            refusal.headers_mut().insert("retry-after", u64::MAX.into());
             Ok(refusal)
         }
         Does::Keys => json(200, r#"{"keys":[]}"#.to_owned()),
+        Does::Session => {
+            let end = wire::Time(wire::Time::now().0 + 3_600_000);
+            let rest = r#""id":"s","principal":"p","groups":[]"#;
+            json(200, format!(r#"{{"token":"s{nth}","expires_at":"{end}",{rest}}}"#))
+        }
         Does::Nonsense => json(200, "<html>".to_owned()),
         Does::HangUp => Err(std::io::Error::other("hangs up")),
         Does::Hang => {

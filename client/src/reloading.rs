@@ -1,0 +1,79 @@
+//! Values that come from files which another program renews: certificates and tokens.
+//!
+//! A renewal is not atomic: a file may be missing, half written or newer than its key. The last good value
+//! stays in use until the files load again.
+
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use zeroize::Zeroizing;
+
+use crate::Error;
+
+/// A load can also fail for a reason outside the files, such as too many open descriptors.
+const RETRY_DELAY: Duration = Duration::from_secs(5);
+
+/// The inode, size and change time of each file.
+type Fingerprint = Vec<Option<(u64, u64, i64, i64)>>;
+
+pub(crate) struct Reloading<T> {
+    files: Vec<PathBuf>,
+    load: Box<dyn Fn() -> Result<T, Error> + Send + Sync>,
+    state: Mutex<State<T>>,
+}
+
+struct State<T> {
+    value: Arc<T>,
+    fingerprint: Fingerprint,
+    retry_at: Option<Instant>,
+}
+
+impl<T> Reloading<T> {
+    /// The first use loads the files again, since they may have changed after `initial` was read.
+    pub(crate) fn new(
+        initial: T,
+        files: Vec<PathBuf>,
+        load: impl Fn() -> Result<T, Error> + Send + Sync + 'static,
+    ) -> Self {
+        let state = State { value: Arc::new(initial), fingerprint: Vec::new(), retry_at: None };
+        Self { files, load: Box::new(load), state: Mutex::new(state) }
+    }
+
+    pub(crate) fn current(&self) -> Arc<T> {
+        let of_file = |file: &PathBuf| {
+            file.metadata().ok().map(|it| (it.ino(), it.size(), it.ctime(), it.ctime_nsec()))
+        };
+        let fingerprint: Fingerprint = self.files.iter().map(of_file).collect();
+        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        if state.fingerprint != fingerprint || state.retry_at.is_some_and(|at| at <= Instant::now())
+        {
+            state.fingerprint = fingerprint;
+            match (self.load)() {
+                Ok(value) => (state.value, state.retry_at) = (Arc::new(value), None),
+                Err(_) => state.retry_at = Some(Instant::now() + RETRY_DELAY),
+            }
+        }
+        Arc::clone(&state.value)
+    }
+}
+
+/// The path at which to read a file again; `None` for a pipe, which can be read only once. Links are not
+/// resolved, because Kubernetes renews a volume by moving one.
+pub(crate) fn reloadable(path: &Path) -> Option<PathBuf> {
+    std::path::absolute(path).ok().filter(|path| path.is_file())
+}
+
+/// The token, JWT or secret in a file.
+pub(crate) fn credential_file(path: &Path) -> Result<Reloading<Zeroizing<String>>, Error> {
+    let read = |path: &Path| {
+        let unreadable = |unread| Error::Local(format!("cannot read {unread}"));
+        let text = files::read_text(path).map_err(unreadable)?;
+        let word = files::word(&text).map_err(|why| unreadable(why.at(path)))?;
+        Ok(word.to_owned().into())
+    };
+    let watched = reloadable(path);
+    let again = watched.clone().unwrap_or_default();
+    Ok(Reloading::new(read(path)?, Vec::from_iter(watched), move || read(&again)))
+}

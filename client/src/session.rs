@@ -1,0 +1,129 @@
+//! Adds the current credential to a request, and logs in when that needs a new session.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use http::HeaderValue;
+use http::header::AUTHORIZATION;
+use tokio::time::{Instant, timeout_at};
+use wire::{Login, LoginMethod};
+use zeroize::Zeroizing;
+
+use crate::credential::{Credential, Renewal, bearer};
+use crate::reloading::credential_file;
+use crate::{Client, Error, Request, Response};
+
+/// It needs no credential and must work without a quorum, which a login needs.
+const HEALTH: &str = "/v1/sys/health";
+
+impl Client {
+    /// The same client, logging in at its first call and again whenever its session ends, also after
+    /// [`Client::logout`]. Its clones share the session. `login.recipient` is ignored.
+    #[must_use]
+    pub fn with_login(&self, login: Login) -> Self {
+        self.with_renewal(Renewal::new(move || login.clone()))
+    }
+
+    /// Like [`Client::with_login`], but each login takes its JWT or machine secret from the current content
+    /// of `file`.
+    pub fn with_login_file(&self, login: Login, file: &Path) -> Result<Self, Error> {
+        let field: fn(&mut Login) -> &mut Option<String> = match login.method {
+            LoginMethod::Jwt | LoginMethod::Kubernetes => |login| &mut login.jwt,
+            LoginMethod::Machine => |login| &mut login.secret,
+            LoginMethod::Certificate => {
+                return Err(Error::Local(
+                    "a certificate login takes no file: use `with_login`".to_owned(),
+                ));
+            }
+        };
+        let file = credential_file(file)?;
+        Ok(self.with_renewal(Renewal::new(move || {
+            let mut login = login.clone();
+            *field(&mut login) = Some(file.current().as_str().to_owned());
+            login
+        })))
+    }
+
+    fn with_renewal(&self, renewal: Renewal) -> Self {
+        Self { credential: Some(Credential::Session(Arc::new(renewal))), ..self.without_token() }
+    }
+
+    /// Sets `Authorization`, unless the caller has. Returns the session that it used, if any.
+    pub(crate) async fn authenticate(
+        &self,
+        request: &mut Request,
+        give_up: Instant,
+    ) -> Result<Option<&Renewal>, Error> {
+        let is_set =
+            [&request.headers, &self.headers].iter().any(|it| it.contains_key(AUTHORIZATION));
+        if is_set || request.path.starts_with(HEALTH) {
+            return Ok(None);
+        }
+        let (value, session) = match &self.credential {
+            None => return Ok(None),
+            Some(Credential::TokenFile(file)) => (bearer(&file.current())?, None),
+            Some(Credential::Session(session)) => {
+                (Box::pin(self.session_bearer(session, give_up)).await?, Some(&**session))
+            }
+        };
+        request.headers.insert(AUTHORIZATION, value);
+        Ok(session)
+    }
+
+    /// Replaces a session that `response` rejects. Returns whether to send the request again. That is safe
+    /// for a change too: after an attempt that may have made it, the response is `outcome_unknown`.
+    pub(crate) async fn reauthenticate(
+        &self,
+        session: Option<&Renewal>,
+        request: &mut Request,
+        response: &Response,
+        give_up: Instant,
+    ) -> Result<bool, Error> {
+        let Some(session) = session.filter(|_| response.is_unauthenticated()) else {
+            return Ok(false);
+        };
+        let old = request.headers.get(AUTHORIZATION);
+        let new = Box::pin(self.replace_session(session, old, give_up)).await?;
+        request.headers.insert(AUTHORIZATION, new);
+        Ok(true)
+    }
+
+    async fn session_bearer(
+        &self,
+        session: &Renewal,
+        give_up: Instant,
+    ) -> Result<HeaderValue, Error> {
+        match session.bearer() {
+            None => self.replace_session(session, None, give_up).await,
+            // If this fails, the call still has the old session and half of its time.
+            Some(old) if session.claim_early_renewal() => {
+                let half = give_up - self.deadline / 2;
+                Ok(self.replace_session(session, Some(&old), half).await.unwrap_or(old))
+            }
+            Some(current) => Ok(current),
+        }
+    }
+
+    /// Logs in, unless another call has replaced `old` already.
+    async fn replace_session(
+        &self,
+        session: &Renewal,
+        old: Option<&HeaderValue>,
+        give_up: Instant,
+    ) -> Result<HeaderValue, Error> {
+        let _lock = timeout_at(give_up, session.login_lock.lock()).await.map_err(|_| {
+            let tried = vec!["login: no session before the deadline".to_owned()];
+            Error::Unreachable { tried, maybe_done: false }
+        })?;
+        if let Some(current) = session.bearer().filter(|current| Some(current) != old) {
+            return Ok(current);
+        }
+        let client = self.with_deadline(give_up.saturating_duration_since(Instant::now()));
+        let new = client.login(&Login { recipient: None, ..(session.login)() }).await?.value;
+        let token = new.token.map(Zeroizing::new);
+        let value =
+            bearer(&token.ok_or_else(|| Error::Local("the login returned no token".to_owned()))?)?;
+        session.store(value.clone(), new.expires_at);
+        Ok(value)
+    }
+}
