@@ -3,7 +3,11 @@
 mod browser;
 mod callback;
 mod device;
+mod kubernetes;
+mod pkce;
 mod provider;
+mod proxy;
+mod rejection;
 #[cfg(test)]
 mod tests;
 
@@ -19,10 +23,7 @@ use crate::output::{facts, list, notice, or_dash};
 use crate::page::Page;
 use crate::session::{Kept, Sessions};
 use crate::target::STANDARD;
-use crate::{Failure, Format, Global, binding, brought, jwt, tip};
-
-/// Where Kubernetes mounts the token of a pod's service account.
-const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
+use crate::{Failure, Format, Global, binding, brought, jwt};
 
 #[derive(Args, Debug)]
 #[expect(clippy::struct_excessive_bools, reason = "they are flags")]
@@ -33,7 +34,7 @@ pub struct Login {
     /// Log in with the secret of a machine, from `--secret-file` or stdin
     #[arg(long, group = "way", conflicts_with_all = ["jwt_file", "issuer"])]
     machine: bool,
-    /// Log in with the token of the pod's service account, or with that in `--jwt-file`
+    /// Log in with the pod's token in `--jwt-file`; default: `/var/run/secrets/strongroom/token`, else the automounted one
     #[arg(long, group = "way")]
     kubernetes: bool,
     /// Log in with the client certificate of `--client-cert`
@@ -51,6 +52,9 @@ pub struct Login {
     /// The CA certificates to trust for the identity provider; default: those of the system
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     issuer_cacert: Option<PathBuf>,
+    /// The OAuth client secret, for providers that require one from public clients; default: the issuer's
+    #[arg(long, env = "STRONGROOM_CLIENT_SECRET", hide_env_values = true, value_name = "TEXT")]
+    client_secret: Option<String>,
     /// The port to which the browser comes back, at `http://127.0.0.1:PORT/callback`; default: any free one
     #[arg(long, value_name = "PORT", conflicts_with_all = ["way", "jwt_file"])]
     port: Option<u16>,
@@ -60,11 +64,18 @@ pub struct Login {
     /// Print the token of the session, and keep nothing
     #[arg(long)]
     print_token: bool,
+    /// Print the identity provider's ID token, for `issuer check`, and start no session
+    #[arg(long, conflicts_with_all = ["machine", "kubernetes", "certificate", "jwt_file", "print_token", "ttl"])]
+    print_id_token: bool,
 }
 
 impl Login {
     pub(crate) async fn run(self, global: &Global) -> Result<(), Failure> {
         let client = global.builder()?.build()?;
+        if self.print_id_token {
+            let (_, token) = self.id_token(&client).await?;
+            return global.show(&serde_json::json!({"id_token": token}), |_| token.clone());
+        }
         if self.print_token {
             return global.show(&self.session(&client, global).await?, page);
         }
@@ -98,6 +109,7 @@ impl Login {
             ttl: self.ttl,
             recipient: None,
         };
+        let mut jwt_file = self.jwt_file.clone();
         if self.machine {
             login.method = LoginMethod::Machine;
             login.secret = Some(secret(self.secret_file.as_deref().unwrap_or(STANDARD.as_ref()))?);
@@ -108,41 +120,34 @@ impl Login {
             login.method = LoginMethod::Certificate;
         } else if self.kubernetes {
             login.method = LoginMethod::Kubernetes;
-            login.jwt = Some(jwt_in(self.jwt_file.as_deref().unwrap_or(SERVICE_ACCOUNT.as_ref()))?);
+            let default = || kubernetes::token_file(kubernetes::SECRETS.as_ref());
+            let file = jwt_file.take().map_or_else(default, Ok)?;
+            login.jwt = Some(jwt_in(jwt_file.insert(file))?);
         } else if let Some(file) = &self.jwt_file {
             login.jwt = Some(jwt_in(file)?);
         } else {
-            let issuer = choose(client.login_issuers().await?, self.issuer.as_deref())?;
-            login.issuer = Some(issuer.name.clone());
-            let provider = Provider::discover(issuer, self.issuer_cacert.as_deref()).await?;
-            login.jwt = Some(if self.device {
-                device::id_token(&provider, tokio::time::sleep).await?
-            } else {
-                browser::id_token(&provider, self.port.unwrap_or(0), browser::invite).await?
-            });
+            let (issuer, token) = self.id_token(client).await?;
+            (login.issuer, login.jwt) = (Some(issuer), Some(token));
         }
-        match client.login(&login).await {
-            Err(error) if error.code() == Some(Code::Unauthenticated) => {
-                Err(refused(error, login.method))
-            }
-            answer => Ok(answer?.value),
-        }
+        let answer = client.login(&login).await;
+        Ok(answer.map_err(|error| rejection::explain(error, &login, jwt_file.as_deref()))?.value)
     }
-}
 
-/// The usual advice, to set a token, would not help.
-fn refused(mut error: client::Error, method: LoginMethod) -> Failure {
-    if let client::Error::Problem(problem) = &mut error {
-        problem.detail = Some("the cluster refused the login, and tells no caller why".to_owned());
-    }
-    let tip = match method {
-        LoginMethod::Jwt | LoginMethod::Kubernetes => format!("{}; {}", tip::JWT, tip::LOG),
-        LoginMethod::Certificate => format!("{}; {}", tip::CERTIFICATE, tip::LOG),
-        LoginMethod::Machine => {
-            "the secret may be expired, used up, revoked or bound to other networks: see `machine show`".to_owned()
+    /// Logs in at the identity provider. Returns the issuer's name and the ID token.
+    async fn id_token(&self, client: &Client) -> Result<(String, String), Failure> {
+        let issuer = choose(client.login_issuers().await?, self.issuer.as_deref())?;
+        let name = issuer.name.clone();
+        let mut provider = Provider::discover(issuer, self.issuer_cacert.as_deref()).await?;
+        if let Some(secret) = self.client_secret.clone().filter(|secret| !secret.is_empty()) {
+            provider.client_secret = Some(secret);
         }
-    };
-    Failure::Advised { error, tip }
+        let token = if self.device {
+            device::id_token(&provider, tokio::time::sleep).await?
+        } else {
+            browser::id_token(&provider, self.port.unwrap_or(0), browser::invite).await?
+        };
+        Ok((name, token))
+    }
 }
 
 fn secret(file: &Path) -> Result<String, Failure> {

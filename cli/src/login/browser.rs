@@ -4,12 +4,11 @@ use std::net::Ipv4Addr;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use client::Web;
 use tokio::net::TcpListener;
 
 use super::callback;
+use super::pkce::{challenge, random};
 use super::provider::{Provider, Refusal};
 use crate::output::notice;
 use crate::{Failure, jwt};
@@ -38,7 +37,7 @@ pub(super) async fn id_token(
         ("scope", &provider.scope),
         ("state", &state),
         ("nonce", &nonce),
-        ("code_challenge", &URL_SAFE_NO_PAD.encode(crypto::sha256(verifier.as_bytes()))),
+        ("code_challenge", &challenge(&verifier)),
         ("code_challenge_method", "S256"),
     ]);
     invite(&format!("{endpoint}{separator}{query}"));
@@ -65,12 +64,6 @@ pub(super) async fn id_token(
         return Err(Failure::local("the ID token is not of this login: it has another nonce"));
     }
     Ok(token)
-}
-
-fn random() -> Result<String, Failure> {
-    let mut bytes = [0; 32];
-    crypto::random(&mut bytes).map_err(Failure::local)?;
-    Ok(URL_SAFE_NO_PAD.encode(bytes))
 }
 
 /// Prints the URL, and opens it if a browser can be found.

@@ -72,7 +72,10 @@ pub(super) fn fields(query: &str) -> Query {
 }
 
 fn decode(text: &str) -> String {
-    let text = text.replace('+', " ");
+    percent_decode(&text.replace('+', " "))
+}
+
+pub(super) fn percent_decode(text: &str) -> String {
     let mut pieces = text.split('%');
     let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
     for piece in pieces.map(str::as_bytes) {

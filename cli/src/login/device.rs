@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde::Deserialize;
 
+use super::pkce;
 use super::provider::{Provider, read};
 use crate::output::notice;
 use crate::{Failure, printable};
@@ -34,8 +35,17 @@ pub(super) async fn id_token<F: Future<Output = ()>>(
     let endpoint = provider.endpoints.device.as_deref().ok_or_else(|| {
         Failure::local("the identity provider has no device flow: log in without --device")
     })?;
-    let fields = [("client_id", provider.client_id.as_str()), ("scope", &provider.scope)];
-    let begun: Begun = read(&provider.web.post(endpoint, &fields).await?)??;
+    // Keycloak requires PKCE here too. Other providers must ignore unknown parameters (RFC 8628, 3.1).
+    let verifier = pkce::random()?;
+    let challenge = pkce::challenge(&verifier);
+    let fields = [
+        ("scope", provider.scope.as_str()),
+        ("code_challenge", &challenge),
+        ("code_challenge_method", "S256"),
+    ];
+    let begun: Begun = read(&provider.post(endpoint, &fields).await?)??;
+    let grant =
+        [("grant_type", GRANT), ("device_code", &begun.device_code), ("code_verifier", &verifier)];
     let url = begun.verification_uri_complete.as_ref().unwrap_or(&begun.verification_uri);
     notice(format!(
         "Log in with a browser on any device:\n\n  {}\n\nThe code is {}",
@@ -49,7 +59,7 @@ pub(super) async fn id_token<F: Future<Output = ()>>(
     while let Some(rest) = left.checked_sub(interval) {
         left = rest;
         sleep(interval).await;
-        match provider.redeem(&[("grant_type", GRANT), ("device_code", &begun.device_code)]).await {
+        match provider.redeem(&grant).await {
             Ok(Ok(token)) => return Ok(token),
             Ok(Err(refusal)) => {
                 failures = 0;

@@ -7,11 +7,14 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use wire::LoginIssuer;
 
+use super::proxy;
 use crate::{Failure, printable};
 
 pub(super) struct Provider {
-    pub(super) web: Web,
+    web: Web,
     pub(super) client_id: String,
+    /// Google requires one even from public clients, where it is not confidential.
+    pub(super) client_secret: Option<String>,
     pub(super) scope: String,
     pub(super) endpoints: Endpoints,
 }
@@ -38,7 +41,13 @@ pub(super) struct Refusal {
 impl From<Refusal> for Failure {
     fn from(Refusal { error, error_description }: Refusal) -> Self {
         let why = error_description.map(|why| format!(": {why}")).unwrap_or_default();
-        let said = format!("the identity provider refused the login: {error}{why}");
+        let is_about_client = error.ends_with("_client") || why.contains("client_secret");
+        let advice = if is_about_client {
+            " (if its client has a secret, pass --client-secret)"
+        } else {
+            ""
+        };
+        let said = format!("the identity provider refused the login: {error}{why}{advice}");
         Self::local(printable::line(&said))
     }
 }
@@ -46,7 +55,7 @@ impl From<Refusal> for Failure {
 impl Provider {
     pub(super) async fn discover(issuer: LoginIssuer, ca: Option<&Path>) -> Result<Self, Failure> {
         let LoginIssuer { url, client_id, mut scopes, .. } = issuer;
-        let web = Web::new(ca)?;
+        let web = Web::new(ca)?.with_proxy(proxy::from_environment);
         let document = format!("{}/.well-known/openid-configuration", url.trim_end_matches('/'));
         let endpoints: Endpoints = read(&web.get(&document).await?)??;
         if endpoints.issuer != url {
@@ -61,7 +70,18 @@ impl Provider {
         if !scopes.iter().any(|scope| scope == "openid") {
             scopes.insert(0, "openid".to_owned());
         }
-        Ok(Self { web, client_id, scope: scopes.join(" "), endpoints })
+        Ok(Self { web, client_id, client_secret: None, scope: scopes.join(" "), endpoints })
+    }
+
+    /// Posts a form with the client's credentials.
+    pub(super) async fn post(
+        &self,
+        url: &str,
+        fields: &[(&str, &str)],
+    ) -> Result<Response, Failure> {
+        let mut fields = [fields, &[("client_id", &self.client_id)]].concat();
+        fields.extend(self.client_secret.as_deref().map(|secret| ("client_secret", secret)));
+        Ok(self.web.post(url, &fields).await?)
     }
 
     /// Asks for the ID token. The other tokens of the answer are dropped.
@@ -73,8 +93,7 @@ impl Provider {
         struct Tokens {
             id_token: Option<String>,
         }
-        let fields = [grant, &[("client_id", &self.client_id)]].concat();
-        match read(&self.web.post(&self.endpoints.token, &fields).await?)? {
+        match read(&self.post(&self.endpoints.token, grant).await?)? {
             Ok(Tokens { id_token: Some(token) }) => Ok(Ok(token)),
             Ok(Tokens { id_token: None }) => Err(Failure::local(
                 "the identity provider gave no ID token: its client must allow the scope `openid`",

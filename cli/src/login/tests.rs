@@ -24,6 +24,8 @@ struct Script {
     answers: VecDeque<Value>,
     /// What it was sent.
     forms: Vec<Query>,
+    /// What the device endpoint was sent.
+    device_form: Query,
 }
 
 impl Script {
@@ -34,9 +36,13 @@ impl Script {
                 self.forms.push(fields(std::str::from_utf8(body).unwrap()));
                 self.answers.pop_front().unwrap()
             }
-            "/device" => json!({
-                "device_code": "d", "user_code": "U", "verification_uri": url, "expires_in": 20, "interval": 2,
-            }),
+            "/device" => {
+                self.device_form = fields(std::str::from_utf8(body).unwrap());
+                // The client with a secret stands for Google.
+                let is_google = self.device_form.contains_key("client_secret");
+                let name = if is_google { "verification_url" } else { "verification_uri" };
+                json!({"device_code": "d", "user_code": "U", name: url, "expires_in": 20, "interval": 2})
+            }
             _ => json!({
                 "issuer": url, "token_endpoint": format!("{url}/token"),
                 "authorization_endpoint": format!("{url}/auth?tenant=1"),
@@ -153,6 +159,24 @@ async fn a_device_asks_no_more_often_and_no_longer_than_it_may() {
         let said = device::id_token(&provider, sleep).await.unwrap_or_else(|why| why.to_string());
         assert!(said.contains(end), "{said}");
         assert_eq!(waits, expected_waits, "{end}");
+    }
+}
+
+#[tokio::test]
+async fn the_device_flow_sends_pkce_and_the_issuers_client_secret() {
+    for secret in [None, Some("a&b".to_owned())] {
+        let (mut provider, script) = provider().await;
+        provider.client_secret.clone_from(&secret);
+        script.lock().unwrap().answers.push_back(json!({"id_token": "t"}));
+        device::id_token(&provider, |_| std::future::ready(())).await.unwrap();
+        let Script { forms, device_form, .. } = &*script.lock().unwrap();
+        let challenge =
+            URL_SAFE_NO_PAD.encode(crypto::sha256(forms[0]["code_verifier"].as_bytes()));
+        assert_eq!(device_form["code_challenge"], challenge);
+        assert_eq!(device_form["code_challenge_method"], "S256");
+        for form in [device_form, &forms[0]] {
+            assert_eq!((&*form["client_id"], form.get("client_secret")), ("cli", secret.as_ref()));
+        }
     }
 }
 

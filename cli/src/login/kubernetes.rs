@@ -1,0 +1,61 @@
+//! The token files of a pod.
+
+use std::path::{Path, PathBuf};
+
+use crate::Failure;
+
+/// The directory in which a pod has its tokens.
+pub(super) const SECRETS: &str = "/var/run/secrets";
+const PROJECTED: &str = "strongroom/token";
+const AUTOMOUNTED: &str = "kubernetes.io/serviceaccount/token";
+
+/// The projected token, or else the automounted one, which an issuer may be set up to accept.
+pub(super) fn token_file(secrets: &Path) -> Result<PathBuf, Failure> {
+    let files = [secrets.join(PROJECTED), secrets.join(AUTOMOUNTED)];
+    // A file that cannot be checked counts, so that reading it reports why.
+    let found = files.into_iter().find(|file| file.try_exists().unwrap_or(true));
+    found
+        .ok_or_else(|| Failure::local(format_args!("found no service account token: {}", remedy())))
+}
+
+/// The likely reason why the token in this file was rejected.
+pub(super) fn advice(file: &Path) -> Option<String> {
+    file.ends_with(AUTOMOUNTED).then(|| {
+        format!(
+            "{} is meant for the Kubernetes API server, so its audience is usually not the issuer's: {}",
+            file.display(),
+            remedy()
+        )
+    })
+}
+
+fn remedy() -> String {
+    format!(
+        "mount a projected token with `audience: strongroom` and `expirationSeconds: 3600` at \
+         {SECRETS}/{PROJECTED}, or name one with --jwt-file"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_projected_token_comes_before_the_automounted_one() {
+        let secrets = tempfile::tempdir().unwrap();
+        let mount = |name| {
+            let file = secrets.path().join(name);
+            std::fs::create_dir_all(file.parent().unwrap()).unwrap();
+            std::fs::write(&file, "").unwrap();
+            file
+        };
+        let none = token_file(secrets.path()).unwrap_err().to_string();
+        assert!(none.contains("/var/run/secrets/strongroom/token"), "{none}");
+        let automounted = mount(AUTOMOUNTED);
+        assert_eq!(token_file(secrets.path()).unwrap(), automounted);
+        assert!(advice(&automounted).unwrap().contains("meant for the Kubernetes API server"));
+        let projected = mount(PROJECTED);
+        assert_eq!(advice(&projected), None);
+        assert_eq!(token_file(secrets.path()).unwrap(), projected);
+    }
+}

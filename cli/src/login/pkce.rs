@@ -1,0 +1,18 @@
+//! Proof Key for Code Exchange (RFC 7636).
+
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
+use crate::Failure;
+
+/// 256 random bits, for a verifier, a state or a nonce.
+pub(super) fn random() -> Result<String, Failure> {
+    let mut bytes = [0; 32];
+    crypto::random(&mut bytes).map_err(Failure::local)?;
+    Ok(URL_SAFE_NO_PAD.encode(bytes))
+}
+
+/// By the method `S256`.
+pub(super) fn challenge(verifier: &str) -> String {
+    URL_SAFE_NO_PAD.encode(crypto::sha256(verifier.as_bytes()))
+}
