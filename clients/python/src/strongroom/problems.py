@@ -22,6 +22,7 @@ __all__ = [
     "InternalError",
     "InvalidArgument",
     "InvalidPolicy",
+    "IssuerUnavailable",
     "LimitReached",
     "Malformed",
     "MethodNotAllowed",
@@ -277,6 +278,12 @@ class HsmUnavailable(Problem):
     """503: the leader has no healthy HSM slot."""
 
     code = "hsm_unavailable"
+
+
+class IssuerUnavailable(Problem):
+    """503: the issuer cannot check the credential now."""
+
+    code = "issuer_unavailable"
 
 
 class StorageFull(Problem):

@@ -81,6 +81,18 @@ class AsyncLifecycle(AsyncChanges):
         return await self._post(key_path(name, "/compromise"), Key, dry_run, conditions, body)
 
     @overload
+    async def accept_exposure(self, name: str, reason: str, **conditions: Unpack[Conditions]) -> Key: ...
+    @overload
+    async def accept_exposure(
+        self, name: str, reason: str, *, dry_run: bool, **conditions: Unpack[Conditions]
+    ) -> Key | None: ...
+    async def accept_exposure(
+        self, name: str, reason: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]
+    ) -> Key | None:
+        """Keep using a key that a lost HSM exposed, and remove it from the cluster's `exposed_keys`."""
+        return await self._post(key_path(name, "/accept-exposure"), Key, dry_run, conditions, {"reason": reason})
+
+    @overload
     async def schedule_destruction(
         self, name: str, *, after: timedelta | None = None, force: bool = False, **conditions: Unpack[Conditions]
     ) -> Key: ...

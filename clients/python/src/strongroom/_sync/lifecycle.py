@@ -82,6 +82,18 @@ class Lifecycle(Changes):
         return self._post(key_path(name, "/compromise"), Key, dry_run, conditions, body)
 
     @overload
+    def accept_exposure(self, name: str, reason: str, **conditions: Unpack[Conditions]) -> Key: ...
+    @overload
+    def accept_exposure(
+        self, name: str, reason: str, *, dry_run: bool, **conditions: Unpack[Conditions]
+    ) -> Key | None: ...
+    def accept_exposure(
+        self, name: str, reason: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]
+    ) -> Key | None:
+        """Keep using a key that a lost HSM exposed, and remove it from the cluster's `exposed_keys`."""
+        return self._post(key_path(name, "/accept-exposure"), Key, dry_run, conditions, {"reason": reason})
+
+    @overload
     def schedule_destruction(
         self, name: str, *, after: timedelta | None = None, force: bool = False, **conditions: Unpack[Conditions]
     ) -> Key: ...

@@ -262,7 +262,7 @@ class Installation:
 
 @dataclass(frozen=True, slots=True)
 class KeyToRotate:
-    """An imported or deterministic key that needs a new version."""
+    """A key that only its owner rotates."""
 
     namespace: str
     name: str
@@ -303,6 +303,8 @@ class Cluster:
     keys_to_rotate: list[KeyToRotate] = field(default_factory=list)
     """Up to 100 keys that the rotation after a restore or a lost HSM left to their owners."""
     last_destruction: LastDestruction | None = None
+    exposed_keys: list[KeyToRotate] = field(default_factory=list)
+    """Keys that a lost HSM exposed, until each is marked compromised or its exposure is accepted."""
 
 
 @dataclass(frozen=True, slots=True)
