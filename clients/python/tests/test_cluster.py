@@ -254,7 +254,7 @@ def test_the_pages_work(cluster: Any, name: str, page: str) -> None:
     assert blocks
     for block in blocks:
         new = f'"{uuid.uuid4().hex}"' if "keys.create" in block else f'"{name}"'
-        source = re.sub(r'"(payments|demo)"', new, block)
+        source = re.sub(r'"(payments|demo|api-tokens)"', new, block)
         with Client() as client:
             code = compile(source, page, "exec", flags=ast.PyCF_ALLOW_TOP_LEVEL_AWAIT)
             result = eval(code, {"client": client, "StrongroomError": StrongroomError})

@@ -66,12 +66,19 @@ class AsyncKeys(AsyncLifecycle, AsyncTransfer):
         return await self._caller._change(update(name, options, dry_run), Key)
 
     @overload
-    async def rotate(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
+    async def rotate(self, name: str, *, stage: bool = False, **conditions: Unpack[Conditions]) -> Key: ...
     @overload
-    async def rotate(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...
-    async def rotate(self, name: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]) -> Key | None:
-        """Add a version, which protects from now on. Older versions still process."""
-        return await self._post(key_path(name, "/rotate"), Key, dry_run, conditions)
+    async def rotate(
+        self, name: str, *, stage: bool = False, dry_run: bool, **conditions: Unpack[Conditions]
+    ) -> Key | None: ...
+    async def rotate(
+        self, name: str, *, stage: bool = False, dry_run: bool = False, **conditions: Unpack[Conditions]
+    ) -> Key | None:
+        """Add a version, which protects from now on. Older versions still process.
+
+        With `stage`, the version is published in the JWKS but becomes primary only with `set_primary`.
+        """
+        return await self._post(key_path(name, "/rotate"), Key, dry_run, conditions, {"stage": True} if stage else None)
 
     @overload
     async def set_primary(self, name: str, version: int, **conditions: Unpack[Conditions]) -> Key: ...

@@ -1,8 +1,9 @@
 """Signatures, MACs, hashes, and what a key signs for X.509."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
 
+from .. import _jwt
 from .._batch import items_of
 from .._encoding import given, only_bytes
 from .._request import Digest, Jwks, Request
@@ -21,7 +22,8 @@ from ..models import (
     Verify,
     VerifyMac,
 )
-from ..problems import Problem
+from ..problems import Problem, UnexpectedAnswer
+from .keys import AsyncKeys
 from .uses import AsyncUses
 
 
@@ -37,10 +39,43 @@ class AsyncSigning(AsyncUses):
         scheme: Scheme | None = None,
         encoding: Encoding | None = None,
         context: bytes = b"",
+        version: int | None = None,
     ) -> Signature:
-        """Sign a message of up to 64 KiB, or the digest of any. `context` is for `ml-dsa` and `ed25519ph`."""
-        item = Sign(message, digest, scheme, encoding, context)
+        """Sign a message of up to 64 KiB, or the digest of any. `context` is for `ml-dsa` and `ed25519ph`.
+
+        The primary version signs, unless you name another `version`.
+        """
+        item = Sign(message, digest, scheme, encoding, context, version)
         return (await self._use(key, "/sign", item, SignatureAnswer)).to(item)
+
+    async def sign_jwt(
+        self,
+        key: str,
+        claims: Mapping[str, object],
+        *,
+        ttl: timedelta | None = None,
+        headers: Mapping[str, object] | None = None,
+        version: int | None = None,
+    ) -> str:
+        """A complete JWT whose `kid` and `alg` match the JWKS, even if the key rotates during the call.
+
+        Adds `iat`, and `exp` after `ttl` (one hour by default), unless `claims` has them.
+        """
+        headers = headers or {}
+        if reserved := sorted(headers.keys() & {"alg", "kid", "b64"}):
+            raise ValueError(f"headers must not contain {', '.join(reserved)}: the key and the JWT format decide that")
+        payload = _jwt.payload(claims, ttl)
+        while True:
+            public = await AsyncKeys(self).public_key(key, version=version)
+            message = _jwt.header(public, headers) + b"." + payload
+            scheme = _jwt.RSA_SCHEMES.get(public.jwk["alg"])
+            signed = await self.sign(key, message, scheme=scheme, encoding="jws", version=version)
+            if signed.version == public.version:
+                return (message + b"." + signed.signature).decode()
+            if version is not None:
+                raise UnexpectedAnswer(f"version {signed.version} signed, not version {public.version}")
+            # The key rotated. Naming the version only now keeps the usual case working on older clusters.
+            version = signed.version
 
     async def verify(
         self,

@@ -67,12 +67,19 @@ class Keys(Lifecycle, Transfer):
         return self._caller._change(update(name, options, dry_run), Key)
 
     @overload
-    def rotate(self, name: str, **conditions: Unpack[Conditions]) -> Key: ...
+    def rotate(self, name: str, *, stage: bool = False, **conditions: Unpack[Conditions]) -> Key: ...
     @overload
-    def rotate(self, name: str, *, dry_run: bool, **conditions: Unpack[Conditions]) -> Key | None: ...
-    def rotate(self, name: str, *, dry_run: bool = False, **conditions: Unpack[Conditions]) -> Key | None:
-        """Add a version, which protects from now on. Older versions still process."""
-        return self._post(key_path(name, "/rotate"), Key, dry_run, conditions)
+    def rotate(
+        self, name: str, *, stage: bool = False, dry_run: bool, **conditions: Unpack[Conditions]
+    ) -> Key | None: ...
+    def rotate(
+        self, name: str, *, stage: bool = False, dry_run: bool = False, **conditions: Unpack[Conditions]
+    ) -> Key | None:
+        """Add a version, which protects from now on. Older versions still process.
+
+        With `stage`, the version is published in the JWKS but becomes primary only with `set_primary`.
+        """
+        return self._post(key_path(name, "/rotate"), Key, dry_run, conditions, {"stage": True} if stage else None)
 
     @overload
     def set_primary(self, name: str, version: int, **conditions: Unpack[Conditions]) -> Key: ...

@@ -106,6 +106,8 @@ class Sign(TakesBytes):
     scheme: Scheme | None = None
     encoding: Encoding | None = None
     context: bytes = b""
+    version: int | None = None
+    """The primary version if absent."""
 
 
 @dataclass(frozen=True, slots=True)
