@@ -54,7 +54,7 @@ impl From<Refusal> for Failure {
 
 impl Provider {
     pub(super) async fn discover(issuer: LoginIssuer, ca: Option<&Path>) -> Result<Self, Failure> {
-        let LoginIssuer { url, client_id, mut scopes, .. } = issuer;
+        let LoginIssuer { url, client_id, client_secret, mut scopes, .. } = issuer;
         let web = Web::new(ca)?.with_proxy(proxy::from_environment);
         let document = format!("{}/.well-known/openid-configuration", url.trim_end_matches('/'));
         let endpoints: Endpoints = read(&web.get(&document).await?)??;
@@ -70,7 +70,7 @@ impl Provider {
         if !scopes.iter().any(|scope| scope == "openid") {
             scopes.insert(0, "openid".to_owned());
         }
-        Ok(Self { web, client_id, client_secret: None, scope: scopes.join(" "), endpoints })
+        Ok(Self { web, client_id, client_secret, scope: scopes.join(" "), endpoints })
     }
 
     /// Posts a form with the client's credentials.

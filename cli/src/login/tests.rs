@@ -165,8 +165,12 @@ async fn a_device_asks_no_more_often_and_no_longer_than_it_may() {
 #[tokio::test]
 async fn the_device_flow_sends_pkce_and_the_issuers_client_secret() {
     for secret in [None, Some("a&b".to_owned())] {
-        let (mut provider, script) = provider().await;
-        provider.client_secret.clone_from(&secret);
+        let (provider, script) = provider().await;
+        let issuer = LoginIssuer {
+            client_secret: secret.clone(),
+            ..issuer("id", &provider.endpoints.issuer)
+        };
+        let provider = Provider::discover(issuer, None).await.unwrap();
         script.lock().unwrap().answers.push_back(json!({"id_token": "t"}));
         device::id_token(&provider, |_| std::future::ready(())).await.unwrap();
         let Script { forms, device_form, .. } = &*script.lock().unwrap();
