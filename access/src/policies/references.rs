@@ -6,6 +6,9 @@ use policy::{Kind, Referent};
 use terms::issuer::{IssuerKind, SubjectType};
 use terms::{Name, Scope};
 
+/// Why a name matches no caller.
+struct NoMatch(String);
+
 pub(super) struct ReferenceChecker<'a, R> {
     records: &'a R,
     scope: &'a Scope,
@@ -28,9 +31,9 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
             Referent::Principal(kind, id) => self.principal_warning(*kind, id)?,
             Referent::Group { id, member_kind, denies } => match self.resolve(id, *member_kind) {
                 Ok((issuer, config, group)) => group_warning(issuer, config, group, *denies),
-                Err(warning) => Some(warning),
+                Err(NoMatch(warning)) => Some(warning),
             },
-            Referent::Issuer(name) => self.issuer(name).err().filter(|_| name != MACHINES),
+            Referent::Issuer(name) => self.issuer(name).err().filter(|_| name != MACHINES).map(|it| it.0),
             Referent::Subject(text) => self.resolve(text, None).ok().map(|(_, _, subject)| {
                 format!("principal.subject does not include the issuer: write {subject:?}")
             }),
@@ -82,7 +85,7 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
                     .map(|prefix| {
                         format!("each subject of the issuer {issuer} begins with {prefix:?}")
                     }),
-                Err(warning) => Some(warning),
+                Err(NoMatch(warning)) => Some(warning),
             }
         })
     }
@@ -92,12 +95,12 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
         &self,
         id: &'i str,
         kind: Option<Kind>,
-    ) -> Result<(&'i str, &IssuerConfig, &'i str), String> {
+    ) -> Result<(&'i str, &IssuerConfig, &'i str), NoMatch> {
         let Some((issuer, name)) = id.split_once('/').filter(|(issuer, _)| !issuer.is_empty())
         else {
-            return Err(format!(
+            return Err(NoMatch(format!(
                 "{id:?} matches no caller without its issuer: write \"<issuer>/{id}\""
-            ));
+            )));
         };
         let config = self.issuer(issuer)?;
         let actual = match config.subject_type {
@@ -105,21 +108,23 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
             SubjectType::Service => Kind::Service,
         };
         if let Some(kind) = kind.filter(|kind| *kind != actual) {
-            return Err(format!(
+            return Err(NoMatch(format!(
                 "each caller from the issuer {issuer} is a {actual:?}, not a {kind:?}"
-            ));
+            )));
         }
         if name.is_empty() || name.contains('*') || name.trim() != name {
-            return Err(format!(
+            return Err(NoMatch(format!(
                 "{name:?} is compared exactly, including spaces and without wildcards"
-            ));
+            )));
         }
         Ok((issuer, config, name))
     }
 
-    fn issuer(&self, name: &str) -> Result<&IssuerConfig, String> {
+    fn issuer(&self, name: &str) -> Result<&IssuerConfig, NoMatch> {
         let found = self.issuers.iter().find(|(own, _)| own == name).map(|(_, config)| config);
-        found.ok_or_else(|| format!("no issuer has the name {name:?}, so this matches no caller"))
+        found.ok_or_else(|| {
+            NoMatch(format!("no issuer has the name {name:?}, so this matches no caller"))
+        })
     }
 }
 

@@ -48,8 +48,9 @@ fn cell(text: &str) -> String {
     let mut may_begin_cell = true;
     for character in text.chars() {
         match character {
-            '=' | '+' | '-' | '@' | '＝' | '＋' | '－' | '＠' | '\t' | '\r' if may_begin_cell => {
-                cell.push('\'')
+            '=' | '+' | '-' | '@' | '＝' | '＋' | '－' | '＠' | '\t' | '\r' if may_begin_cell =>
+            {
+                cell.push('\'');
             }
             '"' => cell.push('"'),
             _ => {}

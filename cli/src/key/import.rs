@@ -96,6 +96,7 @@ impl Import {
         }))
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "only these curves have two purposes")]
     fn infer_algorithm(&self, decoded: &DecodedKey) -> Option<Algorithm> {
         let is_ecdh = self
             .purpose

@@ -25,7 +25,7 @@ fn accept(name: &str) -> Change {
 fn with_signing_key() -> Replica {
     let mut replica = audited();
     replica.ok(create("s", |key| {
-        (key.algorithm, key.purpose) = (Algorithm::Ed25519, Purpose::SignVerify)
+        (key.algorithm, key.purpose) = (Algorithm::Ed25519, Purpose::SignVerify);
     }));
     replica
 }

@@ -87,7 +87,7 @@ pub(super) fn join_principals<'a>(pieces: impl Iterator<Item = &'a str>) -> Vec<
     for piece in pieces {
         match all.last_mut() {
             Some(last) if has_subject(last) && !starts_principal(piece.trim()) => {
-                last.extend([",", piece])
+                last.extend([",", piece]);
             }
             _ => all.push(piece.trim_start().to_owned()),
         }

@@ -32,6 +32,10 @@ pub(super) fn terms(statement: &Statement) -> Vec<Term<'_>> {
 }
 
 /// Evaluates `!`, `&&` and `||` in three-valued logic. `known` evaluates all other expressions.
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "only a few kinds of Cedar expressions matter here"
+)]
 pub(super) fn evaluate(expression: &Expr, known: &dyn Fn(&Expr) -> Option<bool>) -> Option<bool> {
     let (left, right, decisive) = match expression.expr_kind() {
         ExprKind::UnaryApp { op: UnaryOp::Not, arg } => return evaluate(arg, known).map(|it| !it),

@@ -27,6 +27,10 @@ pub(super) fn check(statement: &Statement) -> Option<Fault> {
     Some(Fault::new(empty.offset, message))
 }
 
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "only a few kinds of Cedar expressions matter here"
+)]
 fn compare(expression: &Expr, now: Duration) -> Option<bool> {
     let value = |operand| match argument_of("toTime", operand).and_then(attribute) {
         Some((Var::Context, "now")) => Some(now),

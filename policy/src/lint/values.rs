@@ -22,6 +22,10 @@ pub(super) fn check(scope: &Scope, term: &Term<'_>) -> Vec<Fault> {
     messages.map(|message| Fault::new(term.offset, message)).collect()
 }
 
+#[expect(
+    clippy::wildcard_enum_match_arm,
+    reason = "only a few kinds of Cedar expressions matter here"
+)]
 fn never_true(scope: &Scope, expression: &Expr) -> Option<String> {
     match expression.expr_kind() {
         ExprKind::Lit(Literal::EntityUID(uid)) => impossible(scope, uid),
