@@ -7,11 +7,11 @@ use wire::Code;
 use crate::{Failure, Global, jwt};
 
 pub(crate) const JWT: &str = "a JWT is refused if it has expired or is revoked, if its issuer, audience or key is \
-    unknown, if it lives longer than the issuer's --max-age (1h by default), or has more than 64 groups";
+    unknown, if it is older than the issuer's --max-age (1h by default), or has more than 64 groups";
 pub(crate) const CERTIFICATE: &str = "a certificate is refused if it has expired or is revoked, if its chain leads \
     to no root of an issuer, if its key usage is not for a client, or if it has not exactly one name of the \
     issuer's --subject-from (uri by default)";
-pub(crate) const LOG: &str = "after `strongroom log-level --config F debug` on the leader, its log says what does not fit the issuer";
+const CHECK: &str = "an admin or auditor sees the reason with `strongroom issuer check`";
 
 /// Paths that the cluster names in a detail, and what stands for them here.
 const PATHS: [(&str, &str); 3] = [
@@ -84,7 +84,7 @@ fn credential(global: &Global) -> Option<String> {
         Some(token) => jwt::claims(token.trim()).map(|_| JWT),
         None => global.client_cert.as_ref().map(|_| CERTIFICATE),
     };
-    causes.map(|causes| format!("{causes}; {LOG}"))
+    causes.map(|causes| format!("{causes}; {CHECK}"))
 }
 
 fn name(place: &Place, global: &Global) -> String {

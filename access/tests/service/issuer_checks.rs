@@ -2,7 +2,7 @@
 
 use edge::asks;
 use serde_json::{Value, json};
-use service_fixture::{Outcome, TestNode, name};
+use service_fixture::{Options, Outcome, TestNode, name};
 use terms::Span;
 
 use crate::issuer::Issuer;
@@ -137,4 +137,20 @@ fn settings_that_cannot_match_cause_a_warning() {
     ] {
         assert_eq!(issuer.put(&changes).unwrap().warnings.len(), count, "{changes}");
     }
+}
+
+#[test]
+fn an_issuer_of_format_4_keeps_working_and_gets_a_warning() {
+    let node = TestNode::start_with(Options { format: 4, ..Options::default() });
+    let (issuer, by_email) = (Issuer::register(&node), json!({"subject": {"claim": "email"}}));
+    let before = issuer.put(&by_email).unwrap();
+    assert!(before.warnings[0].contains("has not verified"));
+    issuer
+        .put(&json!({"options": {"require_groups": true}}))
+        .assert_error("wrong_state", "format 5");
+
+    let deadline = tokio::time::Instant::now() + std::time::Duration::from_mins(1);
+    node.block_on(node.lane().change_cluster(domain::SwitchFormat { to: 5 }, deadline)).unwrap();
+    assert_eq!(issuer.put(&by_email).unwrap(), before);
+    assert!(check(&node, &issuer.jwt("1", json!({"email": "a@corp.test"}))).accepted);
 }

@@ -314,7 +314,7 @@ async fn a_revocation_says_what_stays(desk: &Desk) {
     shows(&desk.admin(&format!("{put} --max-age 1m"), 0).await, &changes);
     for shown in ["login --jwt-file", "whoami --token-file"] {
         let refused = desk.caller(&format!("strongroom {shown} ann.jwt"), 2).await;
-        shows(&refused, &["--max-age", "64 groups", "log-level"]);
+        shows(&refused, &["--max-age", "64 groups", "issuer check"]);
     }
 
     let bind = "strongroom binding create user:corp/ann --role admin --namespace shop";
@@ -358,7 +358,7 @@ async fn a_ca_is_refused_where_it_is_shown(desk: &Desk) {
     );
     for command in [whoami, &whoami.replace("whoami", "login --certificate")] {
         let refused = desk.caller(command, 2).await;
-        shows(&refused, &["--subject-from", "key usage", "log-level"]);
+        shows(&refused, &["--subject-from", "key usage", "issuer check"]);
         assert!(!refused.contains("STRONGROOM_TOKEN"), "{refused}");
     }
 }

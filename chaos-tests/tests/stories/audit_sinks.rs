@@ -162,6 +162,16 @@ async fn a_sink_goes_only_where_the_configuration_allows() {
     ] {
         refused(Method::PATCH, "sinks/o", patch, why).await;
     }
+    let id = cluster.token.split('.').nth(1).unwrap();
+    for (filter, expected) in [
+        (format!("--principal {id},cluster"), format!("token:{id},cluster")),
+        ("--principal group:corp/ops".into(), "selects no records".into()),
+        ("--action decrpyt".into(), "did you mean \"decrypt\"".into()),
+    ] {
+        let output = typed(&cluster, &format!("audit sinks update o {filter}"), 0);
+        assert!(output.contains(&expected), "{output}");
+    }
+    typed(&cluster, "audit sinks update o --principal= --action= --position 0", 0);
     let of_a_log =
         json!({"witnesses": [{"url": url, "vkey": client.audit().await.unwrap().log_key}]});
     refused(Method::PATCH, "witnesses", of_a_log, "of a cosigner").await;

@@ -9,6 +9,7 @@ use wire::{
     SyslogFraming, UpdateSink,
 };
 
+use super::filter::{resolve_principal, warn_if_unknown_action};
 use crate::choice::one_of;
 use crate::output::{facts, notice, or_dash, rows};
 use crate::page::Page;
@@ -121,7 +122,8 @@ impl Command {
             }),
             Self::Show { id } => global.show(&client.sink(&id).await?, page),
             Self::Add { id, kind, options } => {
-                let (UpdateSink { options, filter, position }, transport) = options.patch()?;
+                let (UpdateSink { options, filter, position }, transport) =
+                    options.patch(client).await?;
                 global.show(
                     &client
                         .create_sink_with(
@@ -133,7 +135,7 @@ impl Command {
                 )
             }
             Self::Update { id, options } => {
-                let (patch, transport) = options.patch()?;
+                let (patch, transport) = options.patch(client).await?;
                 global.show(&client.update_sink_with(&id, &patch, transport).await?, page)
             }
             Self::Remove { id } => {
@@ -146,7 +148,15 @@ impl Command {
 }
 
 impl Options {
-    fn patch(self) -> Result<(UpdateSink, SinkTransport), Failure> {
+    async fn patch(mut self, client: &Client) -> Result<(UpdateSink, SinkTransport), Failure> {
+        if let Some(list) = self.principal.as_mut().filter(|it| !it.is_empty()) {
+            *list = resolve_principals(client, list).await?;
+        }
+        self.action
+            .iter()
+            .flat_map(|it| it.split_terminator(','))
+            .map(str::trim)
+            .for_each(warn_if_unknown_action);
         let only = |words: Option<String>| {
             if words.as_deref() == Some("") { Patch::Clear } else { words.into() }
         };
@@ -170,6 +180,28 @@ impl Options {
         let transport = SinkTransport { framing: self.framing.into(), header: self.header.into() };
         Ok((UpdateSink { options, filter: Patch::Set(filter), position: self.position }, transport))
     }
+}
+
+/// Accepts the same short forms as `audit search`. A list with a subject is not split here, because subjects may
+/// contain commas.
+async fn resolve_principals(client: &Client, list: &str) -> Result<String, Failure> {
+    let mut resolved = Vec::new();
+    for given in list.splitn(if list.contains('/') { 1 } else { usize::MAX }, ',') {
+        let is_complete = ["user:", "service:"].iter().any(|kind| given.contains(kind));
+        let principal =
+            if is_complete { given.to_owned() } else { resolve_principal(client, given).await? };
+        let has_kind = ["token:", "machine:", "user:", "service:", "cluster", "stranger"]
+            .iter()
+            .any(|kind| principal.starts_with(kind));
+        if !has_kind && terms::TokenId::parse(&principal).is_none() {
+            notice(format!(
+                "warning: {principal:?} selects no records: write token:<id>, machine:<id>, \
+                 user:<issuer>/<subject> or service:<issuer>/<subject>"
+            ));
+        }
+        resolved.push(principal);
+    }
+    Ok(resolved.join(","))
 }
 
 fn secret(file: &Path) -> Result<SecretText, Failure> {
