@@ -123,7 +123,7 @@ async fn volumes_that_the_release_has_filled_with_keys_serve_on() {
         cluster.terminate(node);
         cluster.restart(node).await;
     }
-    until_status(&cluster, "format 4", Duration::from_mins(1), |status| status.format == 4).await;
+    until_status(&cluster, "format 5", Duration::from_mins(1), |status| status.format == 5).await;
     let (count, direct) = (size("CHAOS_USES", 2_000), cluster.direct(cluster.leader().await));
     let answers =
         stream::iter(0..count).map(|_| direct.call::<Value>(encrypt())).buffer_unordered(200);

@@ -52,6 +52,7 @@ async fn upgrade_and_back(release: Release) {
                 Release::V0_1 => format_4_is_rejected(&cluster).await,
                 Release::V0_2 => format_4_works_through_every_node(&cluster, exchanged).await,
             }
+            format_5_is_rejected(&cluster).await;
             agree(&cluster).await;
             let now = cluster.status().await.format;
             assert_eq!(now, format, "there is no way back for the old nodes");
@@ -119,6 +120,32 @@ async fn format_4_is_rejected(cluster: &DevCluster) {
         let tenant = json!({"name": "early"});
         let made = Person::first(cluster).at(node).ask("POST /v1/namespaces", tenant).await;
         assert_ne!(made.word(), "ok", "the old nodes do not know namespaces");
+    }
+}
+
+/// An old node could not decode these commands, nor the audit record of a new action.
+async fn format_5_is_rejected(cluster: &DevCluster) {
+    let sink = json!({"kind": "syslog", "options": {"address": "siem.invalid:514"}, "transport": {"framing": "newline"}});
+    let issuer = json!({
+        "kind": "jwt", "url": "https://id.invalid", "audiences": ["a"], "keys": [],
+        "groups": {"claim": "groups"}, "options": {"require_groups": true},
+    });
+    cluster.lead(0).await;
+    for node in 0..cluster.nodes.len() {
+        for (route, body) in [
+            ("POST /v1/audit/sinks", &sink),
+            ("PUT /v1/issuers/early", &issuer),
+            ("POST /v1/issuers/early/check", &json!({"jwt": "a"})),
+        ] {
+            let response = Person::first(cluster).at(node).ask(route, body.clone()).await;
+            assert!(
+                ["wrong_state", "not_found", "malformed"]
+                    .iter()
+                    .any(|code| response.word() == *code),
+                "{route}: {}",
+                response.word()
+            );
+        }
     }
 }
 
