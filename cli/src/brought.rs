@@ -71,6 +71,12 @@ impl Written {
         if let Some(warning) = text_warning(bytes).filter(|_| !self.is_explicit()) {
             notice(format!("warning: {warning}"));
         }
+        if self.text && (!bytes.is_ascii() || bytes.trim_ascii() != bytes) {
+            notice(
+                "warning: the text has non-ASCII characters or surrounding white space, which are \
+                 part of the secret",
+            );
+        }
     }
 
     fn material(self, bytes: Zeroizing<Vec<u8>>) -> Result<Material, Unfit> {

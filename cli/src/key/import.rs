@@ -85,6 +85,7 @@ impl Import {
     fn decode(&self, bytes: &[u8], algorithm: Option<Algorithm>) -> Result<DecodedKey, Failure> {
         // Any bytes can be a symmetric key, also those that look like a key file.
         if self.written.is_explicit() && algorithm.is_some_and(|it| !it.has_public_key()) {
+            self.written.warn_about_text(bytes);
             return Ok(DecodedKey::raw(bytes));
         }
         let detected = detect::decode(bytes).map_err(|why| source::unread(&self.file, why))?;

@@ -41,6 +41,8 @@ async fn commands_accept_or_explain_everyday_input() {
     desk.prints("key import age identity", "x25519").await;
     desk.write("secret", "\u{feff}a secret of a webhook");
     desk.prints("key import hooks secret --algorithm hmac-sha256", "byte-order mark").await;
+    desk.write("secret", "a secret of a webhook \n");
+    desk.prints("key import hooks secret --text --new-version", "white space").await;
 }
 
 async fn api_ciphertexts_are_decrypted(desk: &Desk, root: &Person) {

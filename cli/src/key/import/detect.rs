@@ -24,7 +24,7 @@ pub(super) fn decode(bytes: &[u8]) -> Result<Option<DecodedKey>, Box<dyn Error>>
     if let Some(format) = ForeignFormat::detect(content) {
         return Err(format.into());
     }
-    let lines = files::entries(text).map(|(_, line)| line);
+    let lines = text.split(['\r', '\n']).filter_map(|line| line.split_whitespace().next());
     let identities: Vec<_> = lines.filter(|line| line.starts_with(AGE_PREFIX)).collect();
     let key = match identities[..] {
         [] if text.starts_with("age1") && text.parse::<crypto::backup::Recipient>().is_ok() => {

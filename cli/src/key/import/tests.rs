@@ -160,6 +160,9 @@ fn a_file_that_does_not_fit_is_named_and_never_becomes_an_hmac_secret() {
         ("openssl ecparam -name brainpoolP256r1 -genkey | openssl ec -no_public", "P-256, P-384"),
         ("openssl ecparam -name brainpoolP256r1 -genkey -param_enc explicit", "P-256, P-384"),
         ("chmod 600 k; ssh-keygen -y -f k", "SSH public key"),
+        (r#"echo '{"kty": "oct",}'"#, "not a valid JSON object"),
+        (r#"echo '{"crv": "P-256"}'"#, "`kty`"),
+        (r"age-keygen | tr '\n' '\r'", "a key of x25519"),
         ("age-keygen; age-keygen", "2 keys"),
         ("age-keygen | age-keygen -y", "age recipient"),
     ] {

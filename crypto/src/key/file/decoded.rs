@@ -49,7 +49,9 @@ pub enum KeyFileError {
     Public(&'static str),
     #[error("it has {0} keys: put the one to import in a file of its own")]
     KeyCount(usize),
-    #[error("its JWK must have the member `{0}`, in base64url")]
+    #[error("its JWK is not a valid JSON object: check line {0}")]
+    JwkSyntax(usize),
+    #[error("the member `{0}` of its JWK is missing or malformed")]
     JwkMember(&'static str),
     #[error(
         "it is an OpenSSH key that has a passphrase or is not Ed25519: convert a copy with \

@@ -27,8 +27,13 @@ const SYMMETRIC: [(&str, Algorithm); 8] = [
 
 /// Takes a JWK, or a set with one key. `None` if the text is neither.
 pub fn from_jwk(text: &str) -> Option<Result<DecodedKey, KeyFileError>> {
-    let object: Jwk<'_> = serde_json::from_str(text).ok()?;
-    if object.0.contains_key("kty") {
+    let object: Jwk<'_> = match serde_json::from_str(text) {
+        Ok(object) => object,
+        Err(error) => {
+            return text.contains("\"kty\"").then(|| Err(KeyFileError::JwkSyntax(error.line())));
+        }
+    };
+    if ["kty", "crv", "qi"].iter().any(|name| object.0.contains_key(*name)) {
         return Some(object.decode());
     }
     let set: Vec<Jwk<'_>> = serde_json::from_str(object.0.get("keys")?.get()).ok()?;
@@ -42,7 +47,7 @@ struct Jwk<'a>(#[serde(borrow)] BTreeMap<String, &'a RawValue>);
 impl Jwk<'_> {
     fn decode(&self) -> Result<DecodedKey, KeyFileError> {
         let alg = self.text("alg").unwrap_or_default();
-        let key = match self.text("kty").unwrap_or_default() {
+        let key = match self.text("kty").ok_or(KeyFileError::JwkMember("kty"))? {
             "oct" => DecodedKey {
                 algorithm: row(&SYMMETRIC, &alg),
                 ..DecodedKey::raw(&self.bytes("k")?)
