@@ -6,6 +6,7 @@ use wire::Input;
 use wire::body::{parse, parse_items};
 
 const BODIES: &[fn(&[u8]) -> bool] = &[
+    one::<wire::AcceptExposure>,
     one::<wire::Agree>,
     one::<wire::Approve>,
     one::<wire::AuditText>,
@@ -42,6 +43,7 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     one::<wire::RestoreKey>,
     one::<wire::RevokePrincipal>,
     one::<wire::RotateCa>,
+    one::<wire::RotateKey>,
     one::<wire::RotateOperators>,
     one::<wire::ScheduleDestruction>,
     one::<wire::SetPrimary>,
@@ -61,6 +63,7 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     many::<wire::MakeMac>,
     many::<wire::Reencrypt>,
     many::<wire::Sign>,
+    many::<wire::SignRequest>,
     many::<wire::Verify>,
     many::<wire::VerifyMac>,
     many::<wire::recipient::Decrypt>,

@@ -38,7 +38,7 @@ impl Keys {
                     tracing::debug!(%error, "the key of the lineage is not made yet");
                 }
                 while self.rotate_what_is_due().await == AT_ONCE {}
-                let now = self.lane.now();
+                let now = self.committable_time();
                 if now.0.abs_diff(staged_at.0) >= STAGING_INTERVAL.0 {
                     staged_at = now;
                     if let Err(error) = self.stage_upcoming(now).await {
@@ -47,6 +47,12 @@ impl Keys {
                 }
             }
         }
+    }
+
+    /// The clock, but no further ahead of the log than a change may be.
+    fn committable_time(&self) -> Time {
+        let log_time = self.lane.replica().read(|view| view::now(view)).unwrap_or_default();
+        self.lane.now().min(log_time.plus(domain::MAX_JUMP))
     }
 
     /// Publishes the next version of the keys in a JWKS that rotate soon.
@@ -87,11 +93,12 @@ impl Keys {
 
     /// Returns how many were rotated.
     async fn rotate_what_is_due(&self) -> usize {
-        let found = self.lane.replica().read(|view| {
-            let now = self.lane.now().min(view::now(view)?.plus(domain::MAX_JUMP));
-            Ok::<_, Error>((now, view::rotations_due(view, now, AT_ONCE)?))
-        });
-        let (now, keys) = found.unwrap_or_default();
+        let now = self.committable_time();
+        let keys = self
+            .lane
+            .replica()
+            .read(|view| view::rotations_due(view, now, AT_ONCE))
+            .unwrap_or_default();
         let mut rotated = 0;
         for key in keys {
             match self.rotate_due(key, now).await {

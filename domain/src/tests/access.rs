@@ -14,7 +14,9 @@ use crate::*;
 /// Counts are those of the records, and no index leads to what is gone.
 pub(super) fn check(records: &Map) {
     if view::access(records).unwrap().is_none() {
-        assert!(records.keys().all(|record| record[0] < tables::ACCESS), "before access began");
+        let is_allowed =
+            |table| table < tables::ACCESS || [tables::STAGED, tables::ACCEPTANCE].contains(&table);
+        assert!(records.keys().all(|record| is_allowed(record[0])), "before access began");
         return;
     }
     let size = |table: u8| records.keys().filter(|record| record[0] == table).count();
