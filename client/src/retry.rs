@@ -17,11 +17,10 @@ use http::{StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Incoming;
 use hyper_util::client::legacy::connect::capture_connection;
-use serde::de::DeserializeOwned;
 use tokio::time::{Instant, sleep_until, timeout};
 use wire::{Code, Problem};
 
-use crate::{Answered, Client, Error, Repeat, Request, Response, namespace};
+use crate::{Client, Error, Repeat, Request, Response, namespace};
 
 pub(crate) const PAUSE_FIRST: Duration = Duration::from_millis(50);
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
@@ -66,24 +65,12 @@ impl Round {
 }
 
 impl Client {
-    /// Sends a request to a live node, repeats it as far as that is safe, and reads the answer.
-    pub async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<Answered<T>, Error> {
-        let response = self.send(request).await?;
-        Ok(Answered { value: response.json()?, head: response.head() })
-    }
-
-    /// Like [`Client::call`], but returns an answer with any status: problems are `Ok` here.
-    pub async fn send(&self, mut request: Request) -> Result<Response, Error> {
-        let give_up = Instant::now() + self.deadline;
-        let session = self.authenticate(&mut request, give_up).await?;
-        let response = self.send_until(&request, give_up).await?;
-        if self.reauthenticate(session, &mut request, &response, give_up).await? {
-            return self.send_until(&request, give_up).await;
-        }
-        Ok(response)
-    }
-
-    async fn send_until(&self, request: &Request, give_up: Instant) -> Result<Response, Error> {
+    /// Sends a request with the credential that it has, until a response is final or the time is up.
+    pub(crate) async fn send_until(
+        &self,
+        request: &Request,
+        give_up: Instant,
+    ) -> Result<Response, Error> {
         if let Some(index) = self.pinned {
             return match self.attempt(index, request, give_up).await {
                 Ok(response) => Ok(response),

@@ -1,22 +1,40 @@
-//! Adds the current credential to a request, and logs in when that needs a new session.
+//! Sends a request with the current credential, and logs in when that needs a new session.
 
 use std::path::Path;
 use std::sync::Arc;
 
-use http::HeaderValue;
 use http::header::AUTHORIZATION;
+use http::{HeaderValue, Method};
+use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout_at};
-use wire::{Login, LoginMethod};
+use wire::{Login, LoginMethod, Session};
 use zeroize::Zeroizing;
 
 use crate::credential::{Credential, Renewal, bearer};
 use crate::reloading::credential_file;
-use crate::{Client, Error, Request, Response};
+use crate::{Answered, Client, Error, Repeat, Request, Response};
 
 /// It needs no credential and must work without a quorum, which a login needs.
 const HEALTH: &str = "/v1/sys/health";
 
 impl Client {
+    /// Sends a request to a live node, repeats it as far as that is safe, and reads the answer.
+    pub async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<Answered<T>, Error> {
+        let response = self.send(request).await?;
+        Ok(Answered { value: response.json()?, head: response.head() })
+    }
+
+    /// Like [`Client::call`], but returns an answer with any status: problems are `Ok` here.
+    pub async fn send(&self, mut request: Request) -> Result<Response, Error> {
+        let give_up = Instant::now() + self.deadline;
+        let session = self.authenticate(&mut request, give_up).await?;
+        let response = self.send_until(&request, give_up).await?;
+        if self.reauthenticate(session, &mut request, &response, give_up).await? {
+            return self.send_until(&request, give_up).await;
+        }
+        Ok(response)
+    }
+
     /// The same client, logging in at its first call and again whenever its session ends, also after
     /// [`Client::logout`]. Its clones share the session. `login.recipient` is ignored.
     #[must_use]
@@ -118,12 +136,18 @@ impl Client {
         if let Some(current) = session.bearer().filter(|current| Some(current) != old) {
             return Ok(current);
         }
-        let client = self.with_deadline(give_up.saturating_duration_since(Instant::now()));
-        let new = client.login(&Login { recipient: None, ..(session.login)() }).await?.value;
+        let request = login_request(&Login { recipient: None, ..(session.login)() })?;
+        let new: Session = self.send_until(&request, give_up).await?.json()?;
         let token = new.token.map(Zeroizing::new);
         let value =
             bearer(&token.ok_or_else(|| Error::Local("the login returned no token".to_owned()))?)?;
         session.store(value.clone(), new.expires_at);
         Ok(value)
     }
+}
+
+/// The secret of a machine may be good for one login only, so that login is not repeated.
+pub(crate) fn login_request(body: &Login) -> Result<Request, Error> {
+    let repeat = if body.secret.is_some() { Repeat::Never } else { Repeat::Freely };
+    Request::new(Method::POST, "/v1/auth/login", repeat).json(body)
 }
