@@ -18,7 +18,7 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     one::<wire::CreateMachine>,
     one::<wire::CreateMachineSecret>,
     one::<wire::CreateNamespace>,
-    one::<wire::CreateSink>,
+    one::<wire::Extended<wire::CreateSink, wire::SinkTransport>>,
     one::<wire::CreateToken>,
     one::<wire::CsrRequest>,
     one::<wire::DataKeyPairRequest>,
@@ -53,7 +53,7 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     one::<wire::Unwrap>,
     one::<wire::UpdateKey>,
     one::<wire::UpdateNamespace>,
-    one::<wire::UpdateSink>,
+    one::<wire::Extended<wire::UpdateSink, wire::SinkTransport>>,
     one::<wire::UpdateWitnesses>,
     one::<wire::WhoCan>,
     one::<wire::Wrap>,
@@ -67,6 +67,7 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     many::<wire::Verify>,
     many::<wire::VerifyMac>,
     many::<wire::recipient::Decrypt>,
+    one::<wire::CheckCredential>,
 ];
 
 /// As the body of every route.

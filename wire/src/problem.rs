@@ -173,7 +173,7 @@ mod tests {
             assert_eq!(code.as_str().parse(), Ok(code));
             assert_eq!(code.is_retryable(), [429, 503].contains(&code.status()));
         }
-        assert_eq!(Code::ALL.len(), 28);
+        assert_eq!(Code::ALL.len(), 29);
     }
 
     #[test]

@@ -140,7 +140,11 @@ fn the_body_of_every_request_is_fuzzed() {
     assert!(references.len() > 40);
     for reference in references {
         let name = reference.rsplit('/').next().unwrap().trim_end_matches("Input");
-        assert!(fuzzed.contains(&format!("::{name}>")), "{name} is not in fuzz/src/requests.rs");
+        let forms = [format!("::{name}>"), format!("Extended<wire::{name},")];
+        assert!(
+            forms.iter().any(|form| fuzzed.contains(form)),
+            "{name} is not in fuzz/src/requests.rs"
+        );
     }
 }
 

@@ -64,5 +64,5 @@ fn a_review_must_vouch_for_a_service_account_and_our_audience() {
 fn the_group_of_the_namespace_counts_towards_the_limit() {
     let groups = (0..64).map(|number| format!("{number:02}")).collect();
     let full = Identity { groups, ..review(&json!({})).unwrap() };
-    assert_eq!(service_account(full), Err(Refused::Groups));
+    assert_eq!(service_account(full), Err(Refused::TooManyGroups { count: 65, bytes: 134 }));
 }
