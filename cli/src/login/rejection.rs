@@ -14,7 +14,10 @@ pub(super) fn explain(mut error: client::Error, login: &Login, file: Option<&Pat
         client::Error::Problem(problem) if problem.code == Code::Unauthenticated => {
             problem.detail = Some("the cluster rejected the login".to_owned());
         }
-        _ => return error.into(),
+        client::Error::Problem(_)
+        | client::Error::Unreachable { .. }
+        | client::Error::Protocol { .. }
+        | client::Error::Local(_) => return error.into(),
     }
     let issuer = printable::line(login.issuer.as_deref().unwrap_or("NAME"));
     let check = format!("an admin can see the reason with `strongroom issuer check {issuer}");
