@@ -37,6 +37,9 @@ REASONS = [
     ("invalid_argument", "`subject` is token:"),
     ("invalid_policy", ""),
     ("invalid_argument", r"`(source\[|context\.source`|keys\[|roots_pem`|ca_pem`|url` takes|groups` are)"),
+    ("invalid_argument", "`certificate_pem`: "),
+    # Which fields go with which kind of sink.
+    ("invalid_argument", r"`transport\.(framing` is not for|header` (needs a value|must not be))"),
     # Which fields go with which method of a login, or with which kind of issuer.
     ("malformed", "the methods `jwt` and `kubernetes` take"),
     ("invalid_argument", "would do nothing for this issuer|`audiences` needs|is from 1s to"),
