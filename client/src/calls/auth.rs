@@ -1,10 +1,10 @@
 //! Sessions, who a caller is, and the revocation of what others have issued.
 
-use http::Method;
 use wire::{Caller, Login, LoginIssuer, RefuseCredential, RevokePrincipal, Session};
 
 use super::Call;
-use crate::{Answered, Client, Error, Repeat, Request};
+use crate::session::login_request;
+use crate::{Answered, Client, Error, Request};
 
 impl Client {
     /// Exchanges a credential for a session. The token of this client is not sent.
@@ -13,9 +13,7 @@ impl Client {
     /// repeated, which may leave a session that nobody holds. The secret of a machine may be good for one
     /// login only, so that login is not repeated.
     pub async fn login(&self, body: &Login) -> Result<Answered<Session>, Error> {
-        let repeat = if body.secret.is_some() { Repeat::Never } else { Repeat::Freely };
-        let request = Request::new(Method::POST, "/v1/auth/login", repeat).json(body);
-        self.without_token().answered(request).await
+        self.without_token().answered(login_request(body)).await
     }
 
     /// Ends the session that this client uses.
