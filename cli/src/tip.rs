@@ -13,8 +13,10 @@ pub(crate) const CERTIFICATE: &str = "a certificate is refused if it has expired
     issuer's --subject-from (uri by default)";
 const CHECK: &str = "an admin or auditor sees the reason with `strongroom issuer check`";
 
-/// Paths that the cluster names in a detail, and what stands for them here.
-const PATHS: [(&str, &str); 3] = [
+/// Paths and fields that the cluster names in a detail, and what stands for them here.
+const PATHS: [(&str, &str); 5] = [
+    ("`audiences` needs", "add --audience, or --client-id"),
+    ("`options.secret` must", "a webhook needs --secret-file"),
     ("/v1/cluster/bindings", "add --cluster"),
     ("/v1/policies/schema", "`strongroom policy schema` lists the actions"),
     ("/v1/tokens", "leave out --namespace, and unset STRONGROOM_NAMESPACE"),
