@@ -17,6 +17,7 @@ use clap::Subcommand;
 
 use self::lifecycle::Step;
 use self::target::Target;
+use crate::output::notice;
 use crate::{Failure, Global};
 
 #[derive(Debug, Subcommand)]
@@ -117,7 +118,12 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         Command::Show { name } => return show::key(global, &client.key(&name).await?),
         Command::Versions { name } => return show::versions(global, client.versions(&name).await?),
         Command::Rotate { name, stage: true } => {
-            return show::key(global, &client.stage_version(&name).await?);
+            let key = client.stage_version(&name).await?;
+            let version = key.latest_version;
+            notice(format!(
+                "staged version {version}; start to use it with `strongroom key primary {name} --version {version}`"
+            ));
+            return show::key(global, &key);
         }
         Command::Rotate { name, stage: false } => {
             return show::key(global, &client.rotate_key(&name).await?);
