@@ -7,7 +7,7 @@ use std::os::unix::fs::{MetadataExt, symlink};
 use std::path::Path;
 
 use chaos_tests::dev_cluster::{DevCluster, Plan, binary};
-use chaos_tests::issuer::{Authority, Name, Provider, Signer};
+use chaos_tests::issuer::{Authority, Name, Provider, Signer, now};
 use chaos_tests::newcomer::{run, said};
 use serde_json::json;
 use tokio::process::Command;
@@ -201,7 +201,7 @@ async fn a_session_is_kept_and_ends(desk: &Desk) {
     shows(&desk.caller(&waits, 0).await, &["the session of user:corp/ann expired at"]);
     desk.admin(&format!("{login}; strongroom credential refuse ann.jwt"), 0).await;
     desk.caller("strongroom whoami", 2).await;
-    shows(&desk.caller(login, 2).await, &["the cluster refused the login"]);
+    shows(&desk.caller(login, 2).await, &["the cluster rejected the login"]);
     shows(&desk.caller("strongroom logout", 0).await, &["had ended already"]);
     desk.admin("strongroom issuer delete corp", 0).await;
 }
@@ -306,7 +306,7 @@ async fn refusals_name_the_place(desk: &Desk) {
 async fn a_revocation_says_what_stays(desk: &Desk) {
     let signer = Signer::es256("https://id.example");
     desk.write("keys.json", json!({"keys": [signer.jwk()]}).to_string());
-    desk.write("ann.jwt", signer.jwt("ann"));
+    desk.write("ann.jwt", signer.jwt_with("ann", &json!({"iat": now() - 300})));
     let put = "strongroom issuer put corp --url https://id.example --audience strongroom --keys-file keys.json";
     let first = format!("{put} --groups-claim groups; {put} --groups-claim groups");
     assert!(!desk.admin(&first, 0).await.contains("replaced"));
