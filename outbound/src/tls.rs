@@ -38,7 +38,7 @@ impl ClientCertificate {
             decode(&chain),
             default_provider().key_provider.load_private_key(key)?,
         );
-        // Other errors mean that rustls cannot parse the certificate, as with version 1. The receiver may accept it.
+        // Only a mismatch is an error. The receiver may accept a certificate that rustls cannot parse, such as X.509 v1.
         if let Err(Error::InconsistentKeys(_)) = loaded.keys_match() {
             return Err(format!(
                 "{} is not the key of {}",

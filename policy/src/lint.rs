@@ -22,7 +22,7 @@ use crate::syntax::{Fault, on_own_stack, start};
 /// The result of [`lint`].
 #[derive(Debug, Default)]
 pub struct LintReport {
-    /// The problems that the text alone shows.
+    /// Problems that can be found in the policy text without reading the cluster state.
     pub warnings: Vec<Fault>,
     /// The names that must exist in the cluster for the policy to work.
     pub references: Vec<Reference>,

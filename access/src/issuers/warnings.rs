@@ -45,7 +45,7 @@ fn can_match(config: &IssuerConfig, pattern: &str) -> bool {
         Vouches::Certificates(rules) => match (&rules.trust_domain, rules.subject_from) {
             (Some(domain), _) => can_start_with(&format!("spiffe://{domain}/")),
             (None, SubjectSource::Dns) => !pattern.contains(char::is_uppercase),
-            // OpenSSL prints names in these ways; subjects follow RFC 4514.
+            // Subjects look like `CN=a,O=b`, but OpenSSL prints `/O=b/CN=a` or `O = b, CN = a`.
             (None, SubjectSource::Subject) => {
                 !(pattern.starts_with('/') || pattern.contains(", ") || pattern.contains(" ="))
             }
