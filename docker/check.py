@@ -90,7 +90,7 @@ def of_documented_builds(services: list[dict[str, Any]]) -> Iterator[str]:
 
 def of_context(patterns: list[str]) -> Iterator[str]:
     members = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["members"]
-    missing = [member for member in members if f"!{member}" not in patterns]
+    missing = [member for member in members if not any(f"!{member}/".startswith(f"{it}/") for it in patterns)]
     if "*" not in patterns or missing:
         yield f".dockerignore: the build does not see {missing}, or sees everything"
 

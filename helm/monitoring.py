@@ -1,7 +1,7 @@
 """Checks the alerts and the dashboard: `python helm/monitoring.py PROMTOOL`, run by `cargo xtask check monitoring`.
 
 Prometheus' own tool reads their expressions and runs alerts-test.yaml. Besides, each alert has to help whom it
-wakes, and docs/metrics.md has to know the alerts and every metric that is asked for.
+wakes, and docs/reference/metrics.md has to know the alerts and every metric that is asked for.
 """
 
 import copy
@@ -78,7 +78,7 @@ def unknown(expression: str) -> Iterator[str]:
 def of_alerts(rules: Any) -> Iterator[str]:
     names = {alert["alert"] for alert in alerts(rules)}
     for wrong in names ^ {row for row in rows() if row.startswith("Strongroom")}:
-        yield f"{wrong} is in one of {ALERTS.name} and docs/metrics.md only"
+        yield f"{wrong} is in one of {ALERTS.name} and docs/reference/metrics.md only"
     for untested in names - set(re.findall(r'alertname="(\w+)"', TESTS.read_text())):
         yield f"{untested} is raised by no test"
     for alert in alerts(rules):
@@ -109,11 +109,11 @@ def of_runbook_links(rules: Any) -> Iterator[str]:
             yield f"with runbookBaseUrl {base!r} the chart installs other rules than expected"
     command = re.search(r"^(base=.*\nsed .*) > \S+$", MANUAL.read_text(), re.MULTILINE)
     if not command:
-        yield "docs/metrics.md does not show how to add links without Helm"
+        yield "docs/reference/metrics.md does not show how to add links without Helm"
         return
     ran = subprocess.run(["sh", "-c", command[1]], cwd=ROOT, capture_output=True, text=True, check=False)
     if yaml.safe_load(ran.stdout) != linked:
-        yield f"the command in docs/metrics.md does not add the same links as the chart\n{ran.stderr}"
+        yield f"the command in docs/reference/metrics.md does not add the same links as the chart\n{ran.stderr}"
 
 
 def of_panels(panels: list[Any]) -> Iterator[str]:

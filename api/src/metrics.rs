@@ -12,7 +12,7 @@ meters::metrics! {
     REQUESTS: Open<Counter> = "strongroom_http_requests_total" by ["route", "method", "status"];
     /// The time from the head of a request to its answer, including the wait for a leader and forwarding.
     REQUEST_SECONDS: Open<Histogram> = "strongroom_http_request_seconds" by ["route"] in buckets::REQUESTS;
-    /// Requests that this node answered with a problem. `docs/problems.md` describes the codes.
+    /// Requests that this node answered with a problem. `docs/reference/problems.md` describes the codes.
     PROBLEMS: Each<ProblemCode, Counter> = "strongroom_http_problems_total";
 }
 

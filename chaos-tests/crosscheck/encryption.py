@@ -1,4 +1,4 @@
-"""Ciphertexts, as docs/encryption.md describes them."""
+"""Ciphertexts, as docs/using/encryption.md describes them."""
 
 import os
 from typing import Any, get_args

@@ -1,14 +1,14 @@
 //! A PKCS#11 module between a node and its token, which can be told to misbehave: what it knows is in
-//! `hsm/tests/quirks/quirks.c`, which the tests of that crate build as well.
+//! `crypto/hsm/tests/quirks/quirks.c`, which the tests of that crate build as well.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::tools;
 
-const SOURCE: &str = include_str!("../../hsm/tests/quirks/quirks.c");
+const SOURCE: &str = include_str!("../../crypto/hsm/tests/quirks/quirks.c");
 /// Where the headers of that file are.
-const INCLUDED: &str = concat!("-I", env!("CARGO_MANIFEST_DIR"), "/../hsm/tests/quirks");
+const INCLUDED: &str = concat!("-I", env!("CARGO_MANIFEST_DIR"), "/../crypto/hsm/tests/quirks");
 
 /// The module of one node.
 #[derive(Clone, Debug)]

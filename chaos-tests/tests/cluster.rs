@@ -6,7 +6,7 @@
 //! (`xtask/proofs.toml`). A failure prints the seed (`CHAOS_SEED` repeats it), keeps the history
 //! beside the build and the cluster's folder with its logs.
 
-mod stories {
+mod e2e {
     mod access_ceiling;
     mod access_explain;
     mod access_issuers;

@@ -1,4 +1,4 @@
-"""Checks the exports in this folder with aics-tlog, and with the reader of docs/audit-format.md."""
+"""Checks the exports in this folder with aics-tlog, and with the reader of docs/reference/audit-format.md."""
 
 import json
 from base64 import b64decode
@@ -46,7 +46,7 @@ assert tiled[: len(leaves)] == leaves
 for name, expected in tiles.materialise_tiles(tiled).items():
     assert Path("tiles", name).read_bytes() == expected, name
 
-page = (Path(__file__).parents[2] / "docs/audit-format.md").read_text()
+page = (Path(__file__).parents[2] / "docs/reference/audit-format.md").read_text()
 source = page.split("```python\n")[1].split("```")[0]
 assert len(source.splitlines()) <= 60
 manual: dict[str, Any] = {}

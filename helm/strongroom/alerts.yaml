@@ -1,7 +1,7 @@
 # Alerts for Prometheus. The chart installs them with `metrics.prometheusRule.enabled`; elsewhere name this
 # file in `rule_files`. Metrics of one cluster need a `job` or `namespace` of their own.
-# docs/metrics.md describes the metrics and how to change a threshold.
-# The annotation `manual` is a page in the Strongroom repository. docs/metrics.md says how to make it a link.
+# docs/reference/metrics.md describes the metrics and how to change a threshold.
+# The annotation `manual` is a page in the Strongroom repository. docs/reference/metrics.md says how to make it a link.
 groups:
   - name: strongroom
     rules:
@@ -18,7 +18,7 @@ groups:
         annotations:
           summary: No node leads. Keys can neither be used nor changed.
           description: Start the nodes that are down. `strongroom status` shows which nodes answer.
-          manual: docs/troubleshooting.md#the-cluster-has-no-leader
+          manual: docs/operating/troubleshooting.md#the-cluster-has-no-leader
 
       - alert: StrongroomNoUsableHsm
         expr: max by (namespace, job) (strongroom_caretaker) == 1
@@ -27,7 +27,7 @@ groups:
         annotations:
           summary: No HSM slot works. Keys cannot be used.
           description: "`strongroom cluster status` shows the fault of each slot."
-          manual: docs/troubleshooting.md#a-failing-hsm-slot
+          manual: docs/operating/troubleshooting.md#a-failing-hsm-slot
 
       - alert: StrongroomRequestsFail
         expr: |
@@ -38,7 +38,7 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of all requests fail."
           description: The label `code` of strongroom_http_problems_total names the problem.
-          manual: docs/problems.md
+          manual: docs/reference/problems.md
 
       - alert: StrongroomSurvivesNoLoss
         expr: |
@@ -49,7 +49,7 @@ groups:
         annotations:
           summary: The cluster stops when it loses one more node.
           description: "`strongroom status` shows which nodes are down, behind, or without a working HSM slot."
-          manual: docs/operations.md#check-the-cluster
+          manual: docs/operating/operations.md#check-the-cluster
 
       - alert: StrongroomSettingBroken
         expr: strongroom_warnings == 1
@@ -58,7 +58,7 @@ groups:
         annotations:
           summary: "`{{ $labels.setting }}` does not work on {{ $labels.instance }}."
           description: "`strongroom status` shows the cause. The node serves without it."
-          manual: docs/configuration.md
+          manual: docs/reference/configuration.md
 
       - alert: StrongroomSurvivesFewerLosses
         expr: |
@@ -70,7 +70,7 @@ groups:
         annotations:
           summary: The cluster survives the loss of {{ $value }} more nodes, which is fewer than it should.
           description: "`strongroom status` shows which nodes are down, behind, or without a working HSM slot."
-          manual: docs/operations.md#check-the-cluster
+          manual: docs/operating/operations.md#check-the-cluster
 
       - alert: StrongroomNodeDown
         expr: max by (namespace, job, node) (strongroom_member_up) == 0
@@ -79,7 +79,7 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} does not answer the leader.
           description: Start it. If it does not come back, remove it with `strongroom cluster remove`.
-          manual: docs/troubleshooting.md#a-node-refuses-to-start
+          manual: docs/operating/troubleshooting.md#a-node-refuses-to-start
 
       - alert: StrongroomNodeBehind
         expr: max by (namespace, job, node) (strongroom_member_lag_entries) > 1024
@@ -88,7 +88,7 @@ groups:
         annotations:
           summary: Node {{ $labels.node }} lacks {{ $value }} log entries and does not catch up.
           description: Its disk is full or slow, or its network is.
-          manual: docs/troubleshooting.md#a-failing-disk
+          manual: docs/operating/troubleshooting.md#a-failing-disk
 
       - alert: StrongroomLeaderChanges
         expr: max by (namespace, job) (delta(strongroom_raft_term[15m])) > 4
@@ -96,7 +96,7 @@ groups:
         annotations:
           summary: The cluster held {{ $value | humanize }} elections in 15 minutes.
           description: Look for slow disks, a busy machine or a slow network. For distant nodes raise `raft.heartbeat` and the times of elections.
-          manual: docs/configuration.md
+          manual: docs/reference/configuration.md
 
       - alert: StrongroomHsmUnhealthy
         expr: strongroom_hsm_healthy == 0
@@ -105,7 +105,7 @@ groups:
         annotations:
           summary: The HSM slot of {{ $labels.instance }} fails.
           description: "`strongroom cluster status` shows why."
-          manual: docs/troubleshooting.md#a-failing-hsm-slot
+          manual: docs/operating/troubleshooting.md#a-failing-hsm-slot
 
       - alert: StrongroomHsmSessionsRefused
         expr: increase(strongroom_hsm_sessions_refused_total[15m]) > 0
@@ -114,7 +114,7 @@ groups:
         annotations:
           summary: The HSM of {{ $labels.instance }} refuses sessions.
           description: Lower `hsm.workers`, or end other programs that use the device.
-          manual: docs/hsm.md
+          manual: docs/operating/hsm.md
 
       - alert: StrongroomDiskFull
         expr: max without (state) (strongroom_storage_state{state="ok"}) == 0
@@ -123,7 +123,7 @@ groups:
         annotations:
           summary: The disk of {{ $labels.instance }} is nearly full.
           description: Free space, or enlarge the disk of `data_dir`. If the disks of a majority are full, changes are refused.
-          manual: docs/troubleshooting.md#a-full-disk
+          manual: docs/operating/troubleshooting.md#a-full-disk
 
       - alert: StrongroomDiskSlow
         expr: |
@@ -134,7 +134,7 @@ groups:
         annotations:
           summary: One in a hundred syncs on {{ $labels.instance }} takes {{ $value | humanizeDuration }} or longer.
           description: Every change waits for a sync. If this node leads, let another one lead with `strongroom cluster transfer-leader`.
-          manual: docs/troubleshooting.md#a-failing-disk
+          manual: docs/operating/troubleshooting.md#a-failing-disk
 
       - alert: StrongroomDamagedData
         expr: |
@@ -145,7 +145,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} found damaged or lost data. Strongroom repairs it from other nodes."
           description: Check the disk, and the memory of the machine.
-          manual: docs/troubleshooting.md#damage-on-a-running-node
+          manual: docs/operating/troubleshooting.md#damage-on-a-running-node
 
       - alert: StrongroomScrubOverdue
         expr: time() - strongroom_scrub_finished_timestamp_seconds > 2 * 86400
@@ -154,7 +154,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has not checked all its data for {{ $value | humanizeDuration }}."
           description: The check should finish once in `storage.scrub_interval`, which is a day unless configured.
-          manual: docs/troubleshooting.md#damage-on-a-running-node
+          manual: docs/operating/troubleshooting.md#damage-on-a-running-node
 
       - alert: StrongroomBackupOverdue
         expr: |
@@ -165,7 +165,7 @@ groups:
         annotations:
           summary: The last two scheduled backups are missing.
           description: The log of the nodes and `strongroom status` say why.
-          manual: docs/recovery.md#scheduled-backups
+          manual: docs/operating/recovery.md#scheduled-backups
 
       # Issuers renew when half or a third of the lifetime is left.
       - alert: StrongroomCertificateExpires
@@ -177,7 +177,7 @@ groups:
         annotations:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.
           description: Replace the files of `[tls]`. Certificates of the cluster's own CA are renewed ten days before they expire; the log says why this failed.
-          manual: docs/operations.md#rotate-the-ca-of-the-nodes-certificates
+          manual: docs/operating/operations.md#rotate-the-ca-of-the-nodes-certificates
 
       - alert: StrongroomExposedKeys
         expr: max by (namespace, job) (strongroom_exposed_versions) > 0
@@ -186,7 +186,7 @@ groups:
         annotations:
           summary: A lost HSM can open {{ $value }} key versions.
           description: Rotate these keys and encrypt their data again.
-          manual: docs/operations.md#a-lost-or-stolen-hsm
+          manual: docs/operating/operations.md#a-lost-or-stolen-hsm
 
       - alert: StrongroomExposedKeysUndecided
         expr: max by (namespace, job) (strongroom_exposed_keys) > 0
@@ -195,7 +195,7 @@ groups:
         annotations:
           summary: A lost HSM exposes {{ $value }} keys that the cluster does not rotate.
           description: "`strongroom status` lists them. Run `strongroom key compromise` or `strongroom key accept-exposure` for each."
-          manual: docs/operations.md#a-lost-or-stolen-hsm
+          manual: docs/operating/operations.md#a-lost-or-stolen-hsm
 
       - alert: StrongroomDamagedKeys
         expr: max by (namespace, job) (strongroom_kek_damaged_versions) > 0
@@ -203,7 +203,7 @@ groups:
         annotations:
           summary: "{{ $value }} key versions do not open."
           description: The log of the leader names them. Earlier epochs of the KEK stay until these versions are destroyed.
-          manual: docs/operations.md#rotate-the-kek
+          manual: docs/operating/operations.md#rotate-the-kek
 
       - alert: StrongroomFileDescriptors
         expr: process_open_fds / process_max_fds > 0.8 and on (namespace, job, instance) strongroom_build_info
@@ -212,7 +212,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors."
           description: Raise the limit (`LimitNOFILE`, `ulimit -n`), or find callers that open too many connections.
-          manual: docs/deploy.md
+          manual: docs/operating/deploy.md
 
       - alert: StrongroomAuditFailing
         expr: strongroom_audit_state == 2
@@ -221,7 +221,7 @@ groups:
         annotations:
           summary: The audit log cannot be written on {{ $labels.instance }}. Uses of keys are refused.
           description: Free space, or enlarge the disks. `strongroom audit status` shows the cause.
-          manual: docs/troubleshooting.md#the-audit-log-is-degraded-or-failing
+          manual: docs/operating/troubleshooting.md#the-audit-log-is-degraded-or-failing
 
       - alert: StrongroomAuditDegraded
         expr: strongroom_audit_state == 1
@@ -230,7 +230,7 @@ groups:
         annotations:
           summary: The audit log is degraded on {{ $labels.instance }}.
           description: It lacks room, a recent checkpoint or witnesses. `strongroom audit status` shows the cause.
-          manual: docs/troubleshooting.md#the-audit-log-is-degraded-or-failing
+          manual: docs/operating/troubleshooting.md#the-audit-log-is-degraded-or-failing
 
       - alert: StrongroomAuditLeavesMissing
         expr: strongroom_audit_missing_leaves > 0
@@ -239,7 +239,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} lacks {{ $value }} leaves of the audit log."
           description: It fetches them from other nodes. Start those that are down, and keep their data.
-          manual: docs/troubleshooting.md#the-audit-log-is-degraded-or-failing
+          manual: docs/operating/troubleshooting.md#the-audit-log-is-degraded-or-failing
 
       - alert: StrongroomAuditSinkFailing
         expr: max by (namespace, job) (strongroom_audit_sinks_failing) > 0
@@ -248,7 +248,7 @@ groups:
         annotations:
           summary: Deliveries to {{ $value }} audit sinks fail.
           description: "`strongroom audit sinks list` shows which."
-          manual: docs/troubleshooting.md#an-audit-sink-or-witness-fails
+          manual: docs/operating/troubleshooting.md#an-audit-sink-or-witness-fails
 
       - alert: StrongroomAuditSinkBehind
         expr: max by (namespace, job, sink) (strongroom_audit_sink_lag_leaves) > 100000
@@ -257,7 +257,7 @@ groups:
         annotations:
           summary: The audit sink {{ $labels.sink }} is {{ $value | humanize }} leaves behind.
           description: Its receiver is down or too slow. See `strongroom audit sinks list`.
-          manual: docs/troubleshooting.md#an-audit-sink-or-witness-fails
+          manual: docs/operating/troubleshooting.md#an-audit-sink-or-witness-fails
 
       - alert: StrongroomAuditSinkMissedLeaves
         expr: sum by (namespace, job) (increase(strongroom_audit_sink_missed_leaves_total[1h])) > 0
@@ -265,7 +265,7 @@ groups:
         annotations:
           summary: An audit sink will never get some leaves.
           description: Its receiver has a gap. See `strongroom audit sinks list`, and keep the exports and backups of that time.
-          manual: docs/troubleshooting.md#an-audit-sink-or-witness-fails
+          manual: docs/operating/troubleshooting.md#an-audit-sink-or-witness-fails
 
       - alert: StrongroomAuditWitnessFailing
         expr: max by (namespace, job) (strongroom_audit_witnesses_failing) > 0
@@ -274,7 +274,7 @@ groups:
         annotations:
           summary: "{{ $value }} witnesses do not cosign the audit log."
           description: "`strongroom audit witnesses list` shows which."
-          manual: docs/troubleshooting.md#an-audit-sink-or-witness-fails
+          manual: docs/operating/troubleshooting.md#an-audit-sink-or-witness-fails
 
       # A failed fetch is repeated every minute.
       - alert: StrongroomIssuerFetchFailing
@@ -284,7 +284,7 @@ groups:
         annotations:
           summary: The keys of an issuer cannot be fetched. After 24 hours its tokens are rejected.
           description: "`strongroom status` names the issuer, and `strongroom issuer show` the cause."
-          manual: docs/access.md
+          manual: docs/using/access.md
 
       - alert: StrongroomTokenReviewFailing
         expr: sum by (namespace, job) (increase(strongroom_issuer_review_failures_total[5m])) > 0
@@ -293,4 +293,4 @@ groups:
         annotations:
           summary: A Kubernetes API server does not review tokens. Its pods cannot log in.
           description: The leader's log has the cause. Check the API server and the binding of `system:auth-delegator`.
-          manual: docs/access.md
+          manual: docs/using/access.md

@@ -1,5 +1,5 @@
 # Values of the chart. values.schema.json says what each may be; the words are those of the
-# configuration file (docs/configuration.md) and of the API. README.md says what to set for real use.
+# configuration file (docs/reference/configuration.md) and of the API. README.md says what to set for real use.
 
 # Voting nodes: an odd number. 3 survive the loss of one, 5 of two. May be changed at any time.
 replicas: 3
@@ -60,7 +60,7 @@ hsm:
   tokenLabel: "{pod}"
   # Serial numbers by ordinal, where labels repeat. A changed one is seen at the node's next start.
   serials: []
-  # Weaknesses of the device that you accept: unenforced-templates, kek-in-memory (docs/hsm.md).
+  # Weaknesses of the device that you accept: unenforced-templates, kek-in-memory (docs/operating/hsm.md).
   accept: []
   # The PIN is typed at the device; there is no pinSecret.
   protectedAuthentication: false
@@ -86,7 +86,7 @@ api:
   # true: they say it in a header of the PROXY protocol, version 2. false: in X-Forwarded-For.
   proxy_protocol: false
 
-# Who calls (docs/access.md). Issuers, bindings and policies are added to the running cluster.
+# Who calls (docs/using/access.md). Issuers, bindings and policies are added to the running cluster.
 access:
   # Where nodes may connect for the keys of issuers, each as `host` or `host:port`. Empty: anywhere.
   hosts: []

@@ -63,7 +63,7 @@ mod tests {
             format!("| `{name}` | {kind} | {} | {} |", labels.join(", "), about.help())
         };
         let described: BTreeSet<String> = all().map(row).collect();
-        let (_, table) = include_str!("../../docs/metrics.md")
+        let (_, table) = include_str!("../../docs/reference/metrics.md")
             .split_once("\n## All metrics\n")
             .expect("the manual lists all metrics");
         let manual: BTreeSet<_> =
@@ -73,7 +73,7 @@ mod tests {
         };
         assert!(
             described == manual,
-            "docs/metrics.md lacks\n{}and has wrongly\n{}",
+            "docs/reference/metrics.md lacks\n{}and has wrongly\n{}",
             lines(&described, &manual),
             lines(&manual, &described)
         );

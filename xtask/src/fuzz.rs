@@ -15,7 +15,7 @@ const INPUT_SECONDS_MAX: u32 = 10;
 
 pub(crate) fn fuzz(names: &[String], seconds: u32) -> Outcome {
     let mut targets = Vec::new();
-    for entry in fs::read_dir(root().join("fuzz/seeds"))? {
+    for entry in fs::read_dir(root().join("chaos-tests/fuzz/seeds"))? {
         targets.push(entry?.file_name().to_string_lossy().into_owned());
     }
     targets.sort();
@@ -25,7 +25,7 @@ pub(crate) fn fuzz(names: &[String], seconds: u32) -> Outcome {
     targets.retain(|target| names.is_empty() || names.contains(target));
     let mut build =
         cargo(&["build", "--workspace", "--example", "engine", "--features", "fuzz/engine"]);
-    run(build.env("RUSTC_WORKSPACE_WRAPPER", root().join("fuzz/instrument.sh")))?;
+    run(build.env("RUSTC_WORKSPACE_WRAPPER", root().join("chaos-tests/fuzz/instrument.sh")))?;
 
     let (built, left, failed) = (target_directory()?, Mutex::new(targets.iter()), Mutex::default());
     let next = || left.lock().expect("nothing panics under it").next();
@@ -51,7 +51,7 @@ fn run_one(built: &Path, target: &str, seconds: u32) -> Outcome {
     println!("{target}: {seconds} s, see {}", log.display());
     let mut engine = program(built.join("debug/examples/engine"), &[]);
     // It adds to the first of the two folders.
-    engine.arg(corpus).arg(root().join("fuzz/seeds").join(target)).env("FUZZ_TARGET", target);
+    engine.arg(corpus).arg(root().join("chaos-tests/fuzz/seeds").join(target)).env("FUZZ_TARGET", target);
     engine.arg(format!("-max_total_time={seconds}")).arg(format!("-timeout={INPUT_SECONDS_MAX}"));
     engine.arg(format!("-artifact_prefix={}/", home.display()));
     let status = engine.stderr(File::create(&log)?).status()?;

@@ -52,7 +52,7 @@ enum Command {
     },
     /// Fuzzes the parsers of outside bytes
     Fuzz {
-        /// Only these folders of fuzz/seeds
+        /// Only these folders of chaos-tests/fuzz/seeds
         targets: Vec<String>,
         /// For each target
         #[arg(long, env = "FUZZ_SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..))]

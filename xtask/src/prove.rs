@@ -140,7 +140,7 @@ fn run_command(name: &str, proof: &Proof) -> Outcome<Stated> {
         ref words => cargo(words),
     };
     command.envs(&proof.sizes);
-    if proof.cargo.iter().any(|word| word.starts_with("stories::")) {
+    if proof.cargo.iter().any(|word| word.starts_with("e2e::")) {
         // Two clusters on one machine would distort each other's figures.
         command.env("RUST_TEST_THREADS", "1");
     }
@@ -253,9 +253,9 @@ mod tests {
             let has_command =
                 proof.cargo.iter().any(|word| ["--release", "test", "xtask"].contains(&&**word));
             assert_eq!(has_command, proof.parts.is_empty(), "{name}");
-            for story in proof.cargo.iter().filter_map(|word| word.strip_prefix("stories::")) {
-                let (module, test) = story.split_once("::").expect("stories::module::test");
-                let file = root().join(format!("chaos-tests/tests/stories/{module}.rs"));
+            for story in proof.cargo.iter().filter_map(|word| word.strip_prefix("e2e::")) {
+                let (module, test) = story.split_once("::").expect("e2e::module::test");
+                let file = root().join(format!("chaos-tests/tests/e2e/{module}.rs"));
                 let text = fs::read_to_string(file).expect("the module is a file");
                 assert!(text.contains(&format!("fn {test}()")), "{name}: no story {story}");
             }

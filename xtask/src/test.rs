@@ -17,7 +17,7 @@ use crate::engine::Engine;
 use crate::shell::{Failure, Outcome, cargo, is_root, program, read, run_seeing};
 use crate::tools;
 
-/// Shortens the server's long waits: `ground/terms/src/long_wait.rs`.
+/// Shortens the server's long waits: `model/types/src/long_wait.rs`.
 const WAIT_DIVISOR: &str = "3";
 
 #[derive(clap::Args)]

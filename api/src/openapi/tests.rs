@@ -130,7 +130,7 @@ fn every_reference_leads_somewhere_and_ids_are_unique() {
 
 #[test]
 fn the_body_of_every_request_is_fuzzed() {
-    let (document, fuzzed) = (parsed(), include_str!("../../../fuzz/src/requests.rs"));
+    let (document, fuzzed) = (parsed(), include_str!("../../../chaos-tests/fuzz/src/requests.rs"));
     let mut references = Vec::new();
     for item in document["paths"].as_object().unwrap().values() {
         for operation in item.as_object().unwrap().values() {
@@ -143,7 +143,7 @@ fn the_body_of_every_request_is_fuzzed() {
         let forms = [format!("::{name}>"), format!("Extended<wire::{name},")];
         assert!(
             forms.iter().any(|form| fuzzed.contains(form)),
-            "{name} is not in fuzz/src/requests.rs"
+            "{name} is not in chaos-tests/fuzz/src/requests.rs"
         );
     }
 }

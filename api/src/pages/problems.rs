@@ -6,7 +6,7 @@ use super::frame::page;
 use super::html;
 
 /// A table with a row for each code.
-const MANUAL: &str = include_str!("../../../docs/problems.md");
+const MANUAL: &str = include_str!("../../../docs/reference/problems.md");
 
 /// A row of the manual.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]

@@ -37,7 +37,7 @@ async fn every_problem_leads_to_its_page() {
     }
     let rows: Vec<_> = problems::rows().map(|row| row.code).collect();
     let codes: Vec<_> = Code::ALL.iter().map(|code| code.as_str()).collect();
-    assert_eq!(rows, codes, "docs/problems.md has one row for each code, in their order");
+    assert_eq!(rows, codes, "docs/reference/problems.md has one row for each code, in their order");
 }
 
 #[tokio::test]

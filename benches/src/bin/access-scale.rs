@@ -3,7 +3,7 @@
 //!
 //! Sizes come from the environment: `SCALE_PRINCIPALS`, `SCALE_KEYS`. Of ten principals one is a
 //! token, one a machine, and eight are people with a session. The bars are those of a million keys
-//! and of lists in docs/performance.md. With 100,000 keys it fails when one is missed.
+//! and of lists in docs/reference/results.md. With 100,000 keys it fails when one is missed.
 
 use std::process::ExitCode;
 use std::time::Duration;

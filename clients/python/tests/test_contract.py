@@ -18,7 +18,7 @@ ADDED = {"receipt", "problem"}
 
 
 def test_every_problem_code_has_its_exception() -> None:
-    page = (ROOT / "docs/problems.md").read_text()
+    page = (ROOT / "docs/reference/problems.md").read_text()
     documented = re.findall(r"^\| `(\w+)` \| (\d+) \|", page, re.MULTILINE)
     assert len(documented) >= 24
     assert {code for code, _ in documented} == Problem._classes.keys()
@@ -109,7 +109,7 @@ def test_the_readme_creates_keys_of_its_own() -> None:
 
 def test_the_pages_name_what_there_is() -> None:
     """Each `client.…(` in the Python of a page."""
-    pages = [page for page in (ROOT / "clients/python/README.md", ROOT / "docs/developers.md") if page.exists()]
+    pages = [page for page in (ROOT / "clients/python/README.md", ROOT / "docs/getting-started/developers.md") if page.exists()]
     named = {name for page in pages for name in re.findall(r"\bclient\.((?:keys\.|tokens\.)?\w+)\(", page.read_text())}
     assert len(named) > 5
     with Client("127.0.0.1") as client:

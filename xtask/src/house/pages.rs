@@ -7,7 +7,7 @@ use super::definitions::definitions;
 use super::finding::Finding;
 use super::sources::Sources;
 
-pub(super) const PAGES: [&str; 3] = ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals.md"];
+pub(super) const PAGES: [&str; 3] = ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals/design.md"];
 
 /// `files` are all files of the checkout, `sources` the text of the Rust files.
 pub(super) fn findings(
@@ -94,18 +94,18 @@ mod tests {
     #[test]
     fn paths_and_the_symbols_beside_them_are_looked_up() {
         let sources = invented(&[(
-            "custody/src/cluster/steps.rs",
+            "services/keys/src/cluster/steps.rs",
             "pub struct Facts { pub epoch: u64 } impl Facts { fn of() {} } fn next_steps() {}",
         )]);
         let files: Vec<_> = sources.keys().cloned().collect();
-        let page = "`custody/src/cluster/steps.rs:next_steps`, `steps.rs`, `cluster/`, `epoch`
+        let page = "`services/keys/src/cluster/steps.rs:next_steps`, `steps.rs`, `cluster/`, `epoch`
             in `steps.rs`, `Facts::of` (`steps.rs`), `GET /v1/keys`, `/v1/keys`, `node.json`
             `steps.rs:gone` and `lost` in `steps.rs`, not `it` of `steps.rs`
-            `custody/src/gone.rs`";
+            `services/keys/src/gone.rs`";
         let expected = [
             Finding::at("PAGE.md", 3, "steps.rs defines no gone"),
             Finding::at("PAGE.md", 3, "steps.rs defines no lost"),
-            Finding::at("PAGE.md", 4, "there is no custody/src/gone.rs"),
+            Finding::at("PAGE.md", 4, "there is no services/keys/src/gone.rs"),
         ];
         assert_eq!(findings("PAGE.md", page, &files, &sources), expected);
     }

@@ -10,7 +10,7 @@ use super::code::{Code, File};
 use super::finding::Finding;
 
 /// Where the commands of the programs are.
-const COMMANDS: [&str; 2] = ["cli/src/", "node/src/commands"];
+const COMMANDS: [&str; 2] = ["clients/cli/src/", "node/src/commands"];
 
 /// The files that have more than `known` says; and what of `known` is still true.
 pub(super) fn check(

@@ -32,12 +32,12 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     Requirement {
         tier: Tier::Full,
         tests: &[
-            "stories::audit_disks::",
-            "stories::deploy::",
-            "stories::full_disk::",
-            "stories::kubernetes::",
-            "stories::power::",
-            "stories::three_hosts::",
+            "e2e::audit_disks::",
+            "e2e::deploy::",
+            "e2e::full_disk::",
+            "e2e::kubernetes::",
+            "e2e::power::",
+            "e2e::three_hosts::",
             "accepted_sockets_leave_the_low_descriptors_free",
             "a_device_is_written_and_stays",
         ],
@@ -47,12 +47,12 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     },
     Requirement {
         tier: Tier::Full,
-        tests: &["stories::kubernetes::"],
+        tests: &["e2e::kubernetes::"],
         provide: |_| Ok(variables([kubernetes::install()?])),
     },
     Requirement {
         tier: Tier::Full,
-        tests: &["stories::audit_sinks::balancer::"],
+        tests: &["e2e::audit_sinks::balancer::"],
         provide: |_| {
             let gnutls =
                 format!("/usr/lib/{}-linux-gnu/rsyslog/lmnsd_gtls.so", std::env::consts::ARCH);
@@ -66,7 +66,7 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     },
     Requirement {
         tier: Tier::Full,
-        tests: &["stories::containers::"],
+        tests: &["e2e::containers::"],
         provide: |engine| Ok(variables(engine.insert(Engine::start()?).environment())),
     },
     Requirement {
@@ -104,7 +104,7 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     Requirement {
         tier: Tier::Default,
         tests: &[
-            "stories::released::",
+            "e2e::released::",
             "the_pages_are_typed_word_for_word",
             "schemathesis_finds_the_document_true",
         ],
@@ -120,29 +120,29 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     },
     Requirement {
         tier: Tier::Default,
-        tests: &["stories::access_issuers_real::"],
+        tests: &["e2e::access_issuers_real::"],
         provide: |_| Ok(variables([tools::identity_providers()?])),
     },
     Requirement {
         tier: Tier::Default,
         tests: &[
-            "stories::chart::",
-            "stories::deploy::",
-            "stories::files::",
+            "e2e::chart::",
+            "e2e::deploy::",
+            "e2e::files::",
             "a_generated_python_client",
         ],
         provide: |_| Ok(variables([("STRONGROOM_PYTHON", tools::python()?)])),
     },
     Requirement {
         tier: Tier::Default,
-        tests: &["stories::crosscheck::", "stories::python_client::"],
+        tests: &["e2e::crosscheck::", "e2e::python_client::"],
         provide: |_| Ok(variables([("STRONGROOM_CLIENT_PYTHON", tools::client_python()?)])),
     },
     Requirement {
         tier: Tier::Default,
         tests: &[
-            "stories::audit_sinks::",
-            "stories::audit_witnesses::",
+            "e2e::audit_sinks::",
+            "e2e::audit_witnesses::",
             "an_export_verifies_elsewhere",
         ],
         provide: |_| Ok(variables(tools::audit_readers()?)),

@@ -1,7 +1,7 @@
 """What can go wrong, as exceptions.
 
 `Problem` is what the cluster answers when it refuses a request, with one subclass for each code. The codes are
-stable. docs/problems.md in the repository says what each one means and what to do.
+stable. docs/reference/problems.md in the repository says what each one means and what to do.
 """
 
 from collections.abc import Mapping

@@ -1,5 +1,5 @@
 # Written by generate.py from _async/lifecycle.py: change that file.
-"""From one state of a key or a version to another. docs/lifecycle.md says what each state allows."""
+"""From one state of a key or a version to another. docs/using/lifecycle.md says what each state allows."""
 
 from datetime import datetime, timedelta
 from typing import Unpack, overload

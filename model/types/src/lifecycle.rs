@@ -1,0 +1,155 @@
+//! The life of a key, after NIST SP 800-57 Part 1: what each state allows.
+//!
+//! The server, the tests and docs/using/lifecycle.md all read this one table. It holds for a key and for a version
+//! alike, and a use needs both to allow it. What it refuses is answered 409 `wrong_state`.
+
+use crate::{Algorithm, Family, Purpose, words};
+
+words! {
+    /// The state of a key or of a version.
+    State {
+        PendingImport = "pending_import",
+        PreActive = "pre_active",
+        Enabled = "enabled",
+        Suspended = "suspended",
+        Disabled = "disabled",
+        Deactivated = "deactivated",
+        Compromised = "compromised",
+        DestructionScheduled = "destruction_scheduled",
+        Destroyed = "destroyed",
+    }
+}
+
+words! {
+    /// A column of the table.
+    Operation {
+        Protect = "protect",
+        Process = "process",
+        ShowPublicKey = "public key",
+        Rotate = "rotate",
+        Activate = "activate",
+        Suspend = "suspend",
+        Enable = "enable",
+        Disable = "disable",
+        Deactivate = "deactivate",
+        Compromise = "compromise",
+        ScheduleDestruction = "schedule destruction",
+        CancelDestruction = "cancel destruction",
+        Maintain = "maintain",
+        Update = "update",
+    }
+}
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum Rule {
+    Allowed,
+    /// With `accept_compromised`.
+    IfAccepted,
+    Refused,
+}
+
+impl State {
+    #[rustfmt::skip]
+    pub const fn rule(self, operation: Operation) -> Rule {
+        use Rule::{Allowed as Y, IfAccepted as A, Refused as N};
+        let row = match self {
+            //                             protect  public key  activate  enable  deactivate  schedule  maintain
+            //                                 process   rotate    suspend  disable  compromise  cancel    update
+            Self::PendingImport        => [N,  N,   N,   N,     N, N,     N, Y,   Y, Y,       Y, N,     Y, Y],
+            Self::PreActive            => [N,  N,   Y,   N,     Y, N,     N, Y,   N, Y,       Y, N,     Y, Y],
+            Self::Enabled              => [Y,  Y,   Y,   Y,     Y, Y,     Y, Y,   Y, Y,       Y, N,     Y, Y],
+            Self::Suspended            => [N,  Y,   Y,   N,     N, Y,     Y, Y,   Y, Y,       Y, N,     Y, Y],
+            Self::Disabled             => [N,  N,   N,   N,     N, N,     Y, Y,   Y, Y,       Y, N,     Y, Y],
+            Self::Deactivated          => [N,  Y,   Y,   N,     N, N,     N, Y,   Y, Y,       Y, N,     Y, Y],
+            Self::Compromised          => [N,  A,   Y,   N,     N, N,     N, Y,   N, Y,       Y, N,     Y, Y],
+            Self::DestructionScheduled => [N,  N,   N,   N,     N, N,     N, N,   N, Y,       N, Y,     N, Y],
+            Self::Destroyed            => [N,  N,   N,   N,     N, N,     N, N,   N, N,       N, N,     N, N],
+        };
+        row[operation as usize]
+    }
+
+    pub const fn allows(self, operation: Operation) -> bool {
+        matches!(self.rule(operation), Rule::Allowed)
+    }
+
+    /// Why `what` refuses something in this state, and what would change that.
+    pub fn refusal(self, what: &str) -> String {
+        let why = match self {
+            Self::PendingImport => "has no material: import it first",
+            Self::PreActive => "is not active yet: activate it first",
+            Self::Enabled => "is enabled",
+            Self::Suspended => "is suspended, so it only processes: enable it first",
+            Self::Disabled => "is disabled: enable it first",
+            Self::Deactivated => "is deactivated, which is final: it only processes",
+            Self::Compromised => {
+                "is compromised, which is final: it only processes, and only with `accept_compromised`"
+            }
+            Self::DestructionScheduled => {
+                return format!("the destruction of {what} is scheduled: cancel it first");
+            }
+            Self::Destroyed => "is destroyed, which is final",
+        };
+        format!("{what} {why}")
+    }
+}
+
+words! {
+    /// What is done with the material of a key.
+    KeyUse {
+        Encrypt = "encrypt",
+        Decrypt = "decrypt",
+        MakeDataKey = "make data keys",
+        Sign = "sign",
+        Verify = "verify",
+        Mac = "make MACs",
+        VerifyMac = "verify MACs",
+        Agree = "agree",
+        Encapsulate = "encapsulate",
+        Decapsulate = "decapsulate",
+        Derive = "derive",
+        Wrap = "wrap",
+        Unwrap = "unwrap",
+        Export = "export",
+    }
+}
+
+impl KeyUse {
+    /// Whether it protects something new, which limits count, or processes what exists.
+    pub const fn operation(self) -> Operation {
+        match self {
+            Self::Encrypt
+            | Self::MakeDataKey
+            | Self::Sign
+            | Self::Mac
+            | Self::Agree
+            | Self::Encapsulate
+            | Self::Derive
+            | Self::Wrap => Operation::Protect,
+            Self::Decrypt
+            | Self::Verify
+            | Self::VerifyMac
+            | Self::Decapsulate
+            | Self::Unwrap
+            | Self::Export => Operation::Process,
+        }
+    }
+
+    /// What does not fit is answered 422 `unsupported_for_key`, in whatever state the key is.
+    pub const fn fits(self, algorithm: Algorithm, purpose: Purpose) -> bool {
+        let encrypts = matches!(purpose, Purpose::EncryptDecrypt | Purpose::SignAndEncrypt);
+        let is_rsa = matches!(algorithm.family(), Family::Rsa);
+        match self {
+            Self::Encrypt | Self::Decrypt => encrypts,
+            Self::MakeDataKey => encrypts && !is_rsa,
+            Self::Sign | Self::Verify => {
+                matches!(purpose, Purpose::SignVerify | Purpose::SignAndEncrypt)
+            }
+            Self::Mac | Self::VerifyMac => matches!(purpose, Purpose::Mac),
+            Self::Agree => matches!(purpose, Purpose::KeyAgreement),
+            Self::Encapsulate | Self::Decapsulate => matches!(purpose, Purpose::Encapsulate),
+            Self::Derive => matches!(purpose, Purpose::Derive),
+            Self::Wrap | Self::Unwrap => matches!(purpose, Purpose::Wrap) || (encrypts && is_rsa),
+            Self::Export => true,
+        }
+    }
+}

@@ -1,0 +1,80 @@
+//! The tables of the manual are those of the code. `GOLDEN=write` writes them anew.
+
+use std::fmt::{Display, Write};
+
+use crate::{Algorithm, KeyUse, Operation, Purpose, Rule, State};
+
+fn table(rows: impl IntoIterator<Item = Vec<String>>) -> String {
+    let mut text = String::new();
+    for (number, row) in rows.into_iter().enumerate() {
+        writeln!(text, "| {} |", row.join(" | ")).unwrap();
+        if number == 0 {
+            writeln!(text, "|{}", "---|".repeat(row.len())).unwrap();
+        }
+    }
+    text
+}
+
+fn code(words: impl IntoIterator<Item: Display>) -> String {
+    words.into_iter().map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", ")
+}
+
+/// The table of a page that begins with the same first cell.
+fn compare(page: &str, head: &[&str], rows: impl Iterator<Item = Vec<String>>) {
+    let path = format!("{}/../../docs/{page}", env!("CARGO_MANIFEST_DIR"));
+    let expected = table([head.iter().map(ToString::to_string).collect()].into_iter().chain(rows));
+    let text = std::fs::read_to_string(&path).unwrap();
+    let (before, rest) = text.split_at(text.find(&format!("\n| {} |", head[0])).unwrap() + 1);
+    let (found, after) = rest.split_at(rest.find("\n\n").unwrap() + 1);
+    if std::env::var("GOLDEN").is_ok_and(|verb| verb == "write") {
+        std::fs::write(&path, [before, &expected, after].concat()).unwrap();
+    } else {
+        assert_eq!(found, expected, "{page}");
+    }
+}
+
+#[test]
+fn the_manual_has_the_lifecycle_and_the_catalogue() {
+    let cell = |state: &State, operation| match state.rule(operation) {
+        Rule::Allowed => "yes".to_owned(),
+        Rule::IfAccepted => "if accepted".to_owned(),
+        Rule::Refused => String::new(),
+    };
+    let head: Vec<_> =
+        ["state"].into_iter().chain(Operation::ALL.iter().map(|it| it.as_str())).collect();
+    let row = |state: &State| {
+        [code([state])]
+            .into_iter()
+            .chain(Operation::ALL.iter().map(|it| cell(state, *it)))
+            .collect()
+    };
+    compare("using/lifecycle.md", &head, State::ALL.iter().map(row));
+
+    let row = |it: &Algorithm| {
+        let mut schemes = [it.signing_schemes(), it.encryption_schemes()].concat();
+        schemes.extend(
+            it.wrapping_schemes().iter().filter(|one| !it.encryption_schemes().contains(one)),
+        );
+        let notes = [
+            it.messages_max().map(|most| format!("2^{} messages a version", most.ilog2())),
+            it.is_deterministic().then(|| "deterministic".into()),
+            it.is_draft().then(|| "a draft".into()),
+        ];
+        vec![code([it]), code(it.purposes()), code(schemes), notes.into_iter().flatten().collect()]
+    };
+    compare(
+        "reference/algorithms.md",
+        &["algorithm", "purposes", "schemes", "note"],
+        Algorithm::ALL.iter().map(row),
+    );
+
+    let row = |what: &KeyUse| {
+        let fits = |purpose: &&Purpose| {
+            Algorithm::ALL
+                .iter()
+                .any(|it| it.purposes().contains(purpose) && what.fits(*it, **purpose))
+        };
+        vec![what.to_string(), what.operation().to_string(), code(Purpose::ALL.iter().filter(fits))]
+    };
+    compare("reference/algorithms.md", &["use", "kind", "purposes"], KeyUse::ALL.iter().map(row));
+}
