@@ -1,8 +1,8 @@
 //! Secrets that are agreed on, encapsulated or derived.
 
-use edge::asks::{Agree, Decapsulate, Derive, Encapsulate};
-use edge::{AgreeItem, DecapsulateItem, DeriveItem, Edge, Services, Used};
-use terms::Version;
+use gateway::asks::{Agree, Decapsulate, Derive, Encapsulate};
+use gateway::{AgreeItem, DecapsulateItem, DeriveItem, Edge, Services, Used};
+use model_types::Version;
 use wire::Bytes64;
 
 use crate::answer::Answer;

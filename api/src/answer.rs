@@ -7,8 +7,8 @@ use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use decision::{Changed, Seen};
-use edge::Secret;
+use gateway::Secret;
+use pipeline::{Changed, Seen};
 use serde::Serialize;
 use zeroize::Zeroizing;
 

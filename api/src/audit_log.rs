@@ -2,13 +2,13 @@
 
 use std::time::Duration;
 
-use audit::{Outcome, Tile};
 use axum::body::Body;
-use decision::{Error, Place};
-use edge::asks::PruneAudit;
-use edge::{Edge, Found, Prune, Reader, Search, Services};
 use futures_util::{StreamExt, stream};
-use terms::Action;
+use gateway::asks::PruneAudit;
+use gateway::{Edge, Found, Prune, Reader, Search, Services};
+use merkle_log::{Outcome, Tile};
+use model_types::Action;
+use pipeline::{Error, Place};
 use tokio::time::{Instant, sleep};
 
 use crate::answer::Answer;
@@ -164,7 +164,7 @@ pub(crate) async fn tail(edge: Edge<Services>, call: Call) -> Result<Streamed, R
     let begun = Some(lines(&reader, &mut next).await?).filter(|lines| !lines.is_empty());
     let rest = stream::unfold((edge, reader, next), move |(edge, reader, mut next)| async move {
         while Instant::now() < until
-            && edge.health().phase != edge::Phase::Draining
+            && edge.health().phase != gateway::Phase::Draining
             && reader.may_go_on()
         {
             if next < reader.size().ok()? {

@@ -1,7 +1,7 @@
 //! `/v1/auth`: sessions. And the revocation of what others have issued.
 
-use edge::asks::{Login, Logout, RefuseCredential, RevokePrincipal, ShowSelf};
-use edge::{Credential, Edge, Recipient, Services, Shown};
+use gateway::asks::{Login, Logout, RefuseCredential, RevokePrincipal, ShowSelf};
+use gateway::{Credential, Edge, Recipient, Services, Shown};
 use wire::{Code, LoginMethod};
 
 use crate::answer::Answer;

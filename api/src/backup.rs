@@ -1,10 +1,10 @@
 //! `/v1/cluster/backup` and `/v1/cluster/tombstones`.
 
 use axum::body::Body;
-use domain::{Forbidden, Phase, Tombstone};
-use edge::asks::ListTombstones;
-use edge::{Backup, Edge, Forbidding, Services};
 use futures_util::stream;
+use gateway::asks::ListTombstones;
+use gateway::{Backup, Edge, Forbidding, Services};
+use model::{Forbidden, Phase, Tombstone};
 
 use crate::answer::Answer;
 use crate::call::Call;

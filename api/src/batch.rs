@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use decision::Error;
+use pipeline::Error;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use wire::body::Malformed;

@@ -1,9 +1,9 @@
 //! `/v1/bindings` and `/v1/cluster/bindings`: who holds which role.
 
 use axum::http::StatusCode;
-use edge::asks::{CreateBinding, DeleteBinding, ListBindings};
-use edge::{Edge, Services};
-use terms::BindingId;
+use gateway::asks::{CreateBinding, DeleteBinding, ListBindings};
+use gateway::{Edge, Services};
+use model_types::BindingId;
 
 use crate::answer::Answer;
 use crate::call::Call;
@@ -16,7 +16,7 @@ pub(crate) const LIST: &[Parameter] = &[
     page::SIZE,
     page::TOKEN,
     Parameter { name: "subject", words: &[], describe: "Only those of this principal or group" },
-    Parameter { name: "role", words: &audit::ROLES, describe: "Only those of this role" },
+    Parameter { name: "role", words: &merkle_log::ROLES, describe: "Only those of this role" },
 ];
 
 pub(crate) async fn create(edge: Edge<Services>, call: Call) -> Answer {

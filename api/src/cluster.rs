@@ -1,10 +1,10 @@
 //! `/v1/cluster`: the KEK, the CA, the operators and snapshots.
 
-use edge::asks::{
+use gateway::asks::{
     DropFormerCa, MakeSnapshot, RotateCa, RotateKek, RotateOperators, ShowCa, ShowCluster,
     ShowOperators,
 };
-use edge::{Edge, Services};
+use gateway::{Edge, Services};
 
 use crate::answer::Answer;
 use crate::call::Call;

@@ -5,8 +5,8 @@
 
 use axum::http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
 use axum::http::{HeaderMap, Method, StatusCode};
-use decision::Precondition;
-use terms::Revision;
+use model_types::Revision;
+use pipeline::Precondition;
 use wire::Code;
 
 use crate::answer::Answer;
@@ -164,7 +164,7 @@ fn revision(tag: &[u8]) -> Option<u64> {
 #[cfg(test)]
 mod tests {
     use axum::http::HeaderValue;
-    use terms::Action;
+    use model_types::Action;
 
     use super::*;
     use crate::problem::told;

@@ -16,10 +16,10 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::response::Response;
 use bytes::Bytes;
-use decision::{Ending, Error, Place, Seams, Trace};
-use edge::asks::Authenticate;
-use edge::{Ask, Credential, Edge, Kind, Node, Reach, Record};
-use terms::{Action, KeyName, OperationId};
+use gateway::asks::Authenticate;
+use gateway::{Ask, Credential, Edge, Kind, Node, Reach, Record};
+use model_types::{Action, KeyName, OperationId};
+use pipeline::{Ending, Error, Place, Seams, Trace};
 use tokio::time::Instant;
 use tracing::debug;
 use wire::Code;
@@ -200,10 +200,10 @@ where
         let record = Record { action: line.route.action, about, ending: Ending::Refused(refusal) };
         match self
             .edge
-            .ask(&edge::Request { namespace, dry_run, ..headers.request() }, &record)
+            .ask(&gateway::Request { namespace, dry_run, ..headers.request() }, &record)
             .await
         {
-            Err(refusal @ edge::Refusal::Failed(Error::Unauthenticated)) => Err(refusal.into()),
+            Err(refusal @ gateway::Refusal::Failed(Error::Unauthenticated)) => Err(refusal.into()),
             Ok(_) | Err(_) => Ok(()),
         }
     }
@@ -284,7 +284,7 @@ where
             && current < needed
         {
             Box::pin(self.edge.authenticate(&headers.request())).await?;
-            return Err(Error::from(domain::Reject::NeedsFormat { needed, current }).into());
+            return Err(Error::from(model::Reject::NeedsFormat { needed, current }).into());
         }
         let uri = parts.uri.clone();
         let answer = async {

@@ -5,9 +5,9 @@ use std::net::IpAddr;
 use axum::http::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method};
 use bytes::Bytes;
-use decision::Precondition;
-use edge::{Credential, Reach, Request};
-use terms::{Namespace, OperationId};
+use gateway::{Credential, Reach, Request};
+use model_types::{Namespace, OperationId};
+use pipeline::Precondition;
 use tokio::time::Instant;
 use wire::Code;
 
@@ -26,7 +26,7 @@ const IDEMPOTENCY_KEY_MAX: usize = 255;
 /// What the headers of a request say, or what another node read from them.
 #[derive(Clone, Debug)]
 pub(crate) struct Headers {
-    pub(crate) trace: decision::Trace,
+    pub(crate) trace: pipeline::Trace,
     pub(crate) credential: Credential,
     pub(crate) source: Option<IpAddr>,
     pub(crate) is_forwarded: bool,
@@ -47,7 +47,7 @@ impl Headers {
         deadline: Instant,
     ) -> Result<Self, Refusal> {
         Ok(Self {
-            trace: decision::Trace::default(),
+            trace: pipeline::Trace::default(),
             credential: credential(only(headers, &AUTHORIZATION)?, &connection.certificates)?,
             source: connection.source,
             is_forwarded: connection.is_forwarded,
@@ -270,7 +270,7 @@ mod tests {
         assert!(check("identity").is_ok() && check("Identity, identity").is_ok());
         for coding in ["gzip", "identity, gzip", "br", "x"] {
             let reply = check(coding).unwrap_err().reply("r-1");
-            let reply = reply.into_response(header("r-1"), terms::NodeId(1));
+            let reply = reply.into_response(header("r-1"), model_types::NodeId(1));
             assert_eq!(reply.status(), 415, "{coding}");
             assert_eq!(reply.headers()["accept-encoding"], "identity");
         }

@@ -1,7 +1,7 @@
 //! `/v1/issuers`: those who vouch for callers.
 
-use edge::asks::{CheckIssuer, DeleteIssuer, ListIssuers, PutIssuer, RefreshIssuer, ShowIssuer};
-use edge::{Edge, Services};
+use gateway::asks::{CheckIssuer, DeleteIssuer, ListIssuers, PutIssuer, RefreshIssuer, ShowIssuer};
+use gateway::{Edge, Services};
 
 use crate::answer::Answer;
 use crate::call::Call;

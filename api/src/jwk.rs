@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use crypto::key::PublicKey;
-use edge::PublicVersion;
-use terms::{Algorithm, KeyUse, Purpose, Scheme};
+use gateway::PublicVersion;
+use model_types::{Algorithm, KeyUse, Purpose, Scheme};
 
 type Jwk = BTreeMap<String, String>;
 

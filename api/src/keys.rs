@@ -4,11 +4,11 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use axum::http::StatusCode;
-use decision::Changed;
-use domain::{KeyPatch, LifePatch, Traits};
-use edge::asks::{CreateKey, ListKeys, RotateKey, SetPrimary, ShowKey, UpdateKey};
-use edge::{Edge, KeyFilter, NewKey, SeenKey, Services};
-use terms::{Algorithm, Export, Label, LabelError, UnknownWord, Version};
+use gateway::asks::{CreateKey, ListKeys, RotateKey, SetPrimary, ShowKey, UpdateKey};
+use gateway::{Edge, KeyFilter, NewKey, SeenKey, Services};
+use model::{KeyPatch, LifePatch, Traits};
+use model_types::{Algorithm, Export, Label, LabelError, UnknownWord, Version};
+use pipeline::Changed;
 use wire::{Patch, RotationPatch};
 
 use crate::answer::Answer;
@@ -140,7 +140,7 @@ pub(crate) async fn set_primary(edge: Edge<Services>, call: Call) -> Answer {
     changed(edge.ask(&call.request, &SetPrimary { name, version }).await)
 }
 
-pub(crate) fn changed(outcome: Result<Changed<SeenKey>, edge::Refusal>) -> Answer {
+pub(crate) fn changed(outcome: Result<Changed<SeenKey>, gateway::Refusal>) -> Answer {
     Reply::changed(outcome?, rendered)
 }
 
@@ -237,7 +237,7 @@ fn no_next_at(next_at: Option<wire::Time>) -> Result<(), Refusal> {
 
 #[cfg(test)]
 mod tests {
-    use terms::Span;
+    use model_types::Span;
 
     use super::*;
 

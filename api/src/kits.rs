@@ -1,8 +1,8 @@
 //! `/v1/cluster/recovery-kits`.
 
 use axum::http::StatusCode;
-use edge::asks::{DropRecoveryKit, ListRecoveryKits, PinRecoveryKit};
-use edge::{Edge, Escrowed, KitSummary, KitView, Services};
+use gateway::asks::{DropRecoveryKit, ListRecoveryKits, PinRecoveryKit};
+use gateway::{Edge, Escrowed, KitSummary, KitView, Services};
 use trust::KitStatement;
 
 use crate::answer::Answer;

@@ -1,6 +1,6 @@
 //! The routes that change the state of a key or of one of its versions.
 
-use edge::{Edge, Report, Services, asks};
+use gateway::{Edge, Report, Services, asks};
 
 use crate::answer::Answer;
 use crate::call::Call;

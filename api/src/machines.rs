@@ -1,12 +1,12 @@
 //! `/v1/machines`: workloads that log in with a secret.
 
 use axum::http::StatusCode;
-use edge::asks::{
+use gateway::asks::{
     CreateMachine, CreateMachineSecret, ListMachines, RevokeMachine, RevokeMachineSecret,
     ShowMachine,
 };
-use edge::{Edge, Recipient, Services};
-use terms::TokenId;
+use gateway::{Edge, Recipient, Services};
+use model_types::TokenId;
 
 use crate::answer::Answer;
 use crate::call::Call;

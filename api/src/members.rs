@@ -1,13 +1,13 @@
 //! `/v1/cluster`: members, joins and leadership.
 
-use decision::Changed;
-use domain::{Enrolment, Join, JoinStatus, JoinToken, Member, Standing};
-use edge::asks::{
+use gateway::asks::{
     ApproveJoin, CordonNode, CreateJoinToken, GrantJoins, ListExposedVersions, ListJoinTokens,
     ListJoins, RemoveNode, RevokeJoinToken, TransferLeader, UncordonNode,
 };
-use edge::{Edge, NewJoinToken, Services};
-use terms::{NodeId, NodeName};
+use gateway::{Edge, NewJoinToken, Services};
+use model::{Enrolment, Join, JoinStatus, JoinToken, Member, Standing};
+use model_types::{NodeId, NodeName};
+use pipeline::Changed;
 
 use crate::answer::Answer;
 use crate::call::Call;
@@ -202,10 +202,10 @@ mod tests {
     fn a_join_token_has_its_defaults_and_admits_nobody() {
         let new = |json| new_join_token(serde_json::from_str(json).unwrap());
         let token = new(r#"{"ttl":"1h"}"#).unwrap();
-        assert_eq!((token.uses, token.role), (1, terms::MemberRole::Voter));
+        assert_eq!((token.uses, token.role), (1, model_types::MemberRole::Voter));
         assert_eq!(
             new(r#"{"ttl":"1h","role":"learner"}"#).unwrap().role,
-            terms::MemberRole::Learner
+            model_types::MemberRole::Learner
         );
         assert!(new(r#"{"ttl":"1h","auto_approve":false}"#).is_ok());
         assert!(new(r#"{"ttl":"1h","auto_approve":true}"#).is_err());

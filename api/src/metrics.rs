@@ -4,10 +4,10 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
-use meters::{Counter, Each, Histogram, Label, Open, buckets};
+use telemetry::{Counter, Each, Histogram, Label, Open, buckets};
 use wire::Code;
 
-meters::metrics! {
+telemetry::metrics! {
     /// Requests that callers made to this node. `route` is the path pattern of the route, or `unmatched`.
     REQUESTS: Open<Counter> = "strongroom_http_requests_total" by ["route", "method", "status"];
     /// The time from the head of a request to its answer, including the wait for a leader and forwarding.

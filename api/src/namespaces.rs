@@ -1,11 +1,11 @@
 //! `/v1/namespaces`: tenants.
 
 use axum::http::StatusCode;
-use edge::asks::{
+use gateway::asks::{
     CreateNamespace, DeleteNamespace, FreezeNamespace, ListNamespaces, ShowNamespace,
     ThawNamespace, UpdateNamespace,
 };
-use edge::{Edge, Services};
+use gateway::{Edge, Services};
 
 use crate::answer::Answer;
 use crate::call::Call;

@@ -13,10 +13,10 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::{Method, Request, Uri};
 use bytes::Bytes;
-use decision::Precondition;
-use edge::{Credential, Failed, OlderForm, Whole};
+use gateway::{Credential, Failed, OlderForm, Whole};
+use model_types::{OperationId, Revision};
+use pipeline::Precondition;
 use serde::{Deserialize, Serialize};
-use terms::{OperationId, Revision};
 use tokio::time::Instant;
 use tower::ServiceExt;
 use tracing::warn;
@@ -70,17 +70,17 @@ impl OlderRequest {
 }
 
 impl OlderForm for OlderRequest {
-    fn encode(&self, request: &edge::Request, remaining: Duration) -> Bytes {
+    fn encode(&self, request: &gateway::Request, remaining: Duration) -> Bytes {
         let head = Head {
             method: self.method.as_str().to_owned(),
             target: target(&self.uri).to_owned(),
             credential: match request.credential.shown() {
-                decision::Credential::None
-                | decision::Credential::Secret { .. }
-                | decision::Credential::Reviewed { .. } => Shown::None,
-                decision::Credential::Bearer { digest }
-                | decision::Credential::Jwt { digest, .. } => Shown::Bearer { digest },
-                decision::Credential::Certificates { chain } => {
+                pipeline::Credential::None
+                | pipeline::Credential::Secret { .. }
+                | pipeline::Credential::Reviewed { .. } => Shown::None,
+                pipeline::Credential::Bearer { digest }
+                | pipeline::Credential::Jwt { digest, .. } => Shown::Bearer { digest },
+                pipeline::Credential::Certificates { chain } => {
                     Shown::Certificate { der: chain.into_iter().next().unwrap_or_default() }
                 }
             },
@@ -145,7 +145,7 @@ impl Head {
 
     pub(crate) fn into_headers(self, now: Instant) -> Headers {
         Headers {
-            trace: decision::Trace::default(),
+            trace: pipeline::Trace::default(),
             credential: match self.credential {
                 Shown::None => Credential::None,
                 Shown::Bearer { digest } => Credential::Digest(digest),

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use decision::Page;
+use pipeline::Page;
 use wire::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX};
 
 use crate::call::{Call, number};

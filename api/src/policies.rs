@@ -1,12 +1,12 @@
 //! Policies, and the questions that are asked about them.
 
-use decision::Place;
-use edge::asks::{
+use gateway::asks::{
     DeletePolicy, Explain, ListPolicies, PutPolicy, ShowPolicy, ShowPolicySchema, TestPolicy,
     WhoCan,
 };
-use edge::{Edge, Services};
-use terms::KeyName;
+use gateway::{Edge, Services};
+use model_types::KeyName;
+use pipeline::Place;
 
 use crate::answer::Answer;
 use crate::call::Call;

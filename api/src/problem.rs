@@ -1,9 +1,9 @@
 //! The only place where an error becomes HTTP (RFC 9457).
 
 use axum::http::HeaderValue;
-use decision::Error;
-use edge::Whole;
-use terms::{Action, NodeId};
+use gateway::Whole;
+use model_types::{Action, NodeId};
+use pipeline::Error;
 use tracing::{error, warn};
 use wire::Code;
 use wire::body::Malformed;
@@ -232,17 +232,17 @@ impl From<Problem> for Refusal {
     }
 }
 
-impl From<edge::Refusal> for Refusal {
-    fn from(refusal: edge::Refusal) -> Self {
+impl From<gateway::Refusal> for Refusal {
+    fn from(refusal: gateway::Refusal) -> Self {
         match refusal {
-            edge::Refusal::Failed(error) => error.into(),
-            edge::Refusal::Elsewhere { address } => Self::Elsewhere { address },
-            edge::Refusal::NotServed => Problem::because(
+            gateway::Refusal::Failed(error) => error.into(),
+            gateway::Refusal::Elsewhere { address } => Self::Elsewhere { address },
+            gateway::Refusal::NotServed => Problem::because(
                 Code::NotFound,
                 "the leader runs an older version that does not serve this",
             )
             .into(),
-            edge::Refusal::TooManyFailures => {
+            gateway::Refusal::TooManyFailures => {
                 let detail = "the credential was refused, and too many from this address were";
                 Problem {
                     wanted: Some(Wanted::Credential),
@@ -250,7 +250,7 @@ impl From<edge::Refusal> for Refusal {
                 }
                 .into()
             }
-            edge::Refusal::Whole(whole) => Self::Whole(whole),
+            gateway::Refusal::Whole(whole) => Self::Whole(whole),
         }
     }
 }

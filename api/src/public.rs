@@ -2,9 +2,9 @@
 
 use crypto::key::PublicKey;
 use crypto::x509::Chain;
-use edge::asks::{ListCertificates, MakeCsr, ShowPublicKey, SignCertificate, StoreCertificate};
-use edge::{CertificateItem, CsrItem, Edge, Services, StoredChain};
-use terms::{Action, Version};
+use gateway::asks::{ListCertificates, MakeCsr, ShowPublicKey, SignCertificate, StoreCertificate};
+use gateway::{CertificateItem, CsrItem, Edge, Services, StoredChain};
+use model_types::{Action, Version};
 
 use crate::answer::Answer;
 use crate::call::Call;

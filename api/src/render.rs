@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use domain::{Compromise, Edit, EpochState, KeyState, Limits, Phase, Transition, Usage};
-use edge::{SeenKey, SeenVersion};
-use terms::{Label, State};
+use gateway::{SeenKey, SeenVersion};
+use model::{Compromise, Edit, EpochState, KeyState, Limits, Phase, Transition, Usage};
+use model_types::{Label, State};
 use wire::Patch;
 
 pub(crate) fn key(
     SeenKey { key, usage: used, transitions, material_expires_at, remains: kept }: SeenKey,
 ) -> wire::Key {
-    let (life, length) = (&key.life, |span: terms::Span| wire::Span(span.0));
+    let (life, length) = (&key.life, |span: model_types::Span| wire::Span(span.0));
     let transition = |it: Transition| wire::Transition {
         state: key_state(it.state),
         at: time(it.at),
@@ -61,8 +61,8 @@ pub(crate) fn key(
     }
 }
 
-pub(crate) fn remains(remains: &domain::Remains) -> wire::Remains {
-    let ids = |nodes: &[terms::NodeId]| nodes.iter().map(|node| node.0).collect();
+pub(crate) fn remains(remains: &model::Remains) -> wire::Remains {
+    let ids = |nodes: &[model_types::NodeId]| nodes.iter().map(|node| node.0).collect();
     wire::Remains {
         kept_by: ids(&remains.kept_by),
         unknown: ids(&remains.unknown),
@@ -113,16 +113,16 @@ fn labels(labels: BTreeMap<Label, Label>) -> BTreeMap<String, String> {
     labels.into_iter().map(|(name, value)| (name.into(), value.into())).collect()
 }
 
-pub(crate) fn time(time: terms::Time) -> wire::Time {
+pub(crate) fn time(time: model_types::Time) -> wire::Time {
     wire::Time(time.0)
 }
 
-pub(crate) fn span(span: wire::Span) -> terms::Span {
-    terms::Span(span.0)
+pub(crate) fn span(span: wire::Span) -> model_types::Span {
+    model_types::Span(span.0)
 }
 
-pub(crate) fn date(time: wire::Time) -> terms::Time {
-    terms::Time(time.0)
+pub(crate) fn date(time: wire::Time) -> model_types::Time {
+    model_types::Time(time.0)
 }
 
 pub(crate) fn edit<T: Copy, U>(patch: &Patch<T>, read: impl Fn(T) -> U) -> Edit<U> {

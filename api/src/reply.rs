@@ -8,7 +8,7 @@ use axum::http::header::{
 use axum::http::{HeaderName, HeaderValue, StatusCode};
 use axum::response::Response;
 use bytes::Bytes;
-use terms::NodeId;
+use model_types::NodeId;
 use wire::Code;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static(wire::header::REQUEST_ID);

@@ -1,9 +1,9 @@
 //! What a route is: the line of the table that the router and the OpenAPI document are made of.
 
 use axum::http::{Method, StatusCode};
-use decision::Place;
-use edge::Kind;
-use terms::Action;
+use gateway::Kind;
+use model_types::Action;
+use pipeline::Place;
 use utoipa::ToSchema;
 use utoipa::openapi::RefOr;
 use utoipa::openapi::schema::Schema;
@@ -116,7 +116,7 @@ impl Route {
             action,
             name: action.as_str(),
             summary,
-            kind: edge::kind(action),
+            kind: gateway::kind(action),
             query: &[],
             request: None,
             request_required: false,

@@ -4,9 +4,9 @@ mod access;
 
 use axum::Router;
 use bytes::Bytes;
-use edge::asks::Authenticate;
-use edge::{Ask, Edge, Node, Services};
-use terms::Action;
+use gateway::asks::Authenticate;
+use gateway::{Ask, Edge, Node, Services};
+use model_types::Action;
 use wire::recipient::{DataKey, DataKeyRequest, Decrypt, Plaintext, Random, RandomRequest};
 
 use self::access::of_access;

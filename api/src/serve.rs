@@ -24,14 +24,14 @@ use axum::Router;
 use axum::body::Body;
 use axum::http::header::{AUTHORIZATION, CONNECTION, WWW_AUTHENTICATE};
 use axum::http::{HeaderValue, Request, Response};
+use connection_limiter::{Lobby, Place};
 use futures_util::future::Either;
 use hyper::body::Incoming;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto::Builder;
-use lobby::{Lobby, Place};
+use model_types::Network;
 use rustls::ServerConfig;
-use terms::Network;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
@@ -132,7 +132,7 @@ pub async fn serve(
         let accepted = tokio::select! {
             biased;
             () = &mut stop => break,
-            accepted = lobby::accept(&listener) => accepted,
+            accepted = connection_limiter::accept(&listener) => accepted,
         };
         match accepted {
             Ok((stream, from)) => {

@@ -2,13 +2,13 @@
 
 use std::collections::BTreeSet;
 
-use domain::{
+use gateway::asks::{ShowSettings, UpdateSettings};
+use gateway::{ClusterSettings, ClusterSettingsPatch, Consent, Edge, Services};
+use model::{
     KekPolicy, KekPolicyPatch, KeySettingsPatch, SafeguardsPatch, Settings, SettingsPatch,
 };
-use edge::asks::{ShowSettings, UpdateSettings};
-use edge::{ClusterSettings, ClusterSettingsPatch, Consent, Edge, Services};
-use terms::Span;
-use terms::host::{LISTED_MAX, canonical};
+use model_types::Span;
+use model_types::host::{LISTED_MAX, canonical};
 use wire::{Bytes64, Patch};
 
 use crate::answer::Answer;
@@ -82,7 +82,7 @@ fn settings_patch(body: &wire::SettingsPatch) -> Result<ClusterSettingsPatch, Re
             draft_algorithms: patched(&body.draft_algorithms, false),
         })
         .filter(|patch| *patch != KeySettingsPatch::default()),
-        minting: patched(&body.minting, terms::Minting::Within),
+        minting: patched(&body.minting, model_types::Minting::Within),
         consent: consent(body.statement.clone(), body.signatures.clone())?,
     })
 }
@@ -99,7 +99,7 @@ pub(crate) fn consent(
         .map(|(statement, by)| Consent { statement: statement.0, signatures: by.0 }))
 }
 
-fn audit_patch(patch: &Patch<wire::AuditSettingsPatch>) -> Option<domain::AuditSettingsPatch> {
+fn audit_patch(patch: &Patch<wire::AuditSettingsPatch>) -> Option<model::AuditSettingsPatch> {
     let cleared = wire::AuditSettingsPatch {
         reads: Patch::Clear,
         retention: Patch::Clear,
@@ -107,8 +107,8 @@ fn audit_patch(patch: &Patch<wire::AuditSettingsPatch>) -> Option<domain::AuditS
         cosign_interval: Patch::Clear,
         witnesses_required: Patch::Clear,
     };
-    let (it, default) = (patched(patch, cleared)?, domain::AuditSettings::default());
-    Some(domain::AuditSettingsPatch {
+    let (it, default) = (patched(patch, cleared)?, model::AuditSettings::default());
+    Some(model::AuditSettingsPatch {
         counts_reads: patched(&it.reads, wire::AuditReads::Noted)
             .map(|reads| reads == wire::AuditReads::Counted),
         retention: patched(&it.retention, wire::AuditRetention(default.retention)).map(|it| it.0),

@@ -2,9 +2,9 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use edge::asks::{Hash, Mac, Sign, Verify, VerifyMac};
-use edge::{Edge, MacItem, Services, SignItem, Signable, Used, VerifyItem, VerifyMacItem};
-use terms::{Encoding, HashAlgorithm, Version};
+use gateway::asks::{Hash, Mac, Sign, Verify, VerifyMac};
+use gateway::{Edge, MacItem, Services, SignItem, Signable, Used, VerifyItem, VerifyMacItem};
+use model_types::{Encoding, HashAlgorithm, Version};
 use wire::PLAINTEXT_MAX;
 
 use crate::answer::Answer;

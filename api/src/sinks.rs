@@ -1,8 +1,8 @@
 //! `/v1/audit/sinks`: where the audit log is sent.
 
 use axum::http::StatusCode;
-use edge::asks::{CreateSink, DeleteSink, ListSinks, ShowSink, UpdateSink};
-use edge::{Edge, Services};
+use gateway::asks::{CreateSink, DeleteSink, ListSinks, ShowSink, UpdateSink};
+use gateway::{Edge, Services};
 use wire::Extended;
 
 use crate::answer::Answer;

@@ -1,12 +1,12 @@
 //! `GET /v1/cluster`: the cluster, its nodes and what it survives.
 
-use domain::Standing;
-use edge::asks::ShowCluster;
-use edge::{
+use gateway::asks::ShowCluster;
+use gateway::{
     BackupView, ClusterStatus, Edge, ExposureView, FormatSwitch, Holdup, InstallationStatus,
     KekStatus, Node, NodeRecovery, NodeStatus, NodeView, Outgoing, RecoveryPath, Services,
 };
-use terms::NodeId;
+use model::Standing;
+use model_types::NodeId;
 use wire::{NodeHsm, StateDigest};
 
 use crate::answer::Answer;
@@ -81,7 +81,7 @@ fn rendered(status: ClusterStatus) -> wire::ClusterStatus {
     }
 }
 
-fn key_to_rotate((namespace, name): (terms::Namespace, String)) -> wire::KeyToRotate {
+fn key_to_rotate((namespace, name): (model_types::Namespace, String)) -> wire::KeyToRotate {
     wire::KeyToRotate { namespace: namespace.to_string(), name }
 }
 
@@ -113,11 +113,11 @@ fn recovery(found: NodeRecovery) -> wire::NodeRecovery {
     }
 }
 
-fn succession(before: domain::Succession) -> wire::Succession {
+fn succession(before: model::Succession) -> wire::Succession {
     wire::Succession {
         cause: match before.cause {
-            domain::Cause::Restored => wire::SuccessionCause::Restored,
-            domain::Cause::Recovered => wire::SuccessionCause::Recovered,
+            model::Cause::Restored => wire::SuccessionCause::Restored,
+            model::Cause::Recovered => wire::SuccessionCause::Recovered,
         },
         from_cluster_id: before.from.to_string(),
         from_index: before.index,
@@ -187,7 +187,7 @@ fn kek(status: KekStatus) -> wire::Kek {
 
 fn node(view: NodeView, format_max: Option<u16>, found: Option<NodeRecovery>) -> wire::NodeStatus {
     // A learner that does not respond must not be counted as a lost voter.
-    let mut role = (view.role == terms::MemberRole::Learner).then_some(wire::Role::Learner);
+    let mut role = (view.role == model_types::MemberRole::Learner).then_some(wire::Role::Learner);
     let (mut phase, mut hsm, mut applied_index, mut digest) = (None, None, None, None);
     if let Some(status) = view.status {
         let NodeStatus { hsm_kind, hsm_healthy, hsm_reason, hsm_profile, .. } = status;

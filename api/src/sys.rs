@@ -1,7 +1,7 @@
 //! `/v1/sys`: what a node says of itself to anyone. Reasons are for operators (`/v1/cluster`).
 
 use axum::http::StatusCode;
-use edge::{Edge, Health, Phase, Role, Services, Storage, StorageState};
+use gateway::{Edge, Health, Phase, Role, Services, Storage, StorageState};
 use wire::{HsmKind, HsmSlot, HsmState};
 
 use crate::answer::Answer;

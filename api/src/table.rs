@@ -8,8 +8,8 @@ use axum::extract::{Request, State};
 use axum::http::{HeaderMap, Method, StatusCode};
 use axum::response::Response;
 use axum::routing::{MethodFilter, on};
-use edge::asks::Authenticate;
-use edge::{Ask, Edge, Node};
+use gateway::asks::Authenticate;
+use gateway::{Ask, Edge, Node};
 use wire::Code;
 
 use crate::answer::Answer;

@@ -1,8 +1,8 @@
 //! `/v1/tokens`: bearer tokens.
 
 use axum::http::StatusCode;
-use edge::asks::{CreateToken, ListSeenTokens, ListTokens, RenewToken, RevokeToken};
-use edge::{Edge, Services};
+use gateway::asks::{CreateToken, ListSeenTokens, ListTokens, RenewToken, RevokeToken};
+use gateway::{Edge, Services};
 use wire::TokenKind;
 
 use crate::answer::Answer;

@@ -1,12 +1,12 @@
 //! Key material on its way in and out: wrap, import, export, and the backup of one key.
 
 use crypto::SecretBytes;
-use edge::asks::{
+use gateway::asks::{
     BackUpKey, ExportKey, ImportKey, MakeImportParameters, RestoreKey, ShowBackupRecipient, Unwrap,
     Wrap,
 };
-use edge::{Edge, ExportItem, ImportItem, Services, UnwrapItem, Used, WrapItem};
-use terms::{Action, KeyId, Scheme, Version};
+use gateway::{Edge, ExportItem, ImportItem, Services, UnwrapItem, Used, WrapItem};
+use model_types::{Action, KeyId, Scheme, Version};
 
 use crate::answer::Answer;
 use crate::call::Call;

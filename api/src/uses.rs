@@ -1,13 +1,13 @@
 //! The uses of keys: encrypt, decrypt, reencrypt, data keys and random.
 
 use crypto::SecretBytes;
-use decision::Error;
-use edge::asks::{
+use gateway::asks::{
     Decrypt, DecryptAny, DrawRandom, Encrypt, MakeDataKey, MakeDataKeyPair, Reencrypt,
 };
-use edge::{DecryptItem, Edge, EncryptItem, Recipient, ReencryptItem, Secret, Services, Used};
+use gateway::{DecryptItem, Edge, EncryptItem, Recipient, ReencryptItem, Secret, Services, Used};
+use model_types::Version;
+use pipeline::Error;
 use serde::Serialize;
-use terms::Version;
 use wire::recipient::{
     DataKey, DataKeyRequest, Plaintext, PlaintextOrSealed, Random, RandomRequest,
 };

@@ -1,8 +1,8 @@
 //! `/v1/keys/{name}/versions`: the versions of a key.
 
-use decision::Changed;
-use edge::asks::ListVersions;
-use edge::{Edge, SeenVersion, Services};
+use gateway::asks::ListVersions;
+use gateway::{Edge, SeenVersion, Services};
+use pipeline::Changed;
 
 use crate::answer::Answer;
 use crate::call::Call;
@@ -20,7 +20,7 @@ pub(crate) async fn list(edge: Edge<Services>, call: Call) -> Answer {
     })
 }
 
-pub(crate) fn changed(outcome: Result<Changed<SeenVersion>, edge::Refusal>) -> Answer {
+pub(crate) fn changed(outcome: Result<Changed<SeenVersion>, gateway::Refusal>) -> Answer {
     Reply::changed(outcome?, |seen| {
         Ok(Reply::json(&render::version(&seen))?.at(seen.version.revision.0))
     })

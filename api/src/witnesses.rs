@@ -1,7 +1,7 @@
 //! `/v1/audit/witnesses`: who cosigns the audit log from outside.
 
-use edge::asks::{ListWitnesses, UpdateWitnesses};
-use edge::{Edge, Services};
+use gateway::asks::{ListWitnesses, UpdateWitnesses};
+use gateway::{Edge, Services};
 
 use crate::answer::Answer;
 use crate::call::Call;

@@ -6,20 +6,20 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use domain::{
+use model::{
     AUDIT_FORMAT, Attribution, Authority, Basis, BeginAudit, Change, Command, CreateKey,
     Initialise, Intent, Member, NewEpoch, Principal, RotateKey, Standing, SwitchFormat, Target,
     Tick, Token, Traits, Use, Uses, VersionUse, Wrapped,
 };
-use peers::testing::{FixedRoster, SoftwareIdentity};
-use peers::{CancellationToken, Identity, Options, Peers};
-use raft_store::{Addresses, Config, Replica};
-use terms::{
+use model_types::{
     Action, Algorithm, ClusterId, Epoch, KekId, KeyId, KeyName, Label, Lineage, MemberRole,
     Namespace, NodeId, OperationId, Purpose, Time, TokenId, Version,
 };
+use raft_store::{Addresses, Config, Replica};
 use tokio::net::TcpListener;
 use tokio::time::{Instant, sleep};
+use transport::testing::{FixedRoster, SoftwareIdentity};
+use transport::{CancellationToken, Identity, Options, Peers};
 use trust::Operators;
 
 const CLUSTER: ClusterId = ClusterId([7; 16]);
@@ -253,8 +253,8 @@ pub fn tick(number: u64) -> Command {
 ///
 /// # Panics
 /// When the records can not be read.
-pub fn version(records: &impl domain::Records, key: u64) -> Option<u32> {
-    let found = domain::view::key(records, &Namespace::default(), &name(key));
+pub fn version(records: &impl model::Records, key: u64) -> Option<u32> {
+    let found = model::view::key(records, &Namespace::default(), &name(key));
     found.expect("it reads").map(|key| key.primary.0)
 }
 

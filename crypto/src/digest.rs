@@ -3,9 +3,9 @@
 use std::fmt;
 
 use aws_lc_rs::digest;
+use model_types::HashAlgorithm;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
-use terms::HashAlgorithm;
 
 pub fn hash(algorithm: HashAlgorithm, message: &[u8]) -> Vec<u8> {
     digest::digest(function(algorithm), message).as_ref().to_vec()

@@ -181,7 +181,7 @@ mod tests {
     #[test]
     fn the_suites_are_what_the_catalogue_says() {
         let mut suites = 0;
-        for algorithm in terms::Algorithm::ALL {
+        for algorithm in model_types::Algorithm::ALL {
             let Some(number) = algorithm.material().suite else { continue };
             let suite = Suite::of_number(number).unwrap();
             assert_eq!((suite as u8, suite.key_len()), (number, algorithm.material().bytes.into()));

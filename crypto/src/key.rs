@@ -28,7 +28,7 @@ use std::fmt;
 use std::sync::OnceLock;
 
 use aws_lc_rs::hmac;
-use terms::{Algorithm, Encoding, Family, Scheme};
+use model_types::{Algorithm, Encoding, Family, Scheme};
 
 use self::common::{DAMAGED, row, secret};
 pub(crate) use self::identifier::identifier;

@@ -56,7 +56,7 @@ pub enum CryptoError {
     #[error("{0} is malformed")]
     Malformed(&'static str),
     #[error("a key of {algorithm} can not {operation}")]
-    Unsupported { algorithm: terms::Algorithm, operation: &'static str },
+    Unsupported { algorithm: model_types::Algorithm, operation: &'static str },
     #[error("the cryptographic library failed to {0}")]
     Library(&'static str),
     #[error("the operating system gives no randomness: {0}")]

@@ -1,11 +1,11 @@
 //! Signatures under checkpoints (c2sp.org/signed-note): Ed25519 of the log key, ECDSA of members, and the
 //! cosignatures of witnesses (c2sp.org/tlog-cosignature).
 
-use audit::Checkpoint;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, ML_DSA_44, UnparsedPublicKey};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
+use merkle_log::Checkpoint;
 
 use crate::{SecretBytes, sha256};
 
@@ -66,7 +66,7 @@ impl Verifier {
     }
 
     fn parse_any(vkey: &str) -> Option<Self> {
-        let (name, rest) = vkey.split_once('+').filter(|(name, _)| audit::is_name(name))?;
+        let (name, rest) = vkey.split_once('+').filter(|(name, _)| merkle_log::is_name(name))?;
         let (said, typed) = rest.split_once('+')?;
         let typed = STANDARD.decode(typed).ok()?;
         let key = match typed.split_first()? {

@@ -10,7 +10,7 @@ use hpke::aead::AesGcm256;
 use hpke::kdf::HkdfSha256;
 use hpke::kem::X25519HkdfSha256;
 use hpke::{Deserializable, Kem, OpModeR, OpModeS, Serializable};
-use terms::Algorithm;
+use model_types::Algorithm;
 use x25519_dalek::StaticSecret;
 use zeroize::Zeroizing;
 

@@ -11,7 +11,7 @@ mod tests;
 
 use std::ops::Range;
 
-use terms::{Algorithm, Encoding, Family, Purpose, Scheme};
+use model_types::{Algorithm, Encoding, Family, Purpose, Scheme};
 use x509_parser::time::ASN1Time;
 
 pub use self::chain::Chain;

@@ -6,7 +6,7 @@ use std::future::Future;
 use std::pin::Pin;
 
 use bytes::Bytes;
-use decision::{Error, Invocation, Trace};
+use pipeline::{Error, Invocation, Trace};
 use tokio::time::Instant;
 
 use crate::encoding::Unreadable;

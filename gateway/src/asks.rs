@@ -7,25 +7,25 @@
 mod about;
 mod table;
 
-use access::{Access, Listed, Shown};
-use cluster::{
+use access_service::{Access, Listed, Shown};
+use audit_service::{Prune, Sink, Witness, WitnessConfig};
+use cluster_service::{
     AuthorityView, ClusterSettings, ClusterSettingsPatch, ClusterStatus, ExposedVersion,
     Forbidding, KitView, NewJoinToken, OperatorsView,
 };
-use custody::{
+use key_service::{
     AgreeItem, CertificateItem, CsrItem, DecapsulateItem, DecryptItem, DeriveItem, EncapsulateItem,
     EncryptItem, ExportItem, ImportItem, ImportParameters, KeyFilter, MacItem, NewKey,
     PublicVersion, ReencryptItem, Report, SeenKey, SeenVersion, SignItem, StoredChain, UnwrapItem,
     VerifyItem, VerifyMacItem, Way, WrapItem,
 };
-use decision::{About, Changed, Error, Invocation, Page, Place, Seen};
-use domain::{Enrolment, Join, JoinToken, KekEpoch, KeyPatch, LifePatch, Member, Step};
-use ledger::{Prune, Sink, Witness, WitnessConfig};
-use serde::{Deserialize, Serialize};
-use terms::{
+use model::{Enrolment, Join, JoinToken, KekEpoch, KeyPatch, LifePatch, Member, Step};
+use model_types::{
     Action, Algorithm, BindingId, HashAlgorithm, KeyName, KitId, Name, NodeId, Scheme, Span,
     TokenId, TokenRole, Version,
 };
+use pipeline::{About, Changed, Error, Invocation, Page, Place, Seen};
+use serde::{Deserialize, Serialize};
 use trust::KitStatement;
 use zeroize::Zeroizing;
 
@@ -419,13 +419,13 @@ table::asks! {
         |services, invocation| services.cluster.settings.patch(invocation, patch.clone());
 
     // The audit log
-    CreateSink { new: ledger::CreateSink, #[serde(default, skip_serializing_if = "wire::Extension::is_default")] transport: wire::SinkTransport } Change -> Changed<Sink> =
+    CreateSink { new: audit_service::CreateSink, #[serde(default, skip_serializing_if = "wire::Extension::is_default")] transport: wire::SinkTransport } Change -> Changed<Sink> =
         |services, invocation| services.ledger.create_sink(invocation, new, transport);
     ListSinks { page: Page } Read -> Listed<Sink> =
         |services, invocation| services.ledger.sinks(invocation, page);
     ShowSink { id: String } Read -> Seen<Sink> =
         |services, invocation| services.ledger.sink(invocation, id);
-    UpdateSink { id: String, patch: ledger::UpdateSink, #[serde(default, skip_serializing_if = "wire::Extension::is_default")] transport: wire::SinkTransport } Change -> Changed<Sink> =
+    UpdateSink { id: String, patch: audit_service::UpdateSink, #[serde(default, skip_serializing_if = "wire::Extension::is_default")] transport: wire::SinkTransport } Change -> Changed<Sink> =
         |services, invocation| services.ledger.update_sink(invocation, id, patch, transport);
     DeleteSink { id: String } Change -> Changed<()> =
         |services, invocation| services.ledger.delete_sink(invocation, id);

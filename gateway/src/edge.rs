@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use decision::{About, Ending, Error, Invocation};
-use terms::{Action, NodeId};
+use model_types::{Action, NodeId};
+use pipeline::{About, Ending, Error, Invocation};
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout, timeout_at};
 

@@ -8,9 +8,9 @@ use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
-use decision::{Error, IdempotencyKey, Invocation, Precondition, Trace};
+use model_types::{Action, Namespace, NodeId, OperationId};
+use pipeline::{Error, IdempotencyKey, Invocation, Precondition, Trace};
 use serde::{Deserialize, Serialize};
-use terms::{Action, Namespace, NodeId, OperationId};
 use tokio::time::Instant;
 
 use crate::encoding::{Encoded, Unreadable, decode, decode_head, encode, encode_with_head};

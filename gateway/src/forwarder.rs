@@ -4,7 +4,7 @@ use std::future::Future;
 use std::pin::Pin;
 
 use bytes::Bytes;
-use terms::NodeId;
+use model_types::NodeId;
 use thiserror::Error;
 use tokio::time::Instant;
 

@@ -30,30 +30,30 @@ pub mod testing;
 #[cfg(test)]
 mod tests;
 
-pub use cluster::{
+pub use cluster_service::{
     Backup, BackupView, ClusterSettings, ClusterSettingsPatch, ClusterStatus, Escrowed,
     ExposedVersion, ExposureView, Forbidding, FormatSwitch, Health, Holdup, InstallationStatus,
     KekStatus, KitSummary, KitView, NewJoinToken, NodeRecovery, NodeStatus, NodeView, Outgoing,
     Phase, RecoveryPath, Role, Storage, StorageState,
 };
-pub use custody::{
+pub use key_service::{
     AgreeItem, CertificateItem, CsrItem, DecapsulateItem, DecryptItem, DeriveItem, EncryptItem,
     ExportItem, ImportItem, ImportParameters, KeyFilter, MacItem, NewKey, PublicVersion,
     ReencryptItem, Report, SeenKey, SeenVersion, SignItem, Signable, StoredChain, UnwrapItem,
     VerifyItem, VerifyMacItem, WrapItem,
 };
 
-pub use access::{Recovery, Shown};
+pub use access_service::{Recovery, Shown};
 pub use asks::kind;
-pub use decision::Consent;
+pub use audit_service::{Found, Prune, Reader, Search};
 pub use edge::{Edge, Options};
 pub use encoding::Encoded;
 pub use forwarded::{ASK_PREFIX, serve};
 pub use forwarder::{Form, ForwardError, Forwarder};
-pub use ledger::{Found, Prune, Reader, Search};
 pub use metrics::METRICS;
 pub use node::{Answering, Ask, Kind, Node, Record, Serving};
 pub use older::{Failed, Whole};
+pub use pipeline::Consent;
 pub use recipient::{Recipient, Secret, Used};
 pub use refusal::Refusal;
 pub use request::{Credential, OlderForm, Reach, Request};

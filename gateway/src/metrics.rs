@@ -1,8 +1,8 @@
 //! What is counted of requests that another node answers.
 
-use meters::{Counter, Each};
+use telemetry::{Counter, Each};
 
-meters::label! {
+telemetry::label! {
     /// How an attempt to forward a request ended.
     Attempt in "outcome" {
         Answered = "answered",
@@ -12,7 +12,7 @@ meters::label! {
     }
 }
 
-meters::metrics! {
+telemetry::metrics! {
     /// Attempts to forward a request to another node, by how they ended: `answered`, `not_leader`,
     /// `not_sent`, `unknown`.
     FORWARDED: Each<Attempt, Counter> = "strongroom_forwarded_total";

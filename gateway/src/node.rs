@@ -5,10 +5,10 @@ use std::net::IpAddr;
 use std::pin::Pin;
 use std::time::Duration;
 
-use decision::{About, Ending, Error, Invocation, Nature, Seams};
+use model_types::{Action, NodeId};
+use pipeline::{About, Ending, Error, Invocation, Nature, Seams};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use terms::{Action, NodeId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -110,10 +110,10 @@ pub trait Node: Clone + Send + Sync + 'static {
     fn seams(&self) -> &Seams;
 
     /// Whether this node's own state, however old, knows a credential. Not for granting anything.
-    fn knows(&self, credential: &decision::Credential) -> bool;
+    fn knows(&self, credential: &pipeline::Credential) -> bool;
 
     /// The same, and that it may be used from there.
-    fn knows_from(&self, credential: &decision::Credential, source: Option<IpAddr>) -> bool;
+    fn knows_from(&self, credential: &pipeline::Credential, source: Option<IpAddr>) -> bool;
 
     /// On the leader: an index that holds everything acknowledged before.
     fn barrier(&self) -> Serving<'_, u64>;

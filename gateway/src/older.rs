@@ -1,7 +1,7 @@
 //! What becomes of an attempt at another node, one that runs a program older than format 4 among them.
 
 use bytes::Bytes;
-use terms::NodeId;
+use model_types::NodeId;
 
 /// An answer that only its door can read further.
 #[derive(Clone, Debug, PartialEq)]

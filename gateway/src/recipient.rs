@@ -3,10 +3,10 @@
 
 use crypto::SecretBytes;
 use crypto::seal::{recipient_algorithm, seal};
-use custody::{Job, Keys, Output, Performed};
-use decision::{About, Changed, Error, Invocation};
+use key_service::{Job, Keys, Output, Performed};
+use model_types::{KeyName, Scheme, Version, sealing_info};
+use pipeline::{About, Changed, Error, Invocation};
 use serde::{Deserialize, Serialize};
-use terms::{KeyName, Scheme, Version, sealing_info};
 use zeroize::Zeroizing;
 
 /// Whom a secret is for: a raw public key, and the digest of the additional data that it came with.
@@ -152,7 +152,7 @@ pub(crate) async fn decrypt(
     keys: &Keys,
     invocation: &Invocation,
     name: Option<&KeyName>,
-    items: &[custody::DecryptItem],
+    items: &[key_service::DecryptItem],
     recipients: &[Option<Recipient>],
 ) -> Result<AllUsed, Error> {
     // A bad recipient fails its item alone, and no limit counts a decryption.
@@ -187,7 +187,7 @@ mod tests {
     use super::*;
 
     fn invocation() -> Invocation {
-        crate::tests::request().invocation(terms::Action::Decrypt, terms::NodeId(1))
+        crate::tests::request().invocation(model_types::Action::Decrypt, model_types::NodeId(1))
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Why a request has no answer.
 
-use decision::Error;
+use pipeline::Error;
 
 use crate::older::Whole;
 

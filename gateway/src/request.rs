@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use decision::{About, IdempotencyKey, Invocation, Origin, Precondition, Trace};
+use model_types::{Action, Namespace, NodeId, OperationId};
+use pipeline::{About, IdempotencyKey, Invocation, Origin, Precondition, Trace};
 use serde::{Deserialize, Serialize};
-use terms::{Action, Namespace, NodeId, OperationId};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
@@ -128,14 +128,14 @@ impl Request {
 
 impl Credential {
     /// What the state can be asked for.
-    pub fn shown(&self) -> decision::Credential {
+    pub fn shown(&self) -> pipeline::Credential {
         match self {
-            Self::None => decision::Credential::None,
-            Self::Bearer(text) => decision::Credential::bearer(text),
+            Self::None => pipeline::Credential::None,
+            Self::Bearer(text) => pipeline::Credential::bearer(text),
             Self::Certificates(chain) => {
-                decision::Credential::Certificates { chain: chain.clone() }
+                pipeline::Credential::Certificates { chain: chain.clone() }
             }
-            Self::Digest(digest) => decision::Credential::Bearer { digest: *digest },
+            Self::Digest(digest) => pipeline::Credential::Bearer { digest: *digest },
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use decision::{Credential, Error};
+use pipeline::{Credential, Error};
 use tokio::time::Instant;
 
 use crate::edge::Edge;

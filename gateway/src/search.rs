@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use decision::Error;
-use terms::NodeId;
+use model_types::NodeId;
+use pipeline::Error;
 
 use crate::node::Kind;
 use crate::older::Failed;

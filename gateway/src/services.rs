@@ -1,10 +1,10 @@
 //! What a node serves: one service a noun, put together by whoever starts the node.
 
-use access::Access;
-use cluster::ClusterServices;
-use custody::Keys;
-use decision::{Invocation, Lane};
-use ledger::Ledger;
+use access_service::Access;
+use audit_service::Ledger;
+use cluster_service::ClusterServices;
+use key_service::Keys;
+use pipeline::{Invocation, Lane};
 
 /// Clones are the same services.
 #[derive(Clone, Debug)]

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use cluster::{Backup, Health};
-use decision::{About, Consent, Credential, Error, Invocation, Place, Seams};
+use cluster_service::{Backup, Health};
+use model_types::{Action, Namespace, NodeId, Span, TokenId};
+use pipeline::{About, Consent, Credential, Error, Invocation, Place, Seams};
 use serde::{Deserialize, Serialize};
-use terms::{Action, Namespace, NodeId, Span, TokenId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
@@ -149,7 +149,10 @@ impl Edge<Services> {
     }
 
     /// The public keys that are for everybody. A node that is cut off may not know of a revocation.
-    pub fn published(&self, namespace: &Namespace) -> Result<Vec<custody::PublicVersion>, Refusal> {
+    pub fn published(
+        &self,
+        namespace: &Namespace,
+    ) -> Result<Vec<key_service::PublicVersion>, Refusal> {
         if !self.may_answer_alone(Action::ShowJwks) {
             return Err(crate::search::NO_LEADER.into());
         }
@@ -164,7 +167,7 @@ impl Edge<Services> {
         self.node().access.wants_certificates()
     }
 
-    pub async fn next_recovery(&self) -> Result<access::Recovery, Refusal> {
+    pub async fn next_recovery(&self) -> Result<access_service::Recovery, Refusal> {
         self.catch_up(Instant::now(), Instant::now() + LOCAL).await?;
         Ok(self.node().access.next_recovery()?)
     }
@@ -188,7 +191,7 @@ impl Edge<Services> {
         request: &Request,
         action: Action,
         place: Place,
-    ) -> Result<ledger::Reader, Refusal> {
+    ) -> Result<audit_service::Reader, Refusal> {
         let about = About::from(place);
         let index = self.record_served(request, action, about.clone()).await?;
         self.node().lane.replica().applied(index, request.deadline).await.map_err(Error::from)?;

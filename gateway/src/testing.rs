@@ -10,9 +10,9 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use decision::{Error, Invocation, Seams};
+use model_types::{Action, NodeId, OperationId};
+use pipeline::{Error, Invocation, Seams};
 use serde::{Deserialize, Serialize};
-use terms::{Action, NodeId, OperationId};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -172,7 +172,7 @@ impl Node for Member {
         &self.seams
     }
 
-    fn knows_from(&self, credential: &decision::Credential, _: Option<IpAddr>) -> bool {
+    fn knows_from(&self, credential: &pipeline::Credential, _: Option<IpAddr>) -> bool {
         self.knows(credential)
     }
 
@@ -191,7 +191,7 @@ impl Node for Member {
     }
 
     fn state_format(&self) -> Result<u16, Error> {
-        Ok(domain::FORMAT)
+        Ok(model::FORMAT)
     }
 
     fn is_audited(&self) -> bool {
@@ -214,9 +214,9 @@ impl Node for Member {
         *self.cluster.led_ago.lock().unwrap()
     }
 
-    fn knows(&self, credential: &decision::Credential) -> bool {
+    fn knows(&self, credential: &pipeline::Credential) -> bool {
         let digest = crypto::sha256(TOKEN.as_bytes());
-        *credential == decision::Credential::Bearer { digest }
+        *credential == pipeline::Credential::Bearer { digest }
             && !self.cluster.lagging.lock().unwrap().contains(&self.id)
     }
 

@@ -8,8 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use decision::{Error, Origin, Precondition};
-use terms::{Namespace, NodeId, OperationId};
+use model_types::{Namespace, NodeId, OperationId};
+use pipeline::{Error, Origin, Precondition};
 use tokio::time::Instant;
 
 use crate::node::Ask;
@@ -21,7 +21,7 @@ use crate::{ASK_PREFIX, Credential, Reach, Refusal, Request, forwarded};
 
 pub(crate) fn request() -> Request {
     Request {
-        trace: decision::Trace::default(),
+        trace: pipeline::Trace::default(),
         credential: Credential::Bearer(TOKEN.as_bytes().to_vec().into()),
         source: Some([192, 0, 2, 1].into()),
         is_forwarded: true,
@@ -53,7 +53,9 @@ async fn done_once(cluster: &Cluster) {
 
 #[test]
 fn the_first_byte_is_no_older_one() {
-    assert!(![1, cluster::LANE_PREFIX, cluster::ERRAND_PREFIX].contains(&ASK_PREFIX));
+    assert!(
+        ![1, cluster_service::LANE_PREFIX, cluster_service::ERRAND_PREFIX].contains(&ASK_PREFIX)
+    );
 }
 
 #[tokio::test]
@@ -63,7 +65,7 @@ async fn what_a_caller_showed_travels_with_the_request() {
         assert_eq!(ask(&cluster, node, &Change {}).await, Ok(NodeId(2)));
         let (sent, came) = (request(), cluster.last().unwrap());
         let digest = crypto::sha256(TOKEN.as_bytes());
-        assert_eq!(came.credential, decision::Credential::Bearer { digest });
+        assert_eq!(came.credential, pipeline::Credential::Bearer { digest });
         assert_eq!(
             came.origin,
             Origin {

@@ -9,8 +9,8 @@ mod socket_path;
 
 use std::path::{Path, PathBuf};
 
+use model_types::{ClusterId, Lineage, Minting};
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, Lineage, Minting};
 use trust::Operators;
 use wire::{Bytes64, Span};
 

@@ -22,9 +22,9 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use custody::CacheOptions;
-use domain::{FORMAT, FORMAT_OLDEST};
 use files::Refused;
+use key_service::CacheOptions;
+use model::{FORMAT, FORMAT_OLDEST};
 use reader::Reader;
 use values::{Reason, address, bytes, duration, host_name, name_and_address, path, word};
 

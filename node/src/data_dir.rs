@@ -7,7 +7,7 @@ use std::fs::{self, DirBuilder, File, OpenOptions, Permissions};
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use terms::NodeId;
+use model_types::NodeId;
 
 use crate::config::TlsFiles;
 use node_file::FILE;
@@ -261,7 +261,7 @@ fn is_harmless(name: &std::ffi::OsStr) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use terms::{ClusterId, Lineage};
+    use model_types::{ClusterId, Lineage};
     use trust::{Operators, Pinned};
 
     use super::*;

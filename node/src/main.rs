@@ -20,8 +20,8 @@ mod unhandled;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches, Parser};
+use model_types::LongWait;
 use rustix::process::{DumpableBehavior, set_dumpable_behavior};
-use terms::LongWait;
 
 use commands::Command;
 

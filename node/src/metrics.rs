@@ -2,14 +2,14 @@
 
 mod process;
 
-use meters::{Counter, Described, Each, Gauge, Open};
+use telemetry::{Counter, Described, Each, Gauge, Open};
 
-meters::label! {
+telemetry::label! {
     /// Whether somebody handles it.
     Handled in "handled" { Yes = "true", No = "false" }
 }
 
-meters::metrics! {
+telemetry::metrics! {
     /// Panics of the program. One that is not handled (`false`) ends the node in order.
     PANICS: Each<Handled, Counter> = "strongroom_panics_total";
     /// 1, with the version of the program.
@@ -22,13 +22,13 @@ meters::metrics! {
 
 fn all() -> impl Iterator<Item = &'static dyn Described> {
     let crates = [
-        access::METRICS,
+        access_service::METRICS,
         api::METRICS,
-        cluster::METRICS,
-        custody::METRICS,
-        decision::METRICS,
-        edge::METRICS,
-        ledger::METRICS,
+        cluster_service::METRICS,
+        key_service::METRICS,
+        pipeline::METRICS,
+        gateway::METRICS,
+        audit_service::METRICS,
         hsm::METRICS,
         raft_store::METRICS,
     ];
@@ -44,14 +44,14 @@ pub(crate) fn begin() {
 /// The page that Prometheus reads.
 pub(crate) fn text() -> String {
     process::measure();
-    meters::text()
+    telemetry::text()
 }
 
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeSet;
 
-    use meters::Description;
+    use telemetry::Description;
 
     use super::*;
 

@@ -6,13 +6,13 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use domain::{
+use identity::{Identity, Jwt, Refused};
+use model::{
     Broken, Issuer, IssuerBody, Principal, Session, Token, TokenDetails, Vouched, Vouches, view,
 };
-use identity::{Identity, Jwt, Refused};
+use model_types::issuer::{IssuerKind, SubjectType};
+use model_types::{AuthMethod, MachineId, Name, Network, Time};
 use sha2::{Digest, Sha256};
-use terms::issuer::{IssuerKind, SubjectType};
-use terms::{AuthMethod, MachineId, Name, Network, Time};
 
 use crate::caller::{Caller, Verified, subject};
 use crate::credential::{Credential, digests};

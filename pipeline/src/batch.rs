@@ -8,9 +8,9 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
-use domain::{Anchor, Basis, Use, Uses};
 use foldhash::fast::RandomState;
-use terms::OperationId;
+use model::{Anchor, Basis, Use, Uses};
+use model_types::OperationId;
 use tokio::time::Instant;
 
 const USES_MAX: usize = 512;
@@ -185,8 +185,8 @@ fn bytes_of(anchor: &Anchor) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use domain::{Attribution, Intent, Principal};
-    use terms::{Action, Namespace, NodeId};
+    use model::{Attribution, Intent, Principal};
+    use model_types::{Action, Namespace, NodeId};
 
     use super::*;
 

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use domain::{Principal, TokenDetails, Vouched};
 use identity::Identity;
+use model::{Principal, TokenDetails, Vouched};
+use model_types::{AuthMethod, Namespace, Revision, Roles, Scope, Time, TokenId, TokenRole};
 use policy::Kind;
-use terms::{AuthMethod, Namespace, Revision, Roles, Scope, Time, TokenId, TokenRole};
 
 #[derive(Clone, Debug)]
 pub struct Caller {

@@ -1,7 +1,7 @@
 //! The operators' signatures under what no token alone may do.
 
+use model_types::{ClusterId, Time};
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, Time};
 use trust::signature::SETTINGS;
 use trust::{Loosening, Pinned, SettingsStatement, attribute};
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use domain::{Counted, Principal};
-use terms::{Action, Span, Time};
+use model::{Counted, Principal};
+use model_types::{Action, Span, Time};
 
 /// Networks that are told apart; the rest is `other`.
 const NETWORKS_MAX: usize = 64;

@@ -4,8 +4,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use identity::Identity;
+use model_types::{Name, Revision};
 use sha2::{Digest, Sha256};
-use terms::{Name, Revision};
 use zeroize::Zeroizing;
 
 #[derive(Clone, PartialEq)]

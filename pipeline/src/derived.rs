@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use domain::{Account, Broken, Holder, Issuer, IssuerBody, Principal, Records, TokenDetails, view};
+use model::{Account, Broken, Holder, Issuer, IssuerBody, Principal, Records, TokenDetails, view};
+use model_types::{Name, Revision, Scope, TokenId};
 use policy::{Policy, Rules, Verdicts};
-use terms::{Name, Revision, Scope, TokenId};
 
 use crate::caller::{Holdings, Verified};
 use crate::memo::Memo;
@@ -75,7 +75,7 @@ impl Derived {
             before => before,
         };
         let known = before.as_ref().map_or(&[][..], |it| it.policies());
-        let parsed = |(id, stored): (Name, domain::Policy)| {
+        let parsed = |(id, stored): (Name, model::Policy)| {
             let same = known.iter().find(|it| *it.id() == id && it.text() == stored.text);
             same.cloned()
                 .unwrap_or_else(|| Arc::new(Policy::parse(scope.clone(), id, &stored.text)))

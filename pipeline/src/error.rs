@@ -1,9 +1,9 @@
 //! Why something was not done, for whoever answers the caller.
 
-use domain::{KeyState, Reject};
+use model::{KeyState, Reject};
+use model_types::{NodeId, Time};
 use raft_store::{BarrierError, ProposeError};
 use serde::{Deserialize, Serialize};
-use terms::{NodeId, Time};
 use thiserror::Error;
 
 use crate::NoEntropy;
@@ -86,8 +86,8 @@ pub enum Error {
     IssuerUnavailable,
 }
 
-impl From<domain::Broken> for Error {
-    fn from(broken: domain::Broken) -> Self {
+impl From<model::Broken> for Error {
+    fn from(broken: model::Broken) -> Self {
         Self::Internal(broken.to_string())
     }
 }

@@ -5,7 +5,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use domain::{Principal, Records, view};
+use model::{Principal, Records, view};
 use tokio::sync::Notify;
 
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
 //! The result of a use that nobody can see yet.
 
-use domain::VersionUse;
-use terms::{KeyId, Version};
+use model::VersionUse;
+use model_types::{KeyId, Version};
 
 use crate::Error;
 

@@ -2,13 +2,13 @@
 
 use std::net::IpAddr;
 
-use domain::{Attribution, Idempotency};
-use serde::{Deserialize, Serialize};
-use sha2::{Digest, Sha256};
-use terms::{
+use model::{Attribution, Idempotency};
+use model_types::{
     Action, Algorithm, Export, KeyName, Level, Lineage, Namespace, NodeId, OperationId, Purpose,
     Revision, Right, Roles, Scope,
 };
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use tokio::time::Instant;
 
 use crate::{Credential, Precondition, Trace};

@@ -6,9 +6,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use domain::{KekEpoch, Records, view};
+use model::{KekEpoch, Records, view};
+use model_types::{Lineage, NodeId, Time};
 use raft_store::{Replica, Subscriber};
-use terms::{Lineage, NodeId, Time};
 use tokio::sync::{RwLock, watch};
 
 use crate::derived::Derived;
@@ -130,14 +130,14 @@ impl Lane {
         self.0.tags.set(tagger);
     }
 
-    pub fn tag(&self, text: &[u8]) -> audit::Tag {
+    pub fn tag(&self, text: &[u8]) -> merkle_log::Tag {
         self.0.tags.of(text)
     }
 
     /// The format in force in this node's state.
     pub fn state_format(&self) -> Result<u16, Error> {
         let cluster = self.0.replica.read(|view| view::cluster(view))?;
-        Ok(cluster.map_or(domain::FORMAT_OLDEST, |cluster| cluster.format))
+        Ok(cluster.map_or(model::FORMAT_OLDEST, |cluster| cluster.format))
     }
 
     /// Whether this node's state has an audit log.

@@ -7,10 +7,10 @@ mod world;
 
 use std::sync::Arc;
 
-use domain::*;
+use model::*;
+use model_types::{Action, Label, NodeId, OperationId, Scope, Span, TokenRole, Version};
 use proptest::prelude::*;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
-use terms::{Action, Label, NodeId, OperationId, Scope, Span, TokenRole, Version};
 use tokio::time::Instant;
 
 use self::world::{LIFE, MACHINE, SECRET, Who, World, issuer_key, name, namespace, target};
@@ -222,7 +222,7 @@ fn decide(world: &World, derived: &Derived, asked: Asked) -> Option<Basis> {
 }
 
 /// Whether `apply` lets it stand.
-fn commit(world: &mut World, asked: Asked, basis: Basis, decided_at: terms::Time) -> bool {
+fn commit(world: &mut World, asked: Asked, basis: Basis, decided_at: model_types::Time) -> bool {
     let invocation = invocation(world, asked);
     let attribution = invocation.attribution(Vec::new());
     if asked.is_use {

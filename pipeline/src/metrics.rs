@@ -1,8 +1,8 @@
 //! What is measured of the records of uses.
 
-use meters::{Counter, Gauge, Histogram, buckets};
+use telemetry::{Counter, Gauge, Histogram, buckets};
 
-meters::metrics! {
+telemetry::metrics! {
     /// From the proposal of a batch of records to its verdicts. Its count is the number of batches.
     COMMIT_SECONDS: Histogram = "strongroom_audit_commit_seconds" in buckets::REQUESTS;
     /// Records in the batches that this node committed.

@@ -2,8 +2,8 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use model_types::TokenId;
 use sha2::{Digest, Sha256};
-use terms::TokenId;
 use zeroize::Zeroizing;
 
 use crate::{NoEntropy, Seams};

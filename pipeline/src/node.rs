@@ -1,6 +1,6 @@
 //! The node that decides.
 
-use terms::NodeId;
+use model_types::NodeId;
 
 /// What this node is called and where it is.
 #[derive(Clone, Debug)]

@@ -2,8 +2,8 @@
 
 use std::cell::{Cell, RefCell};
 
-use domain::{Anchor, Anchored, Broken, Key, KeyVersion, Record, Records, view};
-use terms::{KeyId, Namespace, Time, Version};
+use model::{Anchor, Anchored, Broken, Key, KeyVersion, Record, Records, view};
+use model_types::{KeyId, Namespace, Time, Version};
 
 /// What becomes of a decision, and so what has to be noted of it.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
@@ -113,8 +113,8 @@ impl Records for Noting<'_> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use domain::view;
-    use terms::{Namespace, Time};
+    use model::view;
+    use model_types::{Namespace, Time};
 
     use super::{Noted, Noting};
 

@@ -1,7 +1,7 @@
 //! What needs no right, as it gives nothing that its caller does not have: to log in, to have a child, to give
 //! up a token.
 
-use domain::{AccessChange, Asks, Change, IssueToken, ReceiptOf, RenewToken, RevokeToken};
+use model::{AccessChange, Asks, Change, IssueToken, ReceiptOf, RenewToken, RevokeToken};
 
 use crate::{ChangeAccess, Changed, Error, Invocation, Lane, Permit, Sight};
 

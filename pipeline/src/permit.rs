@@ -4,24 +4,24 @@
 //! one right does not pass for another:
 //!
 //! ```
-//! # use decision::{ChangeKeys, Error, Invocation, Lane, Permit};
+//! # use pipeline::{ChangeKeys, Error, Invocation, Lane, Permit};
 //! async fn disable(
 //!     lane: &Lane,
 //!     invocation: &Invocation,
 //!     permit: Permit<ChangeKeys>,
-//!     change: domain::DisableKey,
+//!     change: model::DisableKey,
 //! ) -> Result<(), Error> {
 //!     lane.commit(invocation, permit, change).await.map(drop)
 //! }
 //! ```
 //!
 //! ```compile_fail,E0277
-//! # use decision::{Error, Invocation, Lane, Permit, ReadKeys};
+//! # use pipeline::{Error, Invocation, Lane, Permit, ReadKeys};
 //! async fn disable(
 //!     lane: &Lane,
 //!     invocation: &Invocation,
 //!     permit: Permit<ReadKeys>,
-//!     change: domain::DisableKey,
+//!     change: model::DisableKey,
 //! ) -> Result<(), Error> {
 //!     lane.commit(invocation, permit, change).await.map(drop)
 //! }
@@ -30,12 +30,12 @@
 //! The right to run the cluster is none to change its keys:
 //!
 //! ```compile_fail,E0277
-//! # use decision::{ChangeCluster, Error, Invocation, Lane, Permit};
+//! # use pipeline::{ChangeCluster, Error, Invocation, Lane, Permit};
 //! async fn disable(
 //!     lane: &Lane,
 //!     invocation: &Invocation,
 //!     permit: Permit<ChangeCluster>,
-//!     change: domain::DisableKey,
+//!     change: model::DisableKey,
 //! ) -> Result<(), Error> {
 //!     lane.commit(invocation, permit, change).await.map(drop)
 //! }
@@ -44,7 +44,7 @@
 //! Keys are used only inside of `Lane::release`, which holds the result until its record is committed:
 //!
 //! ```compile_fail,E0277
-//! # use decision::{Error, Invocation, Lane, Permit, UseKeys};
+//! # use pipeline::{Error, Invocation, Lane, Permit, UseKeys};
 //! async fn unrecorded(lane: &Lane, invocation: &Invocation) -> Result<Permit<UseKeys>, Error> {
 //!     lane.admit::<UseKeys>(invocation).await
 //! }
@@ -53,12 +53,12 @@
 //! And a permit is spent once:
 //!
 //! ```compile_fail,E0382
-//! # use decision::{ChangeKeys, Error, Invocation, Lane, Permit};
+//! # use pipeline::{ChangeKeys, Error, Invocation, Lane, Permit};
 //! async fn disable_twice(
 //!     lane: &Lane,
 //!     invocation: &Invocation,
 //!     permit: Permit<ChangeKeys>,
-//!     change: domain::DisableKey,
+//!     change: model::DisableKey,
 //! ) -> Result<(), Error> {
 //!     lane.commit(invocation, permit, change.clone()).await?;
 //!     lane.commit(invocation, permit, change).await.map(drop)
@@ -68,8 +68,8 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
-use domain::Basis;
-use terms::Scope;
+use model::Basis;
+use model_types::Scope;
 
 use crate::caller::Caller;
 use crate::rights::Verb;

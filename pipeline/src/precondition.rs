@@ -1,7 +1,7 @@
 //! Which revisions of a resource a caller's change is meant for.
 
+use model_types::Revision;
 use serde::{Deserialize, Serialize};
-use terms::Revision;
 
 /// What no resource has.
 const NEVER: Revision = Revision(0);

@@ -1,10 +1,10 @@
 //! From a change to its committed answer.
 
-use domain::{
+use model::{
     ACCESS_FORMAT, AUDIT_FORMAT, Answer, Asks, Attribution, Basis, BeginAccess, BeginAudit, Change,
     Command, FORMAT_OLDEST, Principal, Receipt, ReceiptOf, Reject, view,
 };
-use terms::{Minting, Revision, Time};
+use model_types::{Minting, Revision, Time};
 use tokio::time::Instant;
 use tracing::{debug, info};
 
@@ -244,8 +244,8 @@ impl Lane {
     /// What the change would be answered, with the state left as it is.
     fn dry_run(&self, command: &Command) -> Result<Result<Changed<Receipt>, Reject>, Error> {
         let outcome = self.replica().read(|view| {
-            let (_, outcome) = domain::apply(view, (0, view.index() + 1), command)?;
-            Ok::<_, domain::Broken>(outcome)
+            let (_, outcome) = model::apply(view, (0, view.index() + 1), command)?;
+            Ok::<_, model::Broken>(outcome)
         })?;
         match outcome {
             // The log's clock may lag behind ours while nothing happens; a real change moves it.

@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::{Mutex, PoisonError};
 
-use domain::Quotas;
-use terms::{Namespace, Right, RightGroup, Time};
+use model::Quotas;
+use model_types::{Namespace, Right, RightGroup, Time};
 
 use crate::Error;
 

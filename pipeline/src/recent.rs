@@ -8,10 +8,10 @@ use std::collections::{HashMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use audit::{Outcome, Stamp, bundle};
 use foldhash::fast::RandomState;
+use merkle_log::{Outcome, Stamp, bundle};
+use model_types::OperationId;
 use raft_store::{AuditFiles, Subscriber};
-use terms::OperationId;
 use tokio::time::Instant;
 
 /// What is known of an operation.
@@ -143,7 +143,7 @@ fn half(operation: [u8; 16]) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use audit::Leaf;
+    use merkle_log::Leaf;
 
     use super::*;
 

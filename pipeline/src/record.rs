@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use domain::{Basis, Intent, Use, view};
+use model::{Basis, Intent, Use, view};
 use serde::{Deserialize, Serialize};
 
 use crate::batch::Record;

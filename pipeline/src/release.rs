@@ -3,10 +3,10 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use audit::Leaf;
-use domain::{Command, Intent, MAX_JUMP, Principal, ReceiptOf, Uses, Verdict, Verdicts, view};
+use merkle_log::Leaf;
+use model::{Command, Intent, MAX_JUMP, Principal, ReceiptOf, Uses, Verdict, Verdicts, view};
+use model_types::{NodeId, OperationId, Time};
 use raft_store::Replica;
-use terms::{NodeId, OperationId, Time};
 use tokio::sync::{Notify, Semaphore, SemaphorePermit, oneshot};
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -162,7 +162,7 @@ impl Release {
         let read =
             tokio::task::spawn_blocking(move || Leaf::parse(&files.leaf(earlier).ok()?).ok());
         let leaf = read.await.ok().flatten().ok_or(Error::OutcomeUnknown)?;
-        let names = |name: &terms::KeyName| {
+        let names = |name: &model_types::KeyName| {
             leaf.keys.iter().any(|key| key.name.is_empty() || key.name == name.as_str())
         };
         let is_same = (leaf.stamp.operation, &leaf.request_id)

@@ -1,6 +1,6 @@
 //! The kinds of permits: for which rights each is given, and what it is good for.
 
-use terms::{Right, RightGroup};
+use model_types::{Right, RightGroup};
 
 mod sealed {
     pub trait Sealed {}
@@ -85,7 +85,7 @@ pub trait Permits<Group>: Verb {}
 
 macro_rules! permits {
     ($($verb:ident: $($group:ident)|+;)*) => {
-        $($(impl Permits<domain::$group> for $verb {})+)*
+        $($(impl Permits<model::$group> for $verb {})+)*
     };
 }
 
@@ -98,7 +98,7 @@ permits! {
 
 #[cfg(test)]
 mod tests {
-    use terms::TokenRole;
+    use model_types::TokenRole;
 
     use super::*;
 

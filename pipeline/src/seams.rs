@@ -7,7 +7,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use terms::{OperationId, Time};
+use model_types::{OperationId, Time};
 use thiserror::Error;
 use zeroize::Zeroizing;
 

@@ -8,12 +8,12 @@ mod admit;
 use std::cell::RefCell;
 use std::sync::Arc;
 
-use domain::{
+use identity::Refused;
+use model::{
     Anchor, Basis, Broken, Issuer, IssuerBody, Key, KeyVersion, Principal, Record, Records, view,
 };
-use identity::Refused;
+use model_types::{AuthMethod, KeyId, KeyName, Right, Roles, Scope, Time, Version};
 use policy::{Context, Mentions, Verdict};
-use terms::{AuthMethod, KeyId, KeyName, Right, Roles, Scope, Time, Version};
 
 use crate::authenticate::{Authenticating, Source, Stranger, method_of};
 use crate::caller::{Caller, subject};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use domain::{Broken, Key, NamespaceRecord, NamespaceState, Quotas, view};
+use model::{Broken, Key, NamespaceRecord, NamespaceState, Quotas, view};
+use model_types::{Label, Namespace, Revision, Right, Roles, Scope};
 use policy::{Context, KeyFacts, NamespaceFacts, Question, Resource, Rules};
-use terms::{Label, Namespace, Revision, Right, Roles, Scope};
 
 use crate::caller::Caller;
 use crate::derived::Derived;

@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, PoisonError, RwLock};
 
-use audit::Tag;
+use merkle_log::Tag;
 
 pub trait Tagger: Send + Sync {
     fn tag(&self, text: &[u8]) -> Tag;

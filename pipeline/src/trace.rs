@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use domain::Basis;
-use terms::Name;
+use model::Basis;
+use model_types::Name;
 
 use crate::caller::Caller;
 

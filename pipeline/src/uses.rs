@@ -3,10 +3,10 @@
 use std::future::Future;
 use std::sync::Arc;
 
-use audit::Tag;
-use domain::{Basis, Intent, Verdict};
+use merkle_log::Tag;
+use model::{Basis, Intent, Verdict};
+use model_types::{Scope, Time};
 use raft_store::View;
-use terms::{Scope, Time};
 
 use crate::batch::Record;
 use crate::metrics::SUPERSEDED;

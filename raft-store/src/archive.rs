@@ -9,8 +9,8 @@
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::ops::Range;
 
-use audit::{Hash, Subtree};
-use domain::{AuditHead, Records};
+use merkle_log::{Hash, Subtree};
+use model::{AuditHead, Records};
 
 use crate::audit_files::AuditFiles;
 use crate::codec::{decode, encode};

@@ -4,8 +4,8 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use audit::{Hash, Subtree};
-use domain::{Records, view};
+use merkle_log::{Hash, Subtree};
+use model::{Records, view};
 
 use crate::config::Config;
 use crate::leaves::{LeafStore, Stretch, Surplus, Unheld, root_in};

@@ -10,7 +10,7 @@ use std::io::{self, BufReader, Read, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use terms::{ClusterId, Lineage};
+use model_types::{ClusterId, Lineage};
 pub use wal::{Files, RealFiles};
 
 use crate::digest::SetKey;
@@ -82,7 +82,7 @@ impl<R: Read> Reader<R> {
 
     /// The next records, in the order of their keys. `None` means that all of them were read and
     /// match their digest.
-    pub fn next_chunk(&mut self) -> io::Result<Option<Vec<domain::Record>>> {
+    pub fn next_chunk(&mut self) -> io::Result<Option<Vec<model::Record>>> {
         if let Some(chunk) = self.snapshot.next_chunk().map_err(cut)? {
             for (name, value) in &chunk {
                 self.sums.count(&self.key, name, None, Some(value));

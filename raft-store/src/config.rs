@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
-use terms::{ClusterId, Lineage, NodeId};
+use model_types::{ClusterId, Lineage, NodeId};
 use wal::{Files, RealFiles};
 
 use crate::disk_budget::{DiskSpace, FreeSpace};
@@ -75,7 +75,7 @@ impl Config {
             sled_cache_bytes: 32 << 20,
             reserve_bytes: 512 << 20,
             space: Arc::new(DiskSpace),
-            format_max: domain::FORMAT,
+            format_max: model::FORMAT,
             housekeeping: Duration::from_millis(500),
             scrub_interval: Duration::from_hours(24),
             log_idle_mark: Duration::from_millis(10),

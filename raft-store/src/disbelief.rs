@@ -4,7 +4,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use terms::NodeId;
+use model_types::NodeId;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 

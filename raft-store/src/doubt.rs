@@ -9,8 +9,8 @@ use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::{fmt, io};
 
+use model_types::NodeId;
 use serde::{Deserialize, Serialize};
-use terms::NodeId;
 use tokio::sync::watch;
 use wal::Files;
 

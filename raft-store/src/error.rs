@@ -3,8 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
-use domain::NewerFormat;
-use terms::NodeId;
+use model::NewerFormat;
+use model_types::NodeId;
 use thiserror::Error;
 
 /// Why a replica does not start.

@@ -10,13 +10,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use model_types::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::RaftError;
 use openraft::raft::VoteRequest;
-use peers::{BoxFuture, Caller, Incoming, Lane, Refusal, Service};
 use serde::Serialize;
-use terms::NodeId;
 use tokio::sync::{Mutex, watch};
+use transport::{BoxFuture, Caller, Incoming, Lane, Refusal, Service};
 
 use crate::codec::{decode, encode};
 use crate::credibility::{Incredible, check_append, check_candidate, check_leader, check_snapshot};
@@ -105,7 +105,7 @@ impl Service for Handler {
 
     fn receive(
         &self,
-        from: peers::NodeId,
+        from: transport::NodeId,
         header: Bytes,
         body: Incoming,
     ) -> BoxFuture<'_, Result<Bytes, Refusal>> {
@@ -212,7 +212,7 @@ impl Handler {
     }
 
     async fn may_succeed(&self, candidate: &Vote) -> bool {
-        let cluster = self.state.read(|view| domain::view::cluster(view)).ok().flatten();
+        let cluster = self.state.read(|view| model::view::cluster(view)).ok().flatten();
         cluster.is_some_and(|cluster| cluster.format < SUCCESSOR_FORMAT)
             || self.successor.is(candidate).await
     }

@@ -143,7 +143,7 @@ impl Housekeeping {
     ) -> Result<(), openraft::errors::Fatal<TypeConfig>> {
         // Uses fill the log once they are recorded, and only a purge keeps them going.
         let is_audited =
-            self.store.read(|view| matches!(domain::view::audit_head(view), Ok(Some(_))));
+            self.store.read(|view| matches!(model::view::audit_head(view), Ok(Some(_))));
         let is_short =
             is_audited && !self.budget.fits_easily(2 * size_estimate(&self.store.note()));
         let snapshots = Arc::clone(&self.snapshots);

@@ -10,8 +10,8 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model_types::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
-use terms::NodeId;
 use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::time::{Instant, sleep};

@@ -7,9 +7,9 @@
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use model_types::NodeId;
 use openraft::Instant as _;
 use openraft::metrics::RaftMetrics;
-use terms::NodeId;
 use tokio::time::Instant;
 
 use crate::types::TypeConfig;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use model_types::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
-use terms::NodeId;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 

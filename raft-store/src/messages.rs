@@ -2,9 +2,9 @@
 //!
 //! How they are sent is in [`crate::network`], how they are answered in [`crate::handler`].
 
+use model_types::NodeId;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
 use serde::{Deserialize, Serialize};
-use terms::NodeId;
 
 use crate::promises::Promised;
 use crate::types::{LogId, SnapshotMeta, TypeConfig, Vote};

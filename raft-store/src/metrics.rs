@@ -1,6 +1,6 @@
 //! What is counted and measured of consensus, the log, the state and the disk.
 
-use meters::{Counter, Each, Gauge, Histogram, Label, Open, buckets};
+use telemetry::{Counter, Each, Gauge, Histogram, Label, Open, buckets};
 
 use crate::disk_budget::StorageState;
 
@@ -16,12 +16,12 @@ impl Label for StorageState {
     }
 }
 
-meters::label! {
+telemetry::label! {
     /// Where damage was found.
     Damaged in "what" { State = "state", Snapshot = "snapshot", Audit = "audit" }
 }
 
-meters::metrics! {
+telemetry::metrics! {
     /// 1 on the node that leads.
     RAFT_LEADER: Gauge = "strongroom_raft_leader";
     /// The Raft term. Every election increases it, so a steady increase is a problem.

@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use model_types::NodeId;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2, stream_append_sequential};
@@ -18,10 +19,9 @@ use openraft::raft::{
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{AnyError, OptionalSend};
-use peers::{CallError, Lane, Pace, Peers, Refusal};
 use serde::de::DeserializeOwned;
-use terms::NodeId;
 use tokio::time::Instant;
+use transport::{CallError, Lane, Pace, Peers, Refusal};
 
 use crate::codec::{decode, encode};
 use crate::config::Addresses;

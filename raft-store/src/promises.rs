@@ -13,8 +13,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use model_types::NodeId;
 use serde::{Deserialize, Serialize};
-use terms::NodeId;
 
 use crate::types::{LogId, Vote};
 

@@ -6,9 +6,9 @@
 
 use std::sync::{Arc, Mutex, OnceLock};
 
-use peers::{BoxFuture, Peers};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
+use transport::{BoxFuture, Peers};
 
 use crate::audit_files::AuditFiles;
 use crate::config::{Addresses, Config};
@@ -94,7 +94,7 @@ impl Recovered {
         })
     }
 
-    /// The node mounts this in its `peers::Service`, best before [`Recovered::start`].
+    /// The node mounts this in its `transport::Service`, best before [`Recovered::start`].
     pub fn handler(&self) -> Handler {
         self.handler.clone()
     }

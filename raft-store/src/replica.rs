@@ -16,13 +16,13 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use std::{fmt, io};
 
+use model_types::NodeId;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::ForwardToLeader;
 use openraft::{Instant as _, ServerState};
-use peers::BoxFuture;
-use terms::NodeId;
 use tokio::runtime::Handle;
 use tokio::sync::watch;
+use transport::BoxFuture;
 
 pub use self::proposals::Committed;
 use crate::audit_files::AuditFiles;
@@ -71,7 +71,7 @@ pub(crate) struct Inner {
 }
 
 impl Replica {
-    /// The node mounts this in its `peers::Service`, for the lanes `Raft` and `Snapshot`.
+    /// The node mounts this in its `transport::Service`, for the lanes `Raft` and `Snapshot`.
     pub fn handler(&self) -> Handler {
         self.0.handler.clone()
     }

@@ -107,7 +107,7 @@ impl Scrub {
 pub(crate) async fn scrub_leaves(files: AuditFiles, interval: Duration) {
     loop {
         let mut left = files.kept();
-        let steps = 1 + left.end.saturating_sub(left.start) / audit::Tile::WIDTH;
+        let steps = 1 + left.end.saturating_sub(left.start) / merkle_log::Tile::WIDTH;
         let pause = interval / u32::try_from(steps).unwrap_or(u32::MAX);
         sleep(pause).await;
         while !left.is_empty() {
@@ -123,7 +123,7 @@ pub(crate) async fn scrub_leaves(files: AuditFiles, interval: Duration) {
             });
             let Ok(next) = step.await else { return };
             left.start = next;
-            if next / audit::Tile::WIDTH > leaf / audit::Tile::WIDTH {
+            if next / merkle_log::Tile::WIDTH > leaf / merkle_log::Tile::WIDTH {
                 sleep(pause).await;
             }
         }

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use domain::{Broken, Changes, Records};
+use model::{Broken, Changes, Records};
 use tokio::sync::oneshot;
 
 use crate::codec::encode;
@@ -97,7 +97,7 @@ fn written(done: oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
 fn changed<'a>(
     base: &'a impl Records,
     changes: &'a Changes,
-) -> impl Iterator<Item = Result<Vec<domain::Record>, Broken>> + 'a {
+) -> impl Iterator<Item = Result<Vec<model::Record>, Broken>> + 'a {
     use std::ops::Bound::{Excluded, Included, Unbounded};
     let mut after: Option<Vec<u8>> = None;
     let mut finished = false;

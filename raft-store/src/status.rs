@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model_types::NodeId;
 use serde::Serialize;
-use terms::NodeId;
 
 use crate::disk_budget::Storage;
 use crate::recovery::RecoveryReport;

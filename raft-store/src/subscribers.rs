@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
-use domain::{Change, Receipt, Touched};
+use model::{Change, Receipt, Touched};
 
 /// Called by the thread that applies the log, in the order of the log, when the records have changed and
 /// before the proposer is answered. It must be quick, and must not wait.

@@ -9,8 +9,8 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
-use domain::{Broken, Changes, Records};
-use terms::NodeId;
+use model::{Broken, Changes, Records};
+use model_types::NodeId;
 
 use crate::audit_files::AuditFiles;
 use crate::codec::decode;
@@ -86,7 +86,7 @@ impl Survivor {
     pub fn audit(&self) -> Result<(AuditFiles, Range<u64>), Broken> {
         let files = AuditFiles(Arc::clone(&self.store));
         let all =
-            files.kept().start..domain::view::audit_head(self)?.map_or(0, |head| head.tree.size());
+            files.kept().start..model::view::audit_head(self)?.map_or(0, |head| head.tree.size());
         Ok((files, all))
     }
 
@@ -109,7 +109,7 @@ impl Records for Survivor {
         prefix: &[u8],
         after: Option<&[u8]>,
         limit: usize,
-    ) -> Result<Vec<domain::Record>, Broken> {
+    ) -> Result<Vec<model::Record>, Broken> {
         self.store.read(|view| Overlay::over(view, &self.tail).scan(prefix, after, limit))
     }
 }

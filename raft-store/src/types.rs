@@ -30,7 +30,7 @@ pub(crate) struct Proposal(pub(crate) Vec<u8>);
 
 /// The outcome of applying an entry; Raft's own entries have none. Then the leaf that records it.
 #[derive(Debug, Deserialize, Serialize)]
-pub(crate) struct Reply(pub(crate) Option<domain::Outcome>, pub(crate) Option<u64>);
+pub(crate) struct Reply(pub(crate) Option<model::Outcome>, pub(crate) Option<u64>);
 
 pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new_term_index(term, index)

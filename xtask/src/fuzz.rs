@@ -51,7 +51,10 @@ fn run_one(built: &Path, target: &str, seconds: u32) -> Outcome {
     println!("{target}: {seconds} s, see {}", log.display());
     let mut engine = program(built.join("debug/examples/engine"), &[]);
     // It adds to the first of the two folders.
-    engine.arg(corpus).arg(root().join("chaos-tests/fuzz/seeds").join(target)).env("FUZZ_TARGET", target);
+    engine
+        .arg(corpus)
+        .arg(root().join("chaos-tests/fuzz/seeds").join(target))
+        .env("FUZZ_TARGET", target);
     engine.arg(format!("-max_total_time={seconds}")).arg(format!("-timeout={INPUT_SECONDS_MAX}"));
     engine.arg(format!("-artifact_prefix={}/", home.display()));
     let status = engine.stderr(File::create(&log)?).status()?;

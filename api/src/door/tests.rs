@@ -8,10 +8,10 @@ use std::pin::Pin;
 
 use axum::Router;
 use bytes::Bytes;
-use decision::Precondition;
-use edge::testing::{Change, Cluster, Fault, Member, Read, TOKEN, Use};
+use gateway::testing::{Change, Cluster, Fault, Member, Read, TOKEN, Use};
 use http_body_util::BodyExt;
-use terms::{Action, NodeId};
+use model_types::{Action, NodeId};
+use pipeline::Precondition;
 use tower::ServiceExt;
 
 use super::body::STRANGERS_BODIES;

@@ -2,9 +2,9 @@
 
 use axum::http::StatusCode;
 use bytes::Bytes;
-use edge::{Failed, Whole};
+use gateway::{Failed, Whole};
+use model_types::NodeId;
 use serde::{Deserialize, Serialize};
-use terms::NodeId;
 use zeroize::Zeroizing;
 
 use crate::reply::Reply;

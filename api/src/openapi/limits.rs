@@ -3,17 +3,17 @@
 //! Whatever depends on a setting or on the calendar, such as how long a duration may be, is said in the
 //! comment of its field: a schema can not.
 
-use domain::KekPolicy;
-use serde::Serialize;
-use serde_json::{Value, json};
-use terms::limits::{
+use model::KekPolicy;
+use model_types::limits::{
     AAD_MAX, BACKUP_RECIPIENTS_MAX, CONTEXT_MAX, DERIVED_BITS_MAX, DESCRIPTION_MAX, GROUPS_MAX,
     ISSUER_KEYS_MAX, JOIN_TOKEN_USES_MAX, JWT_MAX, KEEP_MAX, KEY_MATERIAL_MAX, LABEL_MAX,
     LABELS_MAX, NAMESPACE_POLICIES_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, POLICY_DESCRIPTION_MAX,
     POLICY_TEXT_MAX, RANDOM_MAX, REASON_MAX, ROTATE_BYTES_MIN, SINK_TEXT_MAX, SOURCES_MAX,
     SUBJECT_MAX, SUBJECT_NAME_MAX, TESTED_CALLS_MAX, TOKEN_NAME_MAX, WITNESSES_MAX,
 };
-use terms::{Algorithm, KeyName, Name, NodeName, Right, Scheme, host};
+use model_types::{Algorithm, KeyName, Name, NodeName, Right, Scheme, host};
+use serde::Serialize;
+use serde_json::{Value, json};
 
 /// One line of text: no control characters. Invisible ones are refused too, but generators do not agree on how
 /// a pattern names them.

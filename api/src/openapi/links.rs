@@ -1,7 +1,7 @@
 //! What an answer is good for next: its values as parameters of other operations.
 
+use model_types::Action;
 use serde_json::{Map, Value, json};
-use terms::Action;
 
 use self::Takes::{Ciphertext, Field, Version};
 use crate::route::Route;

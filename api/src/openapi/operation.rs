@@ -1,9 +1,9 @@
 //! One operation of the document, from its line in the table of routes.
 
 use axum::http::Method;
-use edge::Kind;
+use gateway::Kind;
+use model_types::{Action, Right, TokenRole};
 use serde_json::{Map, Value, json};
-use terms::{Action, Right, TokenRole};
 
 use super::json::refer;
 use super::schemas::Schemas;

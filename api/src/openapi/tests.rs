@@ -205,7 +205,8 @@ fn enumerations_are_the_words_of_the_api() {
         ])
     );
     assert_eq!(words("Code"), Code::ALL.iter().map(ToString::to_string).collect::<Vec<_>>());
-    let algorithms = terms::Algorithm::ALL.iter().map(ToString::to_string).collect::<Vec<_>>();
+    let algorithms =
+        model_types::Algorithm::ALL.iter().map(ToString::to_string).collect::<Vec<_>>();
     assert_eq!(words("Algorithm"), algorithms);
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use axum::response::Response;
-use edge::testing::Cluster;
+use gateway::testing::Cluster;
 use http_body_util::BodyExt;
 use tower::ServiceExt;
 use wire::Code;

@@ -108,6 +108,6 @@ fn of_all_429_only_that_for_a_refused_credential_challenges() {
         assert_eq!(response.status(), 429);
         response.headers().contains_key("www-authenticate")
     };
-    assert!(challenges(edge::Refusal::TooManyFailures.into()));
+    assert!(challenges(gateway::Refusal::TooManyFailures.into()));
     assert!(!challenges(Error::RateLimited("a quota".into()).into()));
 }

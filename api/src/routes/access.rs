@@ -1,7 +1,7 @@
 //! The routes that say who may do what.
 
-use edge::Services;
-use terms::Action;
+use gateway::Services;
+use model_types::Action;
 
 use crate::route::{Parameter, delete, get, patch, post, put};
 use crate::table::Table;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderValue};
+use model_types::Network;
+use model_types::limits::{CLIENT_CHAIN_BYTES_MAX, CLIENT_CHAIN_MAX};
 use rustls::pki_types::CertificateDer;
-use terms::Network;
-use terms::limits::{CLIENT_CHAIN_BYTES_MAX, CLIENT_CHAIN_MAX};
 use tokio::net::TcpStream;
 
 use super::forwarded_for;

@@ -1,7 +1,7 @@
 //! Secrets that are agreed on, encapsulated or derived, and key pairs for callers.
 
+use model_types::Algorithm;
 use serde::{Deserialize, Serialize};
-use terms::Algorithm;
 
 use crate::{Bytes64, SecretBase64};
 

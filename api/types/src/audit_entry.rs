@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use audit::{Leaf, Outcome, ROLES, Who};
+use merkle_log::{Leaf, Outcome, ROLES, Who};
 use serde::{Deserialize, Serialize};
 
 use crate::{Bytes64, Time};
@@ -89,7 +89,7 @@ impl AuditEntry {
     pub fn of(index: u64, bytes: &[u8], leaf: Leaf, is_renounced: bool) -> Self {
         let (stamp, rests_on) = (leaf.stamp, anchors(&leaf));
         let given = |text: String| Some(text).filter(|text| !text.is_empty());
-        let key = |key: audit::KeyUse| AuditKey {
+        let key = |key: merkle_log::KeyUse| AuditKey {
             name: given(key.name),
             id: key.id.map(hex::encode).unwrap_or_default(),
             version: key.version,

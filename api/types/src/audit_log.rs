@@ -1,7 +1,7 @@
 //! `/v1/audit`: the state of the audit log, proofs, tags, and who signs it.
 
+use model_types::Retention;
 use serde::{Deserialize, Serialize};
-use terms::Retention;
 
 use crate::{Bytes64, Patch, SinkProgress, Span, SpanError, Time, Witness};
 
@@ -170,7 +170,7 @@ pub struct AuditSettings {
     pub witnesses_required: u32,
 }
 
-terms::words! {
+model_types::words! {
     /// Whether each read gets a leaf, or one leaf a minute counts them.
     AuditReads {
         Noted = "noted",
@@ -189,7 +189,7 @@ impl TryFrom<String> for AuditRetention {
         Ok(Self(match text.as_str() {
             "disk" => Retention::Disk,
             "forever" => Retention::Forever,
-            span => Retention::For(terms::Span(span.parse::<Span>()?.0)),
+            span => Retention::For(model_types::Span(span.parse::<Span>()?.0)),
         }))
     }
 }

@@ -1,7 +1,7 @@
 //! `/v1/auth`: sessions, and who a caller is. And the revocation of what others have issued.
 
+use model_types::{AuthMethod, words};
 use serde::{Deserialize, Serialize};
-use terms::{AuthMethod, words};
 
 use crate::{Binding, Bytes64, Span, Time, Word};
 

@@ -1,7 +1,7 @@
 //! Backups, and the tombstones that keep forbidden keys out of a restored cluster.
 
+use model_types::words;
 use serde::{Deserialize, Serialize};
-use terms::words;
 
 use crate::{Compromise, NodeId, Time};
 

@@ -1,7 +1,7 @@
 //! `/v1/bindings` and `/v1/cluster/bindings`: who holds which role.
 
+use model_types::TokenRole;
 use serde::{Deserialize, Serialize};
-use terms::TokenRole;
 
 use crate::{Time, Word};
 

@@ -1,7 +1,7 @@
 //! `/v1/explain` and `/v1/who-can`: why something is permitted, and to whom.
 
+use model_types::{Algorithm, AuthMethod, Export, Purpose, TokenRole};
 use serde::{Deserialize, Serialize};
-use terms::{Algorithm, AuthMethod, Export, Purpose, TokenRole};
 
 use crate::Time;
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::NodeId;
-use terms::words;
+use model_types::words;
 
 /// The switch to a newer format of the stored state.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]

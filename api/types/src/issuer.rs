@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use model_types::issuer::{IssuerKind, JwtAlgorithm, SubjectSource, SubjectType};
 use serde::{Deserialize, Serialize};
-use terms::issuer::{IssuerKind, JwtAlgorithm, SubjectSource, SubjectType};
 
 use crate::{Extension, SecretText, Span, Time, Word};
 

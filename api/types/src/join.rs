@@ -1,7 +1,7 @@
 //! `/v1/cluster/joins`: nodes that ask to join, and their approval.
 
+use model_types::MemberRole;
 use serde::{Deserialize, Serialize};
-use terms::MemberRole;
 
 use crate::{Bytes64, NodeId, Time, Word};
 

@@ -1,7 +1,7 @@
 //! The key-encryption key (KEK) and its epochs.
 
+use model_types::words;
 use serde::{Deserialize, Serialize};
-use terms::words;
 
 use crate::{NodeId, Time};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use model_types::{Algorithm, Export, Origin, Protection, Purpose, words};
 use serde::{Deserialize, Serialize};
-use terms::{Algorithm, Export, Origin, Protection, Purpose, words};
 
 use crate::{
     Compromise, Limits, LimitsPatch, Patch, Span, Time, Transition, Usage, Word, distinct,

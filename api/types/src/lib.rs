@@ -81,6 +81,14 @@ pub use key::{
 pub use kit::{Escrow, PinRecoveryKit, RecoveryKit, RecoveryKitStatus, RecoveryKits};
 pub use lifecycle::*;
 pub use machine::*;
+pub use model_types::issuer::{IssuerKind, JwtAlgorithm, SubjectSource, SubjectType};
+pub use model_types::limits::{
+    AAD_MAX, BATCH_MAX, BODY_MAX, CIPHERTEXTS_BODY_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, RANDOM_MAX,
+};
+pub use model_types::{
+    Algorithm, AuthMethod, Encoding, Export, HashAlgorithm, KeyFormat, KeyOrder, MemberRole,
+    Minting, Origin, Protection, Purpose, Scheme, TokenRole, UnknownWord,
+};
 pub use namespace::*;
 pub use node::{NodeHsm, NodeLeaving, NodeRecovery, NodeStatus, RecoveryPath, StateDigest};
 pub use operation::{
@@ -99,14 +107,6 @@ pub use sink::*;
 pub use succession::{Succession, SuccessionCause};
 pub use system::{
     Health, HsmKind, HsmSlot, HsmState, Live, Phase, Ready, Role, Settled, Storage, StorageState,
-};
-pub use terms::issuer::{IssuerKind, JwtAlgorithm, SubjectSource, SubjectType};
-pub use terms::limits::{
-    AAD_MAX, BATCH_MAX, BODY_MAX, CIPHERTEXTS_BODY_MAX, PAGE_SIZE_MAX, PLAINTEXT_MAX, RANDOM_MAX,
-};
-pub use terms::{
-    Algorithm, AuthMethod, Encoding, Export, HashAlgorithm, KeyFormat, KeyOrder, MemberRole,
-    Minting, Origin, Protection, Purpose, Scheme, TokenRole, UnknownWord,
 };
 pub use time::{Span, SpanError, Time, TimeError};
 pub use token::*;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use model_types::words;
 use serde::{Deserialize, Serialize};
-use terms::words;
 
 use crate::{Patch, Time};
 

@@ -1,7 +1,7 @@
 //! The status of one member, as the leader reports it.
 
+use model_types::words;
 use serde::{Deserialize, Serialize};
-use terms::words;
 
 use crate::{HsmKind, HsmState, NodeId, Phase, Role, Storage, Time};
 

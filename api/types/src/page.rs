@@ -1,7 +1,7 @@
 //! Query strings of reads and of lists.
 
+use model_types::{KeyOrder, words};
 use serde::{Deserialize, Serialize};
-use terms::{KeyOrder, words};
 
 use crate::{Algorithm, KeyState};
 

@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use model_types::words;
 use serde::{Deserialize, Serialize};
-use terms::words;
 
 /// Where a node has a page about each code.
 const PAGES: &str = "/problems/";

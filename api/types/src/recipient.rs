@@ -8,7 +8,7 @@
 
 use serde::{Deserialize, Serialize};
 
-pub use terms::sealing_info;
+pub use model_types::sealing_info;
 
 use crate::{Bytes64, Scheme, SecretBase64};
 

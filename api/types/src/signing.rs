@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use model_types::{Algorithm, Encoding, HashAlgorithm, Scheme};
 use serde::{Deserialize, Serialize};
-use terms::{Algorithm, Encoding, HashAlgorithm, Scheme};
 
 use crate::{Bytes64, Word};
 

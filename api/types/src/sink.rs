@@ -7,7 +7,7 @@ use zeroize::Zeroizing;
 
 use crate::{Extension, Patch};
 
-terms::words! {
+model_types::words! {
     /// How a sink gets the records.
     SinkKind {
         /// JSON lines, written by every node.
@@ -21,7 +21,7 @@ terms::words! {
     }
 }
 
-terms::words! {
+model_types::words! {
     /// How syslog messages are separated (RFC 6587, section 3.4).
     SyslogFraming {
         /// Each message follows its length.

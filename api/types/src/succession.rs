@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
-use terms::words;
+use model_types::words;
 
 words! {
     /// How a cluster replaced another one.

@@ -1,7 +1,7 @@
 //! `/v1/sys`: the status that a node reports about itself, without authentication.
 
+use model_types::words;
 use serde::{Deserialize, Serialize};
-use terms::words;
 
 use crate::NodeId;
 

@@ -1,7 +1,7 @@
 //! `/v1/tokens`: bearer tokens.
 
+use model_types::{TokenRole, words};
 use serde::{Deserialize, Deserializer, Serialize};
-use terms::{TokenRole, words};
 
 use crate::{Binding, Span, Time, Word};
 

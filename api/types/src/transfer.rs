@@ -1,7 +1,7 @@
 //! Key material on its way in and out: wrap, import, export, and the backup of one key.
 
+use model_types::{KeyFormat, Scheme};
 use serde::{Deserialize, Serialize};
-use terms::{KeyFormat, Scheme};
 
 use crate::{Bytes64, SecretBase64, Time, Word};
 

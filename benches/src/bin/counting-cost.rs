@@ -62,7 +62,7 @@ async fn main() -> ExitCode {
 
 async fn us_a_use(node: &Node, numbers: impl Iterator<Item = u64>, is_counted: bool) -> f64 {
     let counted = || {
-        let usage = node.replica.read(|view| domain::view::key_usage(view, key_id(KEY)));
+        let usage = node.replica.read(|view| model::view::key_usage(view, key_id(KEY)));
         usage.expect("it reads").all.uses
     };
     let (batches, spent) = (size("BENCH_BATCHES", 100_u32), || cpu::seconds(&[std::process::id()]));

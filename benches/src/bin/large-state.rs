@@ -22,8 +22,8 @@ use benches::replica::{
 };
 use benches::report::Spread;
 use hdrhistogram::Histogram;
+use model_types::NodeId;
 use raft_store::Config;
-use terms::NodeId;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
@@ -183,7 +183,7 @@ async fn everyone(
     node: &Arc<Node>,
     what: &'static str,
     count: u64,
-    command: impl Fn(u64) -> domain::Command + Send + Sync + 'static,
+    command: impl Fn(u64) -> model::Command + Send + Sync + 'static,
 ) -> Duration {
     let began = Instant::now();
     let command = Arc::new(command);

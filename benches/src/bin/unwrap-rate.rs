@@ -15,8 +15,8 @@ use chaos_tests::dev_cluster::Hsm;
 use chaos_tests::newcomer::Home;
 use crypto::SecretBytes;
 use crypto::wrapped;
-use domain::{EpochState, KekEpoch, Traits, Wrapped};
-use terms::{Algorithm, Epoch, KekId, KeyId, Lineage, NodeId, Purpose, Time, Version};
+use model::{EpochState, KekEpoch, Traits, Wrapped};
+use model_types::{Algorithm, Epoch, KekId, KeyId, Lineage, NodeId, Purpose, Time, Version};
 use tokio::task::JoinSet;
 use wrapping::Bound;
 

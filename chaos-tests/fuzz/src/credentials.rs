@@ -9,12 +9,12 @@ use aws_lc_rs::signature::Ed25519KeyPair;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use identity::{Identity, Jwt};
-use terms::issuer::{
+use model_types::issuer::{
     CertificateRules, GroupPatterns, JwtAlgorithm, JwtKey, JwtOptions, JwtRules, SubjectSource,
 };
-use terms::limits::{GROUPS_MAX, SUBJECT_NAME_MAX};
-use terms::text::is_plain_line;
-use terms::{Span, Time};
+use model_types::limits::{GROUPS_MAX, SUBJECT_NAME_MAX};
+use model_types::text::is_plain_line;
+use model_types::{Span, Time};
 
 const NOW: Time = Time(1_800_000_000_000);
 const ISSUER: &str = "https://id.example";

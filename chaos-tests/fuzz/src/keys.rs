@@ -4,7 +4,7 @@ use crypto::SecretBytes;
 use crypto::key::{Key, PublicKey, Signed, file, spki_of_pem};
 use crypto::sign::OperatorKey;
 use crypto::x509::{self, Chain, Subject};
-use terms::{Algorithm, Encoding, KeyFormat};
+use model_types::{Algorithm, Encoding, KeyFormat};
 
 pub(crate) fn secret(bytes: &[u8]) -> SecretBytes {
     SecretBytes::from_zeroizing(bytes.to_vec().into())
@@ -84,8 +84,9 @@ pub(crate) fn subject(bytes: &[u8]) -> bool {
     let alternatives: Vec<_> = alternatives.lines().map(str::to_owned).collect();
     let Ok(subject) = Subject::parse(name, &alternatives) else { return false };
     let key = Key::new(Algorithm::Ed25519, secret(&[7; 32]));
-    let certificate = x509::self_signed(&key, terms::Purpose::SignVerify, &subject, 0..1, false)
-        .expect("it can be signed");
+    let certificate =
+        x509::self_signed(&key, model_types::Purpose::SignVerify, &subject, 0..1, false)
+            .expect("it can be signed");
     Chain::parse_pem(&certificate).expect("and read");
     true
 }

@@ -6,7 +6,7 @@ use crypto::key::Key;
 use crypto::stream::{self, StreamHeader};
 use crypto::wrapped::{self, Place, Wrapped};
 use crypto::{Header, seal};
-use terms::{Algorithm, Scheme};
+use model_types::{Algorithm, Scheme};
 
 use crate::keys::secret;
 

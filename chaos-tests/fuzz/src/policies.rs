@@ -1,7 +1,7 @@
 //! The text of a policy.
 
+use model_types::{Name, Scope};
 use policy::Policy;
-use terms::{Name, Scope};
 
 /// A stored text is parsed without being checked, so both see every input.
 pub(crate) fn policy(bytes: &[u8]) -> bool {

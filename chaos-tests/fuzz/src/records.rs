@@ -2,13 +2,13 @@
 
 use std::fmt::Debug;
 
-use audit::proof::Inclusion;
-use audit::{Checkpoint, Leaf, Stamp, Tile, bundle};
 use crypto::admission::{GrantFile, OperatorsFile};
 use crypto::kit::KitShare;
 use crypto::note::Verifier;
 use crypto::signed::Signed;
-use domain::Command;
+use merkle_log::proof::Inclusion;
+use merkle_log::{Checkpoint, Leaf, Stamp, Tile, bundle};
+use model::Command;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use trust::{

@@ -126,7 +126,7 @@ async fn sealed(realm: &Realm) {
     let public = Bytes64(recipient.public().into());
     let open = |head: &client::Head, sealed: Option<Bytes64>| {
         let request_id = head.request_id.as_ref().unwrap();
-        let info = terms::sealing_info(request_id, "", 0, &Sha256::digest([]).into());
+        let info = model_types::sealing_info(request_id, "", 0, &Sha256::digest([]).into());
         let opened = recipient.open(&info, &sealed.unwrap().0).unwrap();
         String::from_utf8(opened.expose(<[u8]>::to_vec)).unwrap()
     };

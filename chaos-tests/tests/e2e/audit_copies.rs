@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 
 use chaos_tests::dev_cluster::{Hsm, Plan};
 use chaos_tests::workload::Load;
-use peers::{BoxFuture, Bytes, Caller, CancellationToken, Incoming, Lane, Refusal, Service};
 use serde_json::Value;
 use tokio::net::TcpListener;
+use transport::{BoxFuture, Bytes, Caller, CancellationToken, Incoming, Lane, Refusal, Service};
 
 use super::auditor::{await_copies, eventually, small_segments, typed, uses, with_uses, within};
 use super::faulty_member::FaultyMember;

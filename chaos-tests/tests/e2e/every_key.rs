@@ -2,8 +2,8 @@
 
 use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
 use client::Client;
+use model_types::{Operation, Rule, State};
 use serde_json::{Value, json};
-use terms::{Operation, Rule, State};
 use wire::{Algorithm, Code, TokenRole};
 
 use super::auditor::eventually;

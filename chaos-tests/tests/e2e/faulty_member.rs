@@ -8,11 +8,11 @@ use std::time::Duration;
 
 use chaos_tests::dev_cluster::DevCluster;
 use hsm::{Slot, TokenConfig};
-use peers::testing::FixedRoster;
-use peers::{Bytes, CallError, Identity, Lane, Options, Peers, SignError};
 use serde::Serialize;
 use serde_json::{Value, json};
 use tokio::time::Instant;
+use transport::testing::FixedRoster;
+use transport::{Bytes, CallError, Identity, Lane, Options, Peers, SignError};
 
 pub(crate) struct FaultyMember {
     pub(crate) id: u64,

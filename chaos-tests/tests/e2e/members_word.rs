@@ -7,10 +7,10 @@ use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
 use chaos_tests::newcomer::said;
 use client::{Client, Repeat, Request};
 use http::Method;
-use peers::Lane;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tokio::time::{Instant, sleep};
+use transport::Lane;
 use wire::{Code, CreateKey};
 
 use super::faulty_member::{FaultyMember, forwarded, introduction};

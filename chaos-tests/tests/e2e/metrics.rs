@@ -35,7 +35,11 @@ async fn a_node_serves_what_the_manual_describes() {
     for node in 0..cluster.nodes.len() {
         let page = metrics(&cluster, node).await.expect("it is served");
         for (name, about) in served(&page) {
-            assert_eq!(Some(&about), manual.get(&name), "{name} as served, and in docs/reference/metrics.md");
+            assert_eq!(
+                Some(&about),
+                manual.get(&name),
+                "{name} as served, and in docs/reference/metrics.md"
+            );
             seen.insert(name);
         }
     }

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
 use chaos_tests::random::Random;
-use peers::{Bytes, CallError, Lane, Pace};
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
+use transport::{Bytes, CallError, Lane, Pace};
 use wire::CreateKey;
 
 use super::faulty_member::{FaultyMember, forwarded, introduction, message};

@@ -9,7 +9,7 @@ use chaos_tests::dev_cluster::DevCluster;
 use chaos_tests::history::{Action, History, Outcome};
 use chaos_tests::workload::{Called, Load};
 use chaos_tests::{checker, revocation};
-use terms::LongWait;
+use model_types::LongWait;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinSet;

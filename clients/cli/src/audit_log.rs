@@ -82,7 +82,7 @@ pub struct Search {
     #[arg(long)]
     action: Option<String>,
     /// How the request ended
-    #[arg(long, value_parser = audit::Outcome::WORDS)]
+    #[arg(long, value_parser = merkle_log::Outcome::WORDS)]
     outcome: Option<String>,
     /// All attempts of one request
     #[arg(long)]

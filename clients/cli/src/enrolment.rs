@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueHint};
 use client::Client;
 use crypto::sign::{GRANT, MEMBER, OperatorKey};
-use terms::{Lineage, TokenId};
+use model_types::{Lineage, TokenId};
 use trust::{GrantStatement, Statement};
 use wire::{
     Approve as ApproveBody, Bytes64, CreateJoinToken, GrantJoins, Join, JoinTokenStatus,
@@ -136,7 +136,7 @@ impl JoinToken {
             zone: self.zone.clone(),
             role: self.role.unwrap_or(MemberRole::Voter),
             uses: self.uses.unwrap_or(1),
-            expires_at: terms::Time(Time::now().0.saturating_add(self.ttl.as_millis())),
+            expires_at: model_types::Time(Time::now().0.saturating_add(self.ttl.as_millis())),
         }
         .to_bytes();
         let signatures = signatures(operators, GRANT, &statement);

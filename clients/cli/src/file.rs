@@ -12,7 +12,7 @@ use clap::{Args, ValueHint};
 use crypto::SecretBytes;
 use crypto::stream::{self, StreamHeader};
 use indicatif::ProgressBar;
-use terms::limits::PLAINTEXT_MAX;
+use model_types::limits::PLAINTEXT_MAX;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use wire::{Bytes64, DataKeyRequest, Decrypt as DecryptBody, Scheme};

@@ -86,7 +86,7 @@ impl Global {
     pub(crate) fn build(&self, builder: Builder) -> Result<Client, Failure> {
         let mut client = builder.build()?;
         if let Some(name) = self.namespace.as_deref().filter(|name| !name.is_empty()) {
-            terms::Namespace::new(name)
+            model_types::Namespace::new(name)
                 .map_err(|why| Failure::local(format_args!("the namespace {name:?} {why}")))?;
             client = client.in_namespace(name);
         }
@@ -99,7 +99,7 @@ impl Global {
     /// The namespace in which commands work.
     pub(crate) fn namespace_name(&self) -> &str {
         let given = self.namespace.as_deref().filter(|name| !name.is_empty());
-        given.unwrap_or(terms::Namespace::DEFAULT)
+        given.unwrap_or(model_types::Namespace::DEFAULT)
     }
 
     /// The session that this client is to use.

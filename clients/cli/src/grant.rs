@@ -10,7 +10,7 @@ use crypto::SecretBytes;
 use crypto::admission::{GrantFile, OperatorsFile};
 use crypto::installation::{SharedSecret, UNTIL_REVOKED_MS, join_token};
 use crypto::sign::{GRANT, OperatorKey};
-use terms::{Lineage, MemberRole, TokenId};
+use model_types::{Lineage, MemberRole, TokenId};
 use trust::signature::NAMES;
 use trust::{GrantStatement, NamesStatement};
 use wire::{Span, Time};
@@ -55,7 +55,7 @@ pub struct Grant {
     name_pattern: Option<String>,
     /// A DNS name or IP address that every node may have in its certificate, such as a load balancer's; repeat
     /// it for each. Default: `api.names` of the founding node
-    #[arg(long = "certificate-name", value_name = "HOST", value_parser = terms::host::canonical)]
+    #[arg(long = "certificate-name", value_name = "HOST", value_parser = model_types::host::canonical)]
     certificate_names: Vec<String>,
     /// The grant expires after this time; default: it is valid until it is revoked
     #[arg(long, value_name = "DURATION")]
@@ -199,7 +199,7 @@ impl Grant {
             zone: None,
             role: MemberRole::Voter,
             uses: u32::MAX,
-            expires_at: terms::Time(self.ttl.map_or(UNTIL_REVOKED_MS, ends)),
+            expires_at: model_types::Time(self.ttl.map_or(UNTIL_REVOKED_MS, ends)),
         };
         let operators = OperatorsFile { threshold: self.threshold, operators: all };
         target::replace(&files.operators, operators.to_text().as_bytes())?;

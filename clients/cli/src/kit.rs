@@ -15,8 +15,8 @@ use clap::{Args, Subcommand, ValueHint};
 use client::Client;
 use crypto::kit::{KitPrivate, SHARES_MAX};
 use crypto::sign::{KIT, OperatorKey};
+use model_types::{KitId, Lineage};
 use serde::Serialize;
-use terms::{KitId, Lineage};
 use trust::KitStatement;
 use wire::{Bytes64, PinRecoveryKit, RecoveryKit, RecoveryKits};
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Subcommand, ValueHint};
 use client::{Client, Place};
-use terms::Network;
+use model_types::Network;
 use wire::{CreateMachine, CreateMachineSecret, Machine, MachineSecret, Machines, Span};
 
 use crate::output::{facts, list, notice, or_dash, rows};

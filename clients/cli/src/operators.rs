@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand, ValueHint};
 use client::Client;
 use crypto::sign::{OPERATORS, OperatorKey, OperatorPublic};
+use model_types::Lineage;
 use serde::{Deserialize, Serialize};
-use terms::Lineage;
 use trust::{KitStatement, Operators, OperatorsStatement, Statement};
 use wire::{Bytes64, ClusterOperators, RotateOperators};
 

@@ -29,10 +29,10 @@ pub struct SetSettings {
     #[arg(long, value_name = "NUMBER", value_parser = rate)]
     rewrap_rate: Option<u32>,
     /// Let every node have this DNS name or IP address in its certificate; repeat it for each
-    #[arg(long, value_name = "HOST", value_parser = terms::host::canonical)]
+    #[arg(long, value_name = "HOST", value_parser = model_types::host::canonical)]
     allow_name: Vec<String>,
     /// Take back `--allow-name`; certificates that have the name stay valid until they expire
-    #[arg(long, value_name = "HOST", value_parser = terms::host::canonical)]
+    #[arg(long, value_name = "HOST", value_parser = model_types::host::canonical)]
     forbid_name: Vec<String>,
     /// Whether the cluster keeps nothing of value, so that no setting needs signatures. For `true` the operators
     /// must sign

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use client::Client;
-use terms::Namespace;
+use model_types::Namespace;
 
 const NAMESPACES_MAX: usize = 100;
 /// For all calls of a remark together.

@@ -1,7 +1,7 @@
 //! What to try after a refusal. The cluster knows no flags, and does not say where it looked or why it refuses.
 
 use client::{Error, Place};
-use terms::Right;
+use model_types::Right;
 use wire::Code;
 
 use crate::{Failure, Global, jwt};
@@ -61,7 +61,7 @@ pub(crate) fn forbidden(error: &Error, place: Option<&str>) -> Option<String> {
     let right = denied(error)?;
     let place = place.filter(|_| !right.is_of_cluster());
     let place = place.map(|place| format!("it was asked {place}. ")).unwrap_or_default();
-    let is_of_a_key = right.levels() == [terms::Level::Key];
+    let is_of_a_key = right.levels() == [model_types::Level::Key];
     let only = if is_of_a_key && !right.outlasts_policy_only() {
         ", and so does a key that is policy-only"
     } else {

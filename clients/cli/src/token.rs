@@ -7,7 +7,7 @@ mod which;
 
 use clap::{Args, Subcommand};
 use client::{Client, Place};
-use terms::Network;
+use model_types::Network;
 use wire::{CreateToken, Patch, RenewToken, Span, Time, Token, TokenParent, TokenRole, Tokens};
 
 pub(crate) use self::remarks::about as remarks;

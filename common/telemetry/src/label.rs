@@ -46,11 +46,11 @@ impl<A: Label, B: Label> Labels for (A, B) {
 /// An enum that is a label.
 ///
 /// ```
-/// meters::label! {
+/// telemetry::label! {
 ///     /// How an attempt ended.
 ///     Outcome in "outcome" { Answered = "answered", Lost = "lost" }
 /// }
-/// # assert_eq!(meters::Label::word(Outcome::Answered), "answered");
+/// # assert_eq!(telemetry::Label::word(Outcome::Answered), "answered");
 /// # let _ = Outcome::Lost;
 /// ```
 #[macro_export]

@@ -36,17 +36,17 @@ pub fn text() -> String {
 /// beforehand, `in` the buckets of a histogram.
 ///
 /// ```
-/// meters::metrics! {
+/// telemetry::metrics! {
 ///     /// Syncs of the log to disk.
-///     SYNCS: meters::Counter = "example_syncs_total";
+///     SYNCS: telemetry::Counter = "example_syncs_total";
 ///     /// The duration of a sync.
-///     SYNC_SECONDS: meters::Histogram = "example_sync_seconds" in meters::buckets::CALLS;
+///     SYNC_SECONDS: telemetry::Histogram = "example_sync_seconds" in telemetry::buckets::CALLS;
 ///     /// Entries that a member lacks.
-///     LAG: meters::Open<meters::Gauge> = "example_lag_entries" by ["node"];
+///     LAG: telemetry::Open<telemetry::Gauge> = "example_lag_entries" by ["node"];
 /// }
 /// SYNCS.inc();
 /// LAG.of(&["n1"]).set(3_u64);
-/// assert!(meters::text().contains("example_lag_entries{node=\"n1\"} 3\n"));
+/// assert!(telemetry::text().contains("example_lag_entries{node=\"n1\"} 3\n"));
 /// # assert_eq!(METRICS.len(), 3);
 /// # SYNC_SECONDS.record(std::time::Duration::ZERO);
 /// ```

@@ -1,8 +1,8 @@
 //! What is counted and measured of the slot.
 
-use meters::{Counter, Each, Gauge, Histogram, buckets};
+use telemetry::{Counter, Each, Gauge, Histogram, buckets};
 
-meters::label! {
+telemetry::label! {
     /// What a call asks of the slot.
     Operation in "op" {
         NodeKeys = "node_keys",
@@ -21,7 +21,7 @@ meters::label! {
     }
 }
 
-meters::label! {
+telemetry::label! {
     /// How it ended.
     Outcome in "outcome" {
         Ok = "ok",
@@ -38,7 +38,7 @@ meters::label! {
     }
 }
 
-meters::metrics! {
+telemetry::metrics! {
     /// 1 while the slot passes its health check, once a second.
     HEALTHY: Gauge = "strongroom_hsm_healthy";
     /// 1 if the token is in use and would be refused as a new one. `strongroom cluster status` shows why; replace it.

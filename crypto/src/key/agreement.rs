@@ -1,7 +1,7 @@
 //! X25519 (RFC 7748) and ECDH on the NIST curves (SP 800-56A).
 
 use aws_lc_rs::agreement::{self, PrivateKey, UnparsedPublicKey};
-use terms::Algorithm;
+use model_types::Algorithm;
 
 use super::{row, secret};
 use crate::SecretBytes;

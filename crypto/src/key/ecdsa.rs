@@ -9,7 +9,7 @@ use aws_lc_rs::signature::{
     self, EcdsaKeyPair, EcdsaSigningAlgorithm, EcdsaVerificationAlgorithm, KeyPair,
     UnparsedPublicKey,
 };
-use terms::{Algorithm, Encoding, Scheme};
+use model_types::{Algorithm, Encoding, Scheme};
 use zeroize::Zeroizing;
 
 use super::{PublicKey, Signed, secret};

@@ -2,9 +2,9 @@
 
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
+use model_types::Scheme;
 use sha2::digest::consts::U64;
 use sha2::digest::{FixedOutput, HashMarker, Output, OutputSizeUser, Update};
-use terms::Scheme;
 
 use super::Signed;
 

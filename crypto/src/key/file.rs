@@ -7,7 +7,7 @@ mod decoded;
 mod json;
 mod openssh;
 
-use terms::Algorithm;
+use model_types::Algorithm;
 use zeroize::Zeroizing;
 
 pub use self::asn1::from_der;

@@ -1,6 +1,6 @@
 //! What X.509 and JOSE call the algorithms that have a public key.
 
-use terms::Algorithm;
+use model_types::Algorithm;
 
 use super::row;
 use crate::der;

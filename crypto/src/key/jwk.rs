@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use terms::{Algorithm, Family};
+use model_types::{Algorithm, Family};
 
 use super::identifier::names;
 use super::{PublicKey, rsa};

@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use terms::{Algorithm, Family, KeyFormat};
+use model_types::{Algorithm, Family, KeyFormat};
 
 use super::ecdsa::{self, Curve};
 use super::pkcs8::{Pkcs8, pkcs8};

@@ -12,7 +12,7 @@ use aws_lc_rs::signature::{
 };
 use getrandom::SysRng;
 use ml_dsa::{MlDsa44, MlDsa65, MlDsa87, MlDsaParams, Signature, SigningKey, VerifyingKey};
-use terms::Algorithm;
+use model_types::Algorithm;
 
 use super::{PublicKey, Signed, row, secret};
 use crate::SecretBytes;

@@ -5,7 +5,7 @@
 
 use aws_lc_rs::kem::{self, DecapsulationKey, EncapsulationKey};
 use ml_kem::{EncodedSizeUser, KemCore, MlKem512, MlKem768, MlKem1024};
-use terms::Algorithm;
+use model_types::Algorithm;
 use zeroize::Zeroize;
 
 use super::{row, secret};

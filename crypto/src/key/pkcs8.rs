@@ -1,6 +1,6 @@
 //! The PKCS#8 around a private key (RFC 5958).
 
-use terms::Algorithm;
+use model_types::Algorithm;
 use zeroize::Zeroizing;
 
 use super::identifier;

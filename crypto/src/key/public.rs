@@ -1,6 +1,6 @@
 //! The public half of a key: its forms.
 
-use terms::Algorithm;
+use model_types::Algorithm;
 
 use super::identifier::identifier;
 use crate::der::{self, Reader};

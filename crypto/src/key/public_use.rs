@@ -1,6 +1,6 @@
 //! What a public key can do alone.
 
-use terms::{Algorithm, Encoding, Family, Scheme};
+use model_types::{Algorithm, Encoding, Family, Scheme};
 
 use super::{PublicKey, Signed, ecdsa, ed25519, mldsa, mlkem, rsa, xwing};
 use crate::{CryptoError, SecretBytes};

@@ -8,7 +8,7 @@ use aws_lc_rs::rsa::{
     PrivateDecryptingKey, PublicEncryptingKey,
 };
 use aws_lc_rs::signature::{self, KeyPair, RsaParameters, RsaSignatureEncoding, UnparsedPublicKey};
-use terms::{Algorithm, Family, Scheme};
+use model_types::{Algorithm, Family, Scheme};
 use zeroize::Zeroizing;
 
 use super::pkcs8::{Pkcs8, pkcs8};

@@ -1,7 +1,7 @@
 //! What a signature is made over.
 
 use aws_lc_rs::digest::{Digest, digest};
-use terms::{Algorithm, Scheme};
+use model_types::{Algorithm, Scheme};
 
 /// What a signature is made over.
 #[derive(Clone, Copy, Debug)]

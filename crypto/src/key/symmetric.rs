@@ -2,7 +2,7 @@
 
 use aws_lc_rs::key_wrap::{AES_128, AES_256, AesKek, KeyWrapPadded};
 use aws_lc_rs::{hkdf, hmac};
-use terms::Algorithm;
+use model_types::Algorithm;
 use zeroize::Zeroizing;
 
 use super::{DAMAGED, row, secret};

@@ -10,9 +10,9 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 
+use model_types::Algorithm;
 use proptest::prelude::*;
 use proptest::sample::Index;
-use terms::Algorithm;
 
 pub(crate) use self::openssl::{File, known_to_openssl};
 use super::Key;

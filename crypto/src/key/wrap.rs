@@ -1,6 +1,6 @@
 //! Wrapping foreign key material, in the forms that other systems read.
 
-use terms::{Algorithm, Scheme};
+use model_types::{Algorithm, Scheme};
 
 use super::{Key, PublicKey, rsa, symmetric};
 use crate::{CryptoError, CryptographicFailure, SecretBytes, seal};

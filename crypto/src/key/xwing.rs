@@ -3,8 +3,8 @@
 //! An X25519 point of low order is refused, in a public key and in a ciphertext. No honest party
 //! makes one.
 
+use model_types::{Algorithm, HashAlgorithm};
 use shake::{ExtendableOutput, Shake256, Update, XofReader};
-use terms::{Algorithm, HashAlgorithm};
 use zeroize::Zeroizing;
 
 use super::{agreement, mlkem};

@@ -1,7 +1,7 @@
 //! Distinguished names, from and to their text (RFC 4514). The text begins with the last part of the
 //! DER: `CN=a,O=b` is `a` within `b`.
 
-use terms::limits::SUBJECT_MAX;
+use model_types::limits::SUBJECT_MAX;
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
 use super::{X509Error, alternative};

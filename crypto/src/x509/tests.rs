@@ -1,5 +1,5 @@
+use model_types::{Algorithm, Encoding, Family, Scheme};
 use proptest::prelude::*;
-use terms::{Algorithm, Encoding, Family, Scheme};
 use x509_parser::parse_x509_certificate;
 
 use super::*;

@@ -1,8 +1,8 @@
 //! What policies learn about requests that create keys or give roles.
 
-use custody::NewKey;
-use decision::{About, Place};
-use terms::TokenRole;
+use key_service::NewKey;
+use model_types::TokenRole;
+use pipeline::{About, Place};
 
 pub(super) fn making(new: &NewKey) -> About {
     About {
@@ -17,7 +17,7 @@ pub(super) fn giving(place: Place, roles: &[TokenRole]) -> About {
 
 /// A token with roles of the cluster alone is no business of `default`, which may be frozen.
 pub(super) fn place_of_token(new: &wire::CreateToken, is_confined: bool) -> Place {
-    let is_wide = |role: &TokenRole| domain::usual_scope(*role) == terms::Scope::Cluster;
+    let is_wide = |role: &TokenRole| model::usual_scope(*role) == model_types::Scope::Cluster;
     let is_of_cluster = !is_confined && !new.roles.is_empty() && new.roles.iter().all(is_wide);
     if is_of_cluster { Place::Cluster } else { Place::Namespace }
 }

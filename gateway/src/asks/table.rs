@@ -1,6 +1,6 @@
 //! What an entry of the table becomes.
 
-use decision::{Error, Invocation, Turn};
+use pipeline::{Error, Invocation, Turn};
 
 use crate::node::{Kind, Serving};
 use crate::services::Services;

@@ -1,9 +1,9 @@
 use std::fmt::Debug;
 
-use domain::{KekPolicyPatch, SettingsPatch, Traits};
+use model::{KekPolicyPatch, SettingsPatch, Traits};
+use model_types::{Label, MemberRole, Purpose};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use terms::{Label, MemberRole, Purpose};
 
 use super::*;
 
@@ -49,7 +49,7 @@ fn a_field_of_a_later_release_is_refused_wherever_it_is() {
             rotation_period: None,
             traits: Traits::default(),
             deletion_protection: false,
-            life: LifePatch { uses_max: domain::Edit::Clear, ..LifePatch::default() },
+            life: LifePatch { uses_max: model::Edit::Clear, ..LifePatch::default() },
         },
     });
     refuses_what_it_does_not_know(&UpdateKey {
@@ -80,12 +80,12 @@ fn a_field_of_a_later_release_is_refused_wherever_it_is() {
     refuses_what_it_does_not_know(&UpdateSettings {
         patch: ClusterSettingsPatch {
             audit: None,
-            keys: Some(domain::KeySettingsPatch::default()),
+            keys: Some(model::KeySettingsPatch::default()),
             settings: SettingsPatch::default(),
             kek: KekPolicyPatch::default(),
-            safeguards: domain::SafeguardsPatch::default(),
-            minting: Some(terms::Minting::Open),
-            consent: Some(decision::Consent { statement: vec![1], signatures: vec![2] }),
+            safeguards: model::SafeguardsPatch::default(),
+            minting: Some(model_types::Minting::Open),
+            consent: Some(pipeline::Consent { statement: vec![1], signatures: vec![2] }),
         },
     });
 }

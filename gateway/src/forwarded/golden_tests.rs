@@ -5,11 +5,11 @@
 
 use std::time::Duration;
 
-use decision::Trace;
 use golden::{Codec, Decoded, Suite};
+use model_types::{Action, NodeId};
+use pipeline::Trace;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use terms::{Action, NodeId};
 
 use super::{ASK_PREFIX, Head, Told, decode_answer, decode_request, encode_request, not_served};
 use crate::node::{Ask, CatchUp, Kind, Record};

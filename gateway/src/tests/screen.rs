@@ -17,7 +17,7 @@ fn spent() -> Arc<Cluster> {
 }
 
 async fn screen(cluster: &Cluster, source: Option<IpAddr>, token: &str) -> Result<(), Refusal> {
-    let credential = || decision::Credential::bearer(token.as_bytes());
+    let credential = || pipeline::Credential::bearer(token.as_bytes());
     cluster.edge(1).screen(source, credential, request().deadline).await
 }
 

@@ -1,6 +1,6 @@
 //! The beginning of bindings and namespaces, and the end of all credentials at a restore.
 
-use terms::Minting;
+use model_types::Minting;
 
 use super::state::Access;
 use super::{place as at, view};

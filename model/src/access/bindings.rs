@@ -1,7 +1,7 @@
 //! Roles are given and taken away.
 
-use terms::limits::SUBJECT_BINDINGS_MAX;
-use terms::{BindingId, Scope, TokenRole};
+use model_types::limits::SUBJECT_BINDINGS_MAX;
+use model_types::{BindingId, Scope, TokenRole};
 
 use super::change::{CreateBinding, DeleteBinding};
 use super::state::{Binding, BindingOrigin};

@@ -2,11 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use serde::{Deserialize, Serialize};
-use terms::{
+use model_types::{
     BindingId, MachineId, Minting, Name, Namespace, Network, Revision, Scope, Span, Time, TokenId,
     TokenRole,
 };
+use serde::{Deserialize, Serialize};
 
 use super::state::{ACCESS_FORMAT, Binding, Machine, Token, TokenDetails};
 use crate::machine::{Holder, Principal, changes};

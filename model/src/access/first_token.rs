@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use terms::{TokenId, TokenRole};
+use model_types::{TokenId, TokenRole};
 
 use super::place as at;
 use super::state::{Founding, Token};

@@ -1,7 +1,7 @@
 //! New tokens, children and sessions.
 
-use terms::limits::PRINCIPAL_SESSIONS_MAX;
-use terms::{Namespace, Scope, TokenRole};
+use model_types::limits::PRINCIPAL_SESSIONS_MAX;
+use model_types::{Namespace, Scope, TokenRole};
 
 use super::change::{IssueToken, RecoverAccess, RenewToken};
 use super::state::{Access, BindingOrigin, Session, Token, TokenDetails};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use terms::limits::MACHINE_SECRETS_MAX;
-use terms::{MachineId, Scope, TokenId};
+use model_types::limits::MACHINE_SECRETS_MAX;
+use model_types::{MachineId, Scope, TokenId};
 
 use super::change::{CreateMachine, CreateSecret, RevokeMachine, RevokeSecret};
 use super::state::{Machine, MachineSecret};

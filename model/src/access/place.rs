@@ -1,6 +1,6 @@
 //! The keys of records about who may call.
 
-use terms::{BindingId, MachineId, Name, Namespace, Scope, TokenId, TokenRole};
+use model_types::{BindingId, MachineId, Name, Namespace, Scope, TokenId, TokenRole};
 
 use crate::machine::tables::{self, key_of, scope_part};
 use crate::machine::{Holder, Principal};

@@ -1,6 +1,6 @@
 //! What is known of a principal, whoever issued its credentials.
 
-use terms::Span;
+use model_types::Span;
 
 use super::change::{NoteGroups, RefuseCredential, RevokePrincipal};
 use super::state::{Access, Account, RefusedCredential, Sighting};

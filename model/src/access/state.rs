@@ -4,11 +4,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use serde::{Deserialize, Serialize};
-use terms::{
+use model_types::{
     AuthMethod, BindingId, MachineId, Minting, Name, Namespace, Network, Revision, Scope, Span,
     Time, TokenId, TokenRole,
 };
+use serde::{Deserialize, Serialize};
 
 use crate::machine::{Holder, Principal};
 

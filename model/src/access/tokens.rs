@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use terms::limits::PRINCIPAL_SESSIONS_MAX;
-use terms::{BindingId, Scope, Span, TokenId, TokenRole};
+use model_types::limits::PRINCIPAL_SESSIONS_MAX;
+use model_types::{BindingId, Scope, Span, TokenId, TokenRole};
 
 use super::place as at;
 use super::state::{BindingOrigin, Token, TokenDetails};

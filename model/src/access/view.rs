@@ -1,7 +1,7 @@
 //! Questions about who may call, asked of one view.
 
-use terms::limits::{GROUP_BINDINGS_MAX, MACHINE_SECRETS_MAX, SUBJECT_BINDINGS_MAX};
-use terms::{BindingId, MachineId, Minting, Name, Namespace, Scope, TokenId};
+use model_types::limits::{GROUP_BINDINGS_MAX, MACHINE_SECRETS_MAX, SUBJECT_BINDINGS_MAX};
+use model_types::{BindingId, MachineId, Minting, Name, Namespace, Scope, TokenId};
 
 use super::place as at;
 use super::state::{

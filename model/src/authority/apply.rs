@@ -1,6 +1,6 @@
 //! Another CA is announced, comes into force, and the one before is dropped.
 
-use terms::{Namespace, Span};
+use model_types::{Namespace, Span};
 
 use super::change::AuthorityChange;
 use super::state::{Authority, FormerAuthority, NextAuthority};

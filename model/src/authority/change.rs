@@ -1,7 +1,7 @@
 //! What can happen to the cluster's CA.
 
+use model_types::Span;
 use serde::{Deserialize, Serialize};
-use terms::Span;
 
 use super::state::Authority;
 use crate::keys::CreateKey;

@@ -1,7 +1,7 @@
 //! The CAs that callers have to trust.
 
+use model_types::{KeyName, Span, Time};
 use serde::{Deserialize, Serialize};
-use terms::{KeyName, Span, Time};
 
 /// The cluster's CA for client-facing certificates. Its key is a wrapped key in `_system`.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use terms::{NodeId, Span};
+use model_types::{NodeId, Span};
 
 use super::change::{ClusterChange, Initialise, PatchAuditSettings, PatchKeySettings};
 use super::settings::{

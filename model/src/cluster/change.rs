@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use model_types::{ClusterId, Lineage, Minting, NodeId, Revision, Time};
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, Lineage, Minting, NodeId, Revision, Time};
 use trust::Operators;
 
 use super::settings::{

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model_types::{NodeId, Span};
 use serde::{Deserialize, Serialize};
-use terms::{NodeId, Span};
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Settings {

@@ -1,7 +1,7 @@
 //! The cluster itself, and the formats of its state.
 
+use model_types::{ClusterId, Epoch, Lineage, NodeId, Revision};
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, Epoch, Lineage, NodeId, Revision};
 use thiserror::Error;
 use trust::Operators;
 

@@ -1,6 +1,6 @@
 //! Questions about the cluster, asked of one view.
 
-use terms::Time;
+use model_types::Time;
 
 use super::place as at;
 use super::settings::{CertificateNames, KekPolicy, Settings};

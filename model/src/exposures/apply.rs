@@ -1,6 +1,6 @@
 //! What a lost slot could open is written down, and every key of it gets a new version.
 
-use terms::{KeyId, NodeId};
+use model_types::{KeyId, NodeId};
 
 use super::change::ExposureChange;
 use super::place as at;

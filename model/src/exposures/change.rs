@@ -1,7 +1,7 @@
 //! What follows when a slot is in other hands.
 
+use model_types::{KeyId, NodeId};
 use serde::{Deserialize, Serialize};
-use terms::{KeyId, NodeId};
 
 use crate::keys::NextVersion;
 use crate::machine::changes;

@@ -1,6 +1,6 @@
 //! Marks on versions that were exposed when a slot was lost, and were re-wrapped since.
 
-use terms::{Epoch, KeyId, Version};
+use model_types::{Epoch, KeyId, Version};
 
 use super::state::Exposure;
 use super::{place as at, view};

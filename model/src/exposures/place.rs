@@ -1,6 +1,6 @@
 //! The keys of records about lost slots.
 
-use terms::{KeyId, NodeId, Version};
+use model_types::{KeyId, NodeId, Version};
 
 use crate::machine::Broken;
 use crate::machine::tables::{self, key_of, version_of};

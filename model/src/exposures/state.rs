@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use model_types::{Epoch, NodeId, Time};
 use serde::{Deserialize, Serialize};
-use terms::{Epoch, NodeId, Time};
 
 use crate::keys::Progress;
 

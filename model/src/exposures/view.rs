@@ -1,6 +1,6 @@
 //! Questions about lost slots, asked of one view.
 
-use terms::{Epoch, KeyId, Time, Version};
+use model_types::{Epoch, KeyId, Time, Version};
 
 use super::place as at;
 use super::state::Exposure;

@@ -1,7 +1,7 @@
 //! Issuers come and go, and their keys change.
 
-use terms::Name;
-use terms::limits::{CHAIN_PART_BYTES, ISSUER_BYTES_MAX, ISSUERS_MAX};
+use model_types::Name;
+use model_types::limits::{CHAIN_PART_BYTES, ISSUER_BYTES_MAX, ISSUERS_MAX};
 use trust::encode;
 
 use super::change::{Fetch, IssuerChange, NoteKeys, PutIssuer};
@@ -79,7 +79,11 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    fn write_issuer(&mut self, issuer: Issuer, body: &IssuerBody) -> Result<terms::Revision, Stop> {
+    fn write_issuer(
+        &mut self,
+        issuer: Issuer,
+        body: &IssuerBody,
+    ) -> Result<model_types::Revision, Stop> {
         let bytes = encode(body);
         if bytes.len() > ISSUER_BYTES_MAX {
             let why =

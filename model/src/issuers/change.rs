@@ -1,9 +1,9 @@
 //! What can happen to issuers.
 
+use model_types::issuer::JwtKey;
+use model_types::{Name, NodeId, Revision};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use terms::issuer::JwtKey;
-use terms::{Name, NodeId, Revision};
 
 use super::state::{ISSUER_OPTIONS_FORMAT, IssuerConfig, Vouches};
 use crate::access::{ACCESS_FORMAT, Put};

@@ -1,6 +1,6 @@
 //! The keys of records about issuers.
 
-use terms::Name;
+use model_types::Name;
 
 use crate::machine::tables::{self, key_of};
 

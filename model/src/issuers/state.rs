@@ -2,11 +2,11 @@
 
 use std::sync::LazyLock;
 
-use serde::{Deserialize, Serialize};
-use terms::issuer::{
+use model_types::issuer::{
     CertificateRules, GroupPatterns, IssuerKind, JwtKey, JwtOptions, JwtRules, SubjectType,
 };
-use terms::{Name, NodeId, Revision, Span, Time};
+use model_types::{Name, NodeId, Revision, Span, Time};
+use serde::{Deserialize, Serialize};
 
 /// The first format in which an issuer can have [`JwtOptions`].
 pub const ISSUER_OPTIONS_FORMAT: u16 = 5;

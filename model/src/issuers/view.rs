@@ -1,6 +1,6 @@
 //! Questions about issuers, asked of one view.
 
-use terms::Name;
+use model_types::Name;
 
 use super::place as at;
 use super::state::{Issuer, IssuerBody, KeysFetched};

@@ -1,6 +1,6 @@
 //! Operators let nodes in, or the holder of a grant does.
 
-use terms::{NodeId, TokenId};
+use model_types::{NodeId, TokenId};
 use trust::{AdmissionGrant, GrantStatement, Signature, Statement, decode};
 
 use super::change::{CreateJoinToken, JoinChange};

@@ -1,7 +1,7 @@
 //! How nodes come to be let in.
 
+use model_types::{MemberRole, NodeId, Span, TokenId};
 use serde::{Deserialize, Serialize};
-use terms::{MemberRole, NodeId, Span, TokenId};
 use trust::{AdmissionGrant, Signature};
 
 use super::state::{Join, JoinToken};

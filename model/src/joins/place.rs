@@ -1,6 +1,6 @@
 //! The keys of records about joins.
 
-use terms::{NodeId, TokenId};
+use model_types::{NodeId, TokenId};
 
 use crate::machine::tables::{self, key_of};
 

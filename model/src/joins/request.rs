@@ -1,6 +1,6 @@
 //! Nodes ask to join.
 
-use terms::NodeId;
+use model_types::NodeId;
 use trust::{Statement, decode};
 
 use super::change::{Application, RequestJoin};

@@ -1,7 +1,7 @@
 //! Join tokens, and the nodes that ask with them.
 
+use model_types::{MemberRole, NodeId, Time, TokenId};
 use serde::{Deserialize, Serialize};
-use terms::{MemberRole, NodeId, Time, TokenId};
 use trust::{Statement, name_fits};
 
 /// The first format that knows replacements, challenges and grants.

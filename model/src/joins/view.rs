@@ -1,6 +1,6 @@
 //! Questions about joins, asked of one view.
 
-use terms::{NodeId, TokenId};
+use model_types::{NodeId, TokenId};
 use trust::AdmissionGrant;
 
 use super::place as at;

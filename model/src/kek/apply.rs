@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use terms::{Epoch, KitId, NodeId};
+use model_types::{Epoch, KitId, NodeId};
 
 use super::change::{KekChange, NewEpoch, RewrappedVersion};
 use super::count::Counting;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use model_types::{Epoch, KekId, KeyId, KitId, NodeId, Version};
 use serde::{Deserialize, Serialize};
-use terms::{Epoch, KekId, KeyId, KitId, NodeId, Version};
 
 use super::state::KekEpoch;
 use crate::keys::Wrapped;

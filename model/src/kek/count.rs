@@ -1,6 +1,6 @@
 //! What is wrapped under an epoch now, and how much ever was.
 
-use terms::{Epoch, KeyId, Version};
+use model_types::{Epoch, KeyId, Version};
 
 use super::place as at;
 use super::state::Wraps;

@@ -1,6 +1,6 @@
 //! The keys of records about epochs, and about what is wrapped under them.
 
-use terms::{Epoch, KeyId, Version};
+use model_types::{Epoch, KeyId, Version};
 
 use crate::machine::Broken;
 use crate::machine::tables::{self, key_of, version_of};

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model_types::{Epoch, KekId, NodeId, Time};
 use serde::{Deserialize, Serialize};
-use terms::{Epoch, KekId, NodeId, Time};
 
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum EpochState {

@@ -1,6 +1,6 @@
 //! Questions about epochs, asked of one view.
 
-use terms::{Epoch, KeyId, Revision, Version};
+use model_types::{Epoch, KeyId, Revision, Version};
 
 use super::place as at;
 use super::state::{KekEpoch, Wraps};

@@ -1,6 +1,6 @@
 //! What callers may change of a key besides its state.
 
-use terms::{Label, Operation, Time};
+use model_types::{Label, Operation, Time};
 
 use super::change::{KeyPatch, Target};
 use super::life::{Edit, LifePatch, Phase};

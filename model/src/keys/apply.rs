@@ -1,6 +1,6 @@
 //! The life of keys and their versions.
 
-use terms::{Operation, Version};
+use model_types::{Operation, Version};
 
 use super::change::{KeyChange, RotateKey, Target};
 use super::life::{LifePatch, Staging};

@@ -1,6 +1,6 @@
 //! Material that was made elsewhere: imported, or restored from the backup of a key.
 
-use terms::{KeyId, Operation, Span, Version};
+use model_types::{KeyId, Operation, Span, Version};
 
 use super::amend::postpone;
 use super::change::{BeginImport, ImportMaterial, RestoreKey};

@@ -1,7 +1,7 @@
 //! The certificates that are stored with a version, in parts that fit into records.
 
-use terms::limits::{CHAIN_MAX, CHAIN_PART_BYTES};
-use terms::{KeyId, Operation, Version};
+use model_types::limits::{CHAIN_MAX, CHAIN_PART_BYTES};
+use model_types::{KeyId, Operation, Version};
 
 use super::change::StoreChain;
 use super::place as at;

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use serde::{Deserialize, Serialize};
-use terms::{
+use model_types::{
     Algorithm, KeyId, KeyName, Label, Namespace, Protection, Purpose, Revision, Span, Version,
 };
+use serde::{Deserialize, Serialize};
 
 use super::given;
 use super::life::{Imported, LIFE_FORMAT, LifePatch, STAGING_FORMAT};

@@ -1,6 +1,6 @@
 //! A new key.
 
-use terms::{Label, Version};
+use model_types::{Label, Version};
 
 use super::change::CreateKey;
 use super::life::{Life, LifePatch, Phase};

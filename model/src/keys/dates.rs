@@ -1,6 +1,6 @@
 //! What happens to keys when a time has come.
 
-use terms::{KeyId, Operation, Version};
+use model_types::{KeyId, Operation, Version};
 
 use super::destroy::DUE_AT_ONCE;
 use super::place::Due;

@@ -1,6 +1,6 @@
 //! The end of keys and versions: scheduled, and carried out when it is due.
 
-use terms::{KeyId, Operation, Span, Time, Version};
+use model_types::{KeyId, Operation, Span, Time, Version};
 
 use super::change::Target;
 use super::place::{self as at, Due, WHOLE};

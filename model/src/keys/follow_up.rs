@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
+use model_types::{Namespace, NodeId, Operation, Version};
 use serde::{Deserialize, Serialize};
-use terms::{Namespace, NodeId, Operation, Version};
 
 use super::change::Target;
 use super::state::{Key, KeyVersion};

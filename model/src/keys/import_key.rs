@@ -1,6 +1,6 @@
 //! The keys to which imported material is sealed.
 
-use terms::{KeyId, KeyName, Namespace};
+use model_types::{KeyId, KeyName, Namespace};
 
 use super::state::Key;
 

@@ -1,7 +1,7 @@
 //! What a key has besides what formats 1 to 3 knew: dates, limits, and how far its life has come.
 
+use model_types::{KeyId, Revision, Span, State, Time, Version};
 use serde::{Deserialize, Serialize};
-use terms::{KeyId, Revision, Span, State, Time, Version};
 
 use crate::machine::Principal;
 

@@ -1,6 +1,6 @@
 //! The keys of records about keys.
 
-use terms::{KeyId, Namespace, Time, Version};
+use model_types::{KeyId, Namespace, Time, Version};
 
 use crate::machine::Broken;
 use crate::machine::tables::{self, key_of, malformed, time_of, version_of};

@@ -1,7 +1,7 @@
 //! How far a walk over all keys has come.
 
+use model_types::{KeyId, Time};
 use serde::{Deserialize, Serialize};
-use terms::{KeyId, Time};
 
 /// Every primary version made before is rotated, in the order of the keys' ids.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]

@@ -1,7 +1,7 @@
 //! Destroyed material outside the state.
 
+use model_types::{NodeId, Revision, Time};
 use serde::{Deserialize, Serialize};
-use terms::{NodeId, Revision, Time};
 
 /// When wrapped material last left the state.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]

@@ -1,8 +1,8 @@
 //! New versions for every key, in the order of the keys' ids: after a succession, and after a slot was
 //! lost.
 
+use model_types::{Epoch, KeyId, Version};
 use serde::{Deserialize, Serialize};
-use terms::{Epoch, KeyId, Version};
 
 use super::progress::Progress;
 use super::state::{Key, Wrapped};

@@ -1,7 +1,7 @@
 //! What the cluster sets for all keys.
 
+use model_types::Span;
 use serde::{Deserialize, Serialize};
-use terms::Span;
 
 use super::life::Edit;
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use serde::de::Error;
-use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use terms::{
+use model_types::{
     Algorithm, Epoch, Export, Family, KeyId, KeyName, Label, Namespace, Origin, Protection,
     Purpose, Revision, Scheme, Span, State, Time, Version,
 };
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::life::{Imported, Life, Phase};
 
@@ -178,7 +178,7 @@ impl Key {
 
     /// Whether it may still protect, now or later.
     pub fn may_protect_again(&self) -> bool {
-        self.state.word().allows(terms::Operation::Maintain)
+        self.state.word().allows(model_types::Operation::Maintain)
             && matches!(self.life.phase, Phase::PreActive | Phase::Active)
     }
 

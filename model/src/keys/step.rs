@@ -1,7 +1,7 @@
-//! From one state to the next, for a key and for a version alike. `terms::State::rule` says whether.
+//! From one state to the next, for a key and for a version alike. `model_types::State::rule` says whether.
 
+use model_types::{Operation, Time};
 use serde::{Deserialize, Serialize};
-use terms::{Operation, Time};
 
 use super::life::{Compromise, Phase};
 use super::state::{Key, KeyState, KeyVersion};

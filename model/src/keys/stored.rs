@@ -6,8 +6,8 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
+use model_types::{Algorithm, KeyId, KeyName, Label, Namespace, Purpose, Revision, Time, Version};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use terms::{Algorithm, KeyId, KeyName, Label, Namespace, Purpose, Revision, Time, Version};
 
 use super::life::{Imported, Life, Phase};
 use super::state::{Key, KeyState, KeyVersion, Rotation, Traits, Wrapped};

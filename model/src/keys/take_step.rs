@@ -1,6 +1,6 @@
 //! A caller moves a key, or one of its versions, to another state.
 
-use terms::{Operation, Version};
+use model_types::{Operation, Version};
 
 use super::change::Target;
 use super::step::Step;

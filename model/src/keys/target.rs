@@ -1,6 +1,6 @@
 //! The key that a change is about, after its dates have had their say.
 
-use terms::{Operation, Version};
+use model_types::{Operation, Version};
 
 use super::change::Target;
 use super::life::Phase;
@@ -60,7 +60,7 @@ impl<R: Records> Applying<'_, R> {
     ) -> Result<(), Stop> {
         let keys = vec![self.key_named(&key.namespace, &key.name, Some(version))?];
         let namespace = key.namespace.to_string();
-        self.append(audit::Leaf { namespace, keys, ..self.event(action, []) });
+        self.append(merkle_log::Leaf { namespace, keys, ..self.event(action, []) });
         Ok(())
     }
 }

@@ -1,6 +1,6 @@
 //! Keys as the records tell of them that a command has written.
 
-use terms::{KeyId, Time};
+use model_types::{KeyId, Time};
 
 use super::place::WHOLE;
 use super::state::{Key, KeyState, KeyVersion};

@@ -1,7 +1,7 @@
 //! Questions about keys, asked of one view.
 
-use terms::limits::{CHAIN_MAX, CHAIN_PART_BYTES, PUBLISHED_KEYS_MAX};
-use terms::{KeyId, Namespace, Revision, Time, Version};
+use model_types::limits::{CHAIN_MAX, CHAIN_PART_BYTES, PUBLISHED_KEYS_MAX};
+use model_types::{KeyId, Namespace, Revision, Time, Version};
 
 use super::life::{LIFE_FORMAT, Staging, Sweep, Transition};
 use super::place::{self as at, Due};

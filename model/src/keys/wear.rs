@@ -1,7 +1,7 @@
 //! A version with short random nonces is replaced when it has encrypted half of the messages that are safe.
 //! The other half is the time that the cluster has for it.
 
-use terms::Version;
+use model_types::Version;
 
 use super::life::Sweep;
 use super::place as at;

@@ -1,7 +1,7 @@
 //! How keys and versions are written back, with the queues, counts and transitions that follow them.
 
-use terms::limits::PUBLISHED_KEYS_MAX;
-use terms::{KeyId, Namespace, Operation, Span, State, Time, Version};
+use model_types::limits::PUBLISHED_KEYS_MAX;
+use model_types::{KeyId, Namespace, Operation, Span, State, Time, Version};
 
 use super::life::{LIFE_FORMAT, Phase, Staging, Transition};
 use super::place::{self as at, Due, WHOLE};

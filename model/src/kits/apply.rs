@@ -1,6 +1,6 @@
 //! Kits are pinned and dropped; what is wrapped to them ends with its epoch.
 
-use terms::{Epoch, KitId};
+use model_types::{Epoch, KitId};
 use trust::{KitStatement, decode};
 
 use super::change::KitChange;

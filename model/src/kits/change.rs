@@ -1,7 +1,7 @@
 //! What can happen to recovery kits.
 
+use model_types::KitId;
 use serde::{Deserialize, Serialize};
-use terms::KitId;
 
 use super::state::Kit;
 use crate::machine::changes;

@@ -1,6 +1,6 @@
 //! The keys of records about recovery kits, and of what is wrapped to them.
 
-use terms::{Epoch, KitId};
+use model_types::{Epoch, KitId};
 
 use crate::machine::Broken;
 use crate::machine::tables::{self, key_of, malformed};

@@ -1,7 +1,7 @@
 //! A kit that is pinned.
 
+use model_types::Time;
 use serde::{Deserialize, Serialize};
-use terms::Time;
 use trust::Signature;
 
 /// Kits that are pinned at the same time, at most: each has a share of every epoch.

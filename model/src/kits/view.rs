@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use terms::{Epoch, KitId};
+use model_types::{Epoch, KitId};
 
 use super::place as at;
 use super::state::Kit;

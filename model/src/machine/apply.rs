@@ -5,7 +5,7 @@
 
 use std::collections::BTreeSet;
 
-use terms::{Revision, Time};
+use model_types::{Revision, Time};
 
 use super::applying::{Applying, Stop};
 use super::change::Change;
@@ -27,7 +27,7 @@ const MAX_BROUGHT: usize = 3_900;
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Effects {
     pub changes: Changes,
-    /// A [bundle](audit::bundle) of entries of the audit log, which stores them as they are.
+    /// A [bundle](merkle_log::bundle) of entries of the audit log, which stores them as they are.
     pub leaves: Vec<u8>,
     /// The index of the leaf that records the command. That of a repeated operation is an older one.
     pub recorded: Option<u64>,
@@ -71,7 +71,7 @@ pub fn apply(
     applying.append_owed();
     let recorded = match &outcome {
         Ok(answer) => {
-            applying.append_change(command, audit::Outcome::Replayed, Ok(&answer.receipt))
+            applying.append_change(command, merkle_log::Outcome::Replayed, Ok(&answer.receipt))
         }
         Err(reject) => applying.append_change(command, reject.outcome(), Err(reject.code())),
     }?;
@@ -97,7 +97,7 @@ impl<R: Records> Applying<'_, R> {
         self.gate(command)?;
         let receipt = self.change(&command.change)?;
         let recorded = if has_leaf(command) {
-            self.append_change(command, audit::Outcome::Done, Ok(&receipt))?
+            self.append_change(command, merkle_log::Outcome::Done, Ok(&receipt))?
         } else {
             None
         };

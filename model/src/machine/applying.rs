@@ -1,6 +1,6 @@
 //! What the changes of every noun are applied to.
 
-use terms::{OperationId, Revision, Time};
+use model_types::{OperationId, Revision, Time};
 
 use super::draft::Draft;
 use super::principal::Principal;

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 
-use audit::{LeafOf, Text};
+use merkle_log::{LeafOf, Text};
+use model_types::{Action, NodeId};
 use serde::{Deserialize, Serialize};
-use terms::{Action, NodeId};
 
 use crate::uses::Basis;
 

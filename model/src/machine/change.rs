@@ -1,6 +1,6 @@
 //! All changes there are: one line for each noun.
 
-use terms::Scope;
+use model_types::Scope;
 
 use super::asks::Asks;
 use super::receipt::Receipt;

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use terms::{NodeId, Span, Time};
+use model_types::{NodeId, Span, Time};
 
 use super::applying::{Applying, Stop};
 use super::change::Change;

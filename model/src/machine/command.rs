@@ -1,7 +1,7 @@
 //! What a replica can be told, and what it answers.
 
+use model_types::{Namespace, OperationId, Time};
 use serde::{Deserialize, Serialize};
-use terms::{Namespace, OperationId, Time};
 use trust::{Undecodable, decode, decode_first, encode};
 
 use super::attribution::Attribution;

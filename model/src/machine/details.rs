@@ -1,6 +1,6 @@
 //! The details of a leaf, as every replica writes them.
 
-use terms::Span;
+use model_types::Span;
 
 /// Those without a value are left out.
 pub(crate) type Details = Vec<(&'static str, Option<String>)>;

@@ -1,7 +1,7 @@
 //! The queue of what goes when its time is over.
 
+use model_types::{OperationId, Time};
 use serde::{Deserialize, Serialize};
-use terms::{OperationId, Time};
 
 use super::applying::Applying;
 use super::command::Idempotency;

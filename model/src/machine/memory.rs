@@ -4,7 +4,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use terms::{Namespace, OperationId, Span, Time, TokenId};
+use model_types::{Namespace, OperationId, Span, Time, TokenId};
 
 use super::applying::{Applying, Stop};
 use super::change::Change;

@@ -2,10 +2,10 @@
 
 use std::fmt;
 
+use model_types::limits::SUBJECT_NAME_MAX;
+use model_types::text::is_plain_line;
+use model_types::{MachineId, Name, TokenId};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
-use terms::limits::SUBJECT_NAME_MAX;
-use terms::text::is_plain_line;
-use terms::{MachineId, Name, TokenId};
 
 /// Written as text in commands, records and the audit log: `token:<id>`, `user:<issuer>/<subject>`,
 /// `service:<issuer>/<subject>`, `machine:<id>`, `cluster`.
@@ -57,12 +57,12 @@ impl Principal {
     }
 
     /// As a leaf names it.
-    pub fn who(&self) -> audit::Who {
+    pub fn who(&self) -> merkle_log::Who {
         match self {
-            Self::Cluster => audit::Who::Cluster,
-            Self::Token(id) => audit::Who::Token(id.0),
+            Self::Cluster => merkle_log::Who::Cluster,
+            Self::Token(id) => merkle_log::Who::Token(id.0),
             Self::User(..) | Self::Service(..) | Self::Machine(_) | Self::Recorded(_) => {
-                audit::Who::Named(self.to_string())
+                merkle_log::Who::Named(self.to_string())
             }
         }
     }

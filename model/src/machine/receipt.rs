@@ -1,7 +1,7 @@
 //! What a command did. Receipts are remembered, so they hold no wrapped bytes and no secret.
 
+use model_types::{KeyId, Revision, TokenId};
 use serde::{Deserialize, Serialize};
-use terms::{KeyId, Revision, TokenId};
 
 use crate::access::{Binding, Machine, Put, Token};
 use crate::cluster::{KekPolicy, Settings};

@@ -1,7 +1,7 @@
 //! Why a command changed nothing.
 
+use model_types::{Epoch, Revision, Time, TokenId, Version};
 use serde::{Deserialize, Serialize};
-use terms::{Epoch, Revision, Time, TokenId, Version};
 use thiserror::Error;
 
 use crate::keys::KeyState;
@@ -87,14 +87,14 @@ impl Reject {
     }
 
     /// The outcome in its leaf. What lost a race is made anew by its proposer.
-    pub(crate) fn outcome(&self) -> audit::Outcome {
+    pub(crate) fn outcome(&self) -> merkle_log::Outcome {
         if matches!(self, Self::StaleVersion { .. } | Self::StaleEpoch { .. } | Self::Superseded(_))
         {
-            audit::Outcome::Superseded
+            merkle_log::Outcome::Superseded
         } else if matches!(self, Self::AlreadyDone { .. }) {
-            audit::Outcome::Replayed
+            merkle_log::Outcome::Replayed
         } else {
-            audit::Outcome::Rejected
+            merkle_log::Outcome::Rejected
         }
     }
 

@@ -104,7 +104,7 @@ fn key(change: &KeyChange) -> String {
 
 #[cfg(test)]
 mod tests {
-    use terms::{KeyName, Namespace, NodeId, TokenId, Version};
+    use model_types::{KeyName, Namespace, NodeId, TokenId, Version};
 
     use super::*;
     use crate::{DisableVersion, RevokeToken, SetStanding, Standing, Target};

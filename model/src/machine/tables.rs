@@ -3,7 +3,7 @@
 //! The numbers are stored: none is ever used for something else. The byte 0 is left to whoever stores
 //! the records, for notes of its own.
 
-use terms::{KeyId, Scope, Time, Version};
+use model_types::{KeyId, Scope, Time, Version};
 
 use super::records::Broken;
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use terms::{MemberRole, NodeId};
+use model_types::{MemberRole, NodeId};
 
 use super::change::MemberChange;
 use super::state::{Member, Standing};

@@ -1,7 +1,7 @@
 //! What can happen to members, and to the operators who admit them.
 
+use model_types::NodeId;
 use serde::{Deserialize, Serialize};
-use terms::NodeId;
 use trust::OperatorsLink;
 
 use super::state::{Member, Standing};

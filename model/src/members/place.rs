@@ -1,6 +1,6 @@
 //! The keys of records about members and operators.
 
-use terms::NodeId;
+use model_types::NodeId;
 
 use crate::machine::tables::{self, key_of};
 

@@ -1,7 +1,7 @@
 //! A member of the cluster.
 
+use model_types::{MemberRole, NodeId, Time};
 use serde::{Deserialize, Serialize};
-use terms::{MemberRole, NodeId, Time};
 use trust::{Pinned, Refused, Signature, Statement};
 
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use model_types::NodeId;
 use serde::{Deserialize, Serialize};
-use terms::NodeId;
 
 /// One voter as `survives` sees it.
 #[derive(Clone, Debug, Eq, PartialEq)]

@@ -1,6 +1,6 @@
 //! Questions about members and operators, asked of one view.
 
-use terms::NodeId;
+use model_types::NodeId;
 use trust::OperatorsLink;
 
 use super::place as at;

@@ -1,6 +1,6 @@
 //! The life of a namespace.
 
-use terms::{Namespace, Scope};
+use model_types::{Namespace, Scope};
 
 use super::change::{CreateNamespace, DeleteNamespace, NamespaceChange};
 use super::state::{Countable, Counts, KeyCount, NamespaceRecord, NamespaceState};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use model_types::{Label, Namespace, Revision};
 use serde::{Deserialize, Serialize};
-use terms::{Label, Namespace, Revision};
 
 use super::state::{NamespaceRecord, Quotas};
 use crate::access::ACCESS_FORMAT;

@@ -1,7 +1,7 @@
 //! Counts what a namespace has, and holds it against its quotas and the limits of every cluster.
 
-use terms::limits::{BINDINGS_MAX, GROUP_BINDINGS_MAX, NAMESPACES_MAX, SESSIONS_MAX};
-use terms::{Namespace, Scope};
+use model_types::limits::{BINDINGS_MAX, GROUP_BINDINGS_MAX, NAMESPACES_MAX, SESSIONS_MAX};
+use model_types::{Namespace, Scope};
 
 use super::state::{Countable, KeyCount, Quotas};
 use super::{place as at, view};

@@ -1,6 +1,6 @@
 //! The keys of records about namespaces.
 
-use terms::{Namespace, Scope};
+use model_types::{Namespace, Scope};
 
 use crate::machine::tables::{self, key_of, scope_part};
 

@@ -1,6 +1,6 @@
 //! The revision of the rules of a scope.
 
-use terms::{Namespace, Revision, Scope};
+use model_types::{Namespace, Revision, Scope};
 
 use super::state::NamespaceRecord;
 use super::{place as at, view};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use model_types::{KeyName, Label, Namespace, Revision, Time};
 use serde::{Deserialize, Serialize};
-use terms::{KeyName, Label, Namespace, Revision, Time};
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct NamespaceRecord {

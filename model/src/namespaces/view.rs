@@ -1,6 +1,6 @@
 //! Questions about namespaces, asked of one view.
 
-use terms::{Namespace, Scope};
+use model_types::{Namespace, Scope};
 
 use super::place as at;
 use super::state::{Counts, NamespaceRecord, NamespaceState};

@@ -1,7 +1,7 @@
 //! Policies come and go, and each time the revision of their scope moves.
 
-use terms::limits::{CLUSTER_POLICIES_MAX, KEY_POLICIES_MAX, NAMESPACE_POLICIES_MAX};
-use terms::{Namespace, Scope};
+use model_types::limits::{CLUSTER_POLICIES_MAX, KEY_POLICIES_MAX, NAMESPACE_POLICIES_MAX};
+use model_types::{Namespace, Scope};
 
 use super::change::{PolicyChange, PutPolicy};
 use super::state::Policy;

@@ -1,7 +1,7 @@
 //! What can happen to policies.
 
+use model_types::{Name, Revision, Scope};
 use serde::{Deserialize, Serialize};
-use terms::{Name, Revision, Scope};
 
 use crate::access::{ACCESS_FORMAT, Put};
 use crate::machine::changes;

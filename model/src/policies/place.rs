@@ -1,6 +1,6 @@
 //! The keys of records about policies.
 
-use terms::{MachineId, Name, Namespace, Scope};
+use model_types::{MachineId, Name, Namespace, Scope};
 
 use crate::machine::tables::{self, key_of, scope_part};
 

@@ -1,7 +1,7 @@
 //! The record of a policy.
 
+use model_types::{MachineId, Revision};
 use serde::{Deserialize, Serialize};
-use terms::{MachineId, Revision};
 
 /// Its scope and its id stand in the key of the record, so that the longest text fits.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]

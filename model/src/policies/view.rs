@@ -1,6 +1,6 @@
 //! Questions about policies, asked of one view.
 
-use terms::{MachineId, Name, Namespace, Scope};
+use model_types::{MachineId, Name, Namespace, Scope};
 
 use super::place as at;
 use super::state::Policy;

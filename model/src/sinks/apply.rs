@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use terms::limits::SINKS_MAX;
+use model_types::limits::SINKS_MAX;
 
 use super::change::{MoveSinks, PutSink, SinkChange};
 use super::state::{Destination, Sender, Sink};

@@ -1,7 +1,7 @@
 //! What can happen to sinks.
 
+use model_types::Revision;
 use serde::{Deserialize, Serialize};
-use terms::Revision;
 
 use super::state::{Destination, Sender, Sink, SinkFilter, SinkSecret};
 use crate::keys::CreateKey;

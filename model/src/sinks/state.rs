@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use model_types::{KeyId, NodeId, Revision};
 use serde::{Deserialize, Serialize};
-use terms::{KeyId, NodeId, Revision};
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Sink {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use terms::{Epoch, KeyId, NodeId};
+use model_types::{Epoch, KeyId, NodeId};
 
 use super::change::SuccessionChange;
 use super::pages::pages;

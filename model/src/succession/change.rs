@@ -1,7 +1,7 @@
 //! What follows on the succession of a cluster.
 
+use model_types::KeyId;
 use serde::{Deserialize, Serialize};
-use terms::KeyId;
 
 use crate::keys::NextVersion;
 use crate::machine::changes;

@@ -1,6 +1,6 @@
 //! The keys of records about successions.
 
-use terms::Revision;
+use model_types::Revision;
 
 use crate::machine::tables::{self, key_of};
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use model_types::{ClusterId, Epoch, KeyId, NodeId, Revision, Time, TokenId, Version};
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, Epoch, KeyId, NodeId, Revision, Time, TokenId, Version};
 use thiserror::Error;
 
 use crate::access::Token;

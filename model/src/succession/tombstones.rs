@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use terms::{KeyId, Time, Version};
+use model_types::{KeyId, Time, Version};
 
 use super::pages::pages;
 use super::state::{Forbidden, Plan, Tombstone, Tombstones};

@@ -1,6 +1,6 @@
 //! Questions about successions, and about what a restore must not bring back.
 
-use terms::{KeyId, KeyName, Namespace, Operation, Version};
+use model_types::{KeyId, KeyName, Namespace, Operation, Version};
 
 use super::state::{Forbidden, Succession, Tombstone};
 use crate::keys::{self, Key, KeyState, Phase};

@@ -1,7 +1,7 @@
 //! Stories of tokens, bindings, machines, namespaces and issuers, and what is always true of their records.
 
+use model_types::{BindingId, MachineId, Minting, Namespace, Scope, Span, TokenId, TokenRole};
 use proptest::prelude::*;
-use terms::{BindingId, MachineId, Minting, Namespace, Scope, Span, TokenId, TokenRole};
 
 use super::access_changes::*;
 use super::changes::*;
@@ -164,7 +164,7 @@ fn a_ban_is_shortened_to_the_present_at_most() {
     };
     assert_eq!(revoke(Some(BEGIN.plus(DAY)), true), BEGIN.plus(DAY));
     assert_eq!(revoke(None, false), BEGIN.plus(DAY));
-    assert_eq!(revoke(Some(terms::Time(0)), true), BEGIN.plus(Span(1)));
+    assert_eq!(revoke(Some(model_types::Time(0)), true), BEGIN.plus(Span(1)));
 }
 
 #[test]

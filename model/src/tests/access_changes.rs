@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use terms::issuer::{
+use model_types::issuer::{
     CertificateRules, IssuerKind, JwtAlgorithm, JwtKey, JwtRules, SubjectSource, SubjectType,
 };
-use terms::{
+use model_types::{
     Action, AuthMethod, BindingId, MachineId, Minting, Name, Namespace, Revision, Scope, TokenId,
     TokenRole,
 };

@@ -1,6 +1,6 @@
 //! Changes as stories propose them, each with good values that a story may alter.
 
-use terms::{
+use model_types::{
     Algorithm, ClusterId, Epoch, KekId, KeyId, KeyName, KitId, Label, Lineage, MemberRole,
     Namespace, NodeId, Purpose, Revision, Span, Time, TokenId, TokenRole, Version,
 };

@@ -1,6 +1,6 @@
 //! Stories of the log's time.
 
-use terms::{NodeId, Span, Time};
+use model_types::{NodeId, Span, Time};
 
 use super::changes::*;
 use super::replica::*;
@@ -27,7 +27,7 @@ fn time_is_the_maximum_of_all_times_seen() {
     }
     replica.now = Time(0);
     replica.ok(token(99));
-    let made = view::token(&replica.records, terms::TokenId(id(99))).unwrap().unwrap();
+    let made = view::token(&replica.records, model_types::TokenId(id(99))).unwrap().unwrap();
     assert_eq!(made.created_at, BEGIN.plus(MINUTE), "what is made is made at the log's time");
 }
 

@@ -1,6 +1,6 @@
 //! Stories of nodes that take a member's place, and of those that are let in by a grant.
 
-use terms::{NodeId, TokenId};
+use model_types::{NodeId, TokenId};
 use trust::Statement;
 
 use super::changes::*;
@@ -146,7 +146,7 @@ fn a_grant_has_the_bounds_of_its_token() {
         (grant(51, |_| {}), "the join token a5a5a5a5a5a5a5a50000000000000033 does not exist"),
         (grant(50, |_| {}), differs),
         (fitting(8), differs),
-        (grant(50, |grant| grant.lineage = terms::Lineage(id(9))), invalid),
+        (grant(50, |grant| grant.lineage = model_types::Lineage(id(9))), invalid),
         (swapped(fitting(9)), invalid),
         (fitting(9), "done"),
         (fitting(9), "done"),

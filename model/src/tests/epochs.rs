@@ -1,6 +1,6 @@
 //! Stories of the KEK's epochs.
 
-use terms::{Epoch, NodeId, Version};
+use model_types::{Epoch, NodeId, Version};
 
 use super::changes::*;
 use super::replica::*;

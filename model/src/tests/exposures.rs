@@ -1,6 +1,6 @@
 //! Stories of lost slots, and of the policy of the KEK.
 
-use terms::{Epoch, NodeId, Span, Time, Version};
+use model_types::{Epoch, NodeId, Span, Time, Version};
 
 use super::changes::*;
 use super::replica::*;

@@ -1,6 +1,6 @@
 //! Stories of formats: what is gated, and how one switches to the next.
 
-use terms::KitId;
+use model_types::KitId;
 use trust::{decode, encode};
 
 use super::changes::*;

@@ -1,6 +1,6 @@
 //! The first token of a cluster that founded itself.
 
-use terms::TokenId;
+use model_types::TokenId;
 
 use super::changes::id;
 use super::replica::Replica;

@@ -4,7 +4,7 @@
 //! golden` writes them anew and the difference is read by a person; a line that changes is a
 //! cluster that does not start after an upgrade.
 
-use terms::{Namespace, Revision, Time, TokenId};
+use model_types::{Namespace, Revision, Time, TokenId};
 use trust::{
     AdmissionGrant, GrantStatement, KitStatement, OperatorsLink, OperatorsStatement, Statement,
     Undecodable, Voucher, decode, encode,
@@ -77,7 +77,7 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 35 => again::<Founding>,
                 36 => again::<CertificateNames>,
                 37 => again::<bool>,
-                39 => again::<audit::Hash>,
+                39 => again::<merkle_log::Hash>,
                 38 => again::<crate::AuditHead>,
                 40 => again::<crate::AuditMark>,
                 42 => again::<crate::AuditLog>,
@@ -89,10 +89,10 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 48 => again::<crate::Witness>,
                 49 => again::<crate::Witnessed>,
                 50 => again::<Vec<crate::Transition>>,
-                51 => again::<terms::KeyId>,
+                51 => again::<model_types::KeyId>,
                 53 => again::<crate::KeySettings>,
                 54 => again::<crate::Sweep>,
-                55 => again::<terms::Version>,
+                55 => again::<model_types::Version>,
                 56 => again::<crate::Deletion>,
                 57 => again::<crate::Access>,
                 58 => again::<crate::NamespaceRecord>,
@@ -101,16 +101,16 @@ fn records(replica: super::replica::Replica) -> Vec<Sample> {
                 61 => again::<crate::TokenDetails>,
                 64..=66 => again::<crate::Binding>,
                 67 => again::<crate::Policy>,
-                68 => again::<(terms::Scope, terms::Name)>,
+                68 => again::<(model_types::Scope, model_types::Name)>,
                 69 => again::<crate::Issuer>,
                 71 => again::<crate::KeysFetched>,
                 72 => again::<crate::Machine>,
-                73 => again::<terms::MachineId>,
+                73 => again::<model_types::MachineId>,
                 74 => again::<crate::MachineSecret>,
-                75 => again::<(terms::MachineId, TokenId)>,
+                75 => again::<(model_types::MachineId, TokenId)>,
                 76 => again::<crate::RefusedCredential>,
                 77 => again::<crate::Sighting>,
-                79 => again::<terms::Scope>,
+                79 => again::<model_types::Scope>,
                 80 => again::<crate::Staging>,
                 81 => again::<crate::keys::follow_up::Acceptance>,
                 other => panic!("table {other} is not known here"),
@@ -239,9 +239,9 @@ fn compare_audited((replica, told): (super::replica::Replica, Vec<Command>), fil
         again: |bytes| Ok(Command::from_bytes(bytes)?.to_bytes()),
     };
     let leaf = |bytes: &Vec<u8>| Sample {
-        name: audit::Leaf::parse(bytes).unwrap().action,
+        name: merkle_log::Leaf::parse(bytes).unwrap().action,
         bytes: bytes.clone(),
-        again: |bytes| Ok(audit::Leaf::parse(bytes).unwrap().into_bytes()),
+        again: |bytes| Ok(merkle_log::Leaf::parse(bytes).unwrap().into_bytes()),
     };
     compare(files[0], told.iter().map(command).collect());
     compare(files[1], replica.leaves.iter().map(leaf).collect());

@@ -1,7 +1,7 @@
 //! The options of issuers and sinks that format 5 added.
 
-use terms::Minting;
-use terms::issuer::JwtOptions;
+use model_types::Minting;
+use model_types::issuer::JwtOptions;
 
 use super::access_changes::{issuer_keys, put_issuer};
 use super::replica::Replica;

@@ -1,6 +1,6 @@
 //! The changes to keys that format 5 adds.
 
-use terms::{Algorithm, NodeId, Purpose, Version};
+use model_types::{Algorithm, NodeId, Purpose, Version};
 
 use super::changes::*;
 use super::replica::*;

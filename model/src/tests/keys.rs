@@ -1,6 +1,6 @@
 //! Stories of keys and versions.
 
-use terms::{KeyId, Label, Namespace, Span, Version};
+use model_types::{KeyId, Label, Namespace, Span, Version};
 
 use std::collections::BTreeMap;
 

@@ -1,6 +1,6 @@
 //! Stories of recovery kits.
 
-use terms::{Epoch, KitId, Lineage, NodeId};
+use model_types::{Epoch, KitId, Lineage, NodeId};
 
 use super::changes::*;
 use super::replica::*;

@@ -3,7 +3,7 @@
 //! [`Replica::run`] checks the invariants of the records after each; here are the laws about pairs:
 //! of replicas, and of the same command told twice.
 
-use terms::{Epoch, KitId, NodeId, Span, Time, TokenId, Version};
+use model_types::{Epoch, KitId, NodeId, Span, Time, TokenId, Version};
 
 use proptest::prelude::*;
 
@@ -30,7 +30,7 @@ fn change(replica: &Replica, dice: Dice) -> Change {
     let [kind, a, b, c, d, _] = dice.map(u64::from);
     let small = |number: u64| u32::try_from(number).expect("a die is small");
     let name = NAMES[usize::from(dice[1]) % 3];
-    let key = view::key(&replica.records, &terms::Namespace::default(), name).unwrap();
+    let key = view::key(&replica.records, &model_types::Namespace::default(), name).unwrap();
     let primary = key.as_ref().map_or(1, |key| key.primary.0);
     let cluster = view::cluster(&replica.records).unwrap().expect("it was initialised");
     let (active, latest) = (cluster.active_epoch.0, cluster.latest_epoch.0);
@@ -39,7 +39,8 @@ fn change(replica: &Replica, dice: Dice) -> Change {
     let epoch = if c % 4 == 0 { small(d % 6) } else { active };
     let revision = (d % 5 == 0).then(|| key.as_ref().map(|key| key.revision)).flatten();
     let mut target = target(name);
-    target.revision = revision.map(|revision| terms::Revision(revision.0 + u64::from(d % 2 == 0)));
+    target.revision =
+        revision.map(|revision| model_types::Revision(revision.0 + u64::from(d % 2 == 0)));
     let after = match b % 3 {
         0 => None,
         1 => Some(DAY),

@@ -1,7 +1,7 @@
 //! The whole life of a key: states, dates, limits, imports and backups.
 
+use model_types::{Algorithm, KeyId, Namespace, Operation, Origin, Purpose, Span, State, Version};
 use proptest::prelude::*;
-use terms::{Algorithm, KeyId, Namespace, Operation, Origin, Purpose, Span, State, Version};
 
 use super::changes::*;
 use super::replica::{Replica, plan};
@@ -23,7 +23,7 @@ const NONE: LifePatch = LifePatch {
     policy_only: Edit::Keep,
 };
 
-fn hours(count: u64) -> Edit<terms::Time> {
+fn hours(count: u64) -> Edit<model_types::Time> {
     Edit::Set(BEGIN.plus(Span::from_hours(count)))
 }
 
@@ -61,7 +61,12 @@ fn begin_import(name: &str, number: u64) -> Change {
     BeginImport { target: target(name), import_key }.into()
 }
 
-fn import(name: &str, number: u64, version: Version, expires_at: Edit<terms::Time>) -> Change {
+fn import(
+    name: &str,
+    number: u64,
+    version: Version,
+    expires_at: Edit<model_types::Time>,
+) -> Change {
     let imported =
         Imported { fingerprint: [version.0.to_le_bytes()[0]; 32], expires_at: expires_at.value() };
     let import_key = KeyId(id(number));

@@ -1,6 +1,6 @@
 //! Stories of nodes that join, move and go.
 
-use terms::{NodeId, TokenId};
+use model_types::{NodeId, TokenId};
 
 use super::changes::*;
 use super::replica::*;

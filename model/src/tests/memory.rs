@@ -1,6 +1,6 @@
 //! Stories of commands told twice, and of callers who name their requests.
 
-use terms::{Namespace, Span, TokenId};
+use model_types::{Namespace, Span, TokenId};
 use trust::encode;
 
 use super::changes::*;
@@ -17,7 +17,7 @@ fn an_operation_told_twice_happens_once() {
     assert_eq!(replica.run(&command), first, "and is answered the same");
     // Another attempt at the same operation may have made other bytes and ids.
     let mut again = command.clone();
-    again.change = create("k", |new| new.id = terms::KeyId(id(77)));
+    again.change = create("k", |new| new.id = model_types::KeyId(id(77)));
     assert_eq!(replica.run(&again), first);
     // However late it comes, and however far its clock has run.
     again.at = BEGIN.plus(DAY);
@@ -59,7 +59,7 @@ fn a_named_request_is_replayed_to_its_principal_only() {
     let again = say("a", "x", 1, create("k", |_| {})).unwrap();
     assert_eq!(again, Answer { receipt: first.receipt.clone(), replayed: true });
     // Looked up before the revision: the first success made that stale.
-    let stale = Change::from(DisableKey { target: at_revision("k", terms::Revision(0)) });
+    let stale = Change::from(DisableKey { target: at_revision("k", model_types::Revision(0)) });
     assert_eq!(say("a", "x", 1, stale), Ok(again));
     assert_eq!(say("a", "x", 2, disable("k")), Err(Reject::IdempotencyKeyReused));
     let exists = Err(Reject::AlreadyExists("the key k".into()));

@@ -1,6 +1,6 @@
 //! Stories of operators who hand over to others.
 
-use terms::Lineage;
+use model_types::Lineage;
 use trust::{KitStatement, Operators, OperatorsLink, OperatorsStatement, Statement};
 
 use super::changes::*;
@@ -67,7 +67,7 @@ fn operators_hand_over_and_nobody_is_left_out() {
     replica.ok(hand_over(&replica, 1, |_| {}));
     let cluster = view::cluster(&replica.records).unwrap().unwrap();
     assert_eq!((cluster.operators.threshold, cluster.revision.0), (2, replica.index));
-    assert!(view::grant(&replica.records, terms::TokenId(id(1))).unwrap().is_none());
+    assert!(view::grant(&replica.records, model_types::TokenId(id(1))).unwrap().is_none());
     let again = hand_over(&replica, 1, |_| {});
     assert_eq!(text(&replica.tell(again)), anew);
     replica.ok(hand_over(&replica, 2, |statement| statement.after.threshold = 3));

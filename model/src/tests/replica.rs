@@ -1,6 +1,6 @@
 //! A replica that can be told things, and that checks every invariant after each of them.
 
-use terms::{
+use model_types::{
     ClusterId, Epoch, KeyId, Namespace, NodeId, OperationId, Revision, Span, Time, Version,
 };
 use trust::decode;
@@ -97,7 +97,7 @@ impl Replica {
             );
             assert_eq!(effects.changes.is_empty(), effects.leaves.is_empty());
         }
-        self.leaves.extend(audit::bundle::leaves(&effects.leaves).map(<[u8]>::to_vec));
+        self.leaves.extend(merkle_log::bundle::leaves(&effects.leaves).map(<[u8]>::to_vec));
         let before = view::now(&self.records).unwrap();
         for (key, change) in effects.changes {
             match change {

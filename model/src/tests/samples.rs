@@ -1,6 +1,6 @@
 //! One of everything that is ever written down.
 
-use terms::{Epoch, KitId, NodeId, Revision, Span, TokenId, Version};
+use model_types::{Epoch, KitId, NodeId, Revision, Span, TokenId, Version};
 use trust::Statement;
 
 use std::collections::BTreeSet;

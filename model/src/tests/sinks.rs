@@ -1,7 +1,7 @@
 //! Sinks and witnesses: how far they have got, and what that holds up.
 
-use audit::Leaf;
-use terms::{Namespace, Revision};
+use merkle_log::Leaf;
+use model_types::{Namespace, Revision};
 
 use super::changes::{N1, N2, N3, new_key};
 use super::replica::Replica;

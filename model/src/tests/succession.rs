@@ -1,6 +1,6 @@
 //! What goes on when a cluster is succeeded by another, and what does not.
 
-use terms::{ClusterId, Epoch, NodeId, Revision, TokenId, Version};
+use model_types::{ClusterId, Epoch, NodeId, Revision, TokenId, Version};
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -180,7 +180,7 @@ fn every_key_gets_a_version_under_a_kek_that_the_old_slots_never_held() {
 fn keys_that_are_left_out_stay_listed_until_their_owners_act() {
     let mut replica = super::trail::audited();
     for name in ["a", "b", "c"] {
-        replica.ok(create(name, |key| key.algorithm = terms::Algorithm::Aes256Siv));
+        replica.ok(create(name, |key| key.algorithm = model_types::Algorithm::Aes256Siv));
     }
     replica.succeed(&plan(&replica)).unwrap();
     replica.ok(propose(2, &[N4]));
@@ -372,7 +372,7 @@ proptest! {
             match old.wrapped.as_ref() {
                 None => prop_assert_eq!(new, &old, "destroyed stays destroyed"),
                 Some(bytes) => {
-                    let key = terms::KeyId(record[1..17].try_into().unwrap());
+                    let key = model_types::KeyId(record[1..17].try_into().unwrap());
                     if new.wrapped.as_ref() != Some(bytes) {
                         prop_assert!(named.contains(&key), "{:?} became {:?}", old, new);
                     }

@@ -1,6 +1,6 @@
 //! Stories of bearer tokens and settings.
 
-use terms::{Span, TokenId};
+use model_types::{Span, TokenId};
 
 use super::changes::*;
 use super::replica::*;

@@ -1,6 +1,6 @@
 //! What may not be used, as a list to take along.
 
-use terms::{KeyName, Namespace};
+use model_types::{KeyName, Namespace};
 
 use super::changes::*;
 use super::replica::*;

@@ -1,7 +1,7 @@
 //! The audit log: what gets a leaf, and what `apply` says to uses.
 
-use audit::{Frontier, Leaf, Tag};
-use terms::{
+use merkle_log::{Frontier, Leaf, Tag};
+use model_types::{
     Action, Algorithm, Namespace, OperationId, Retention, Revision, Span, TokenId, Version,
 };
 
@@ -59,7 +59,7 @@ pub(super) fn decided(replica: &Replica, records: &[Vec<u8>]) -> Uses {
     let basis = Basis {
         key: Some(key_name("k")),
         by: caller(),
-        roles: [terms::TokenRole::User].into_iter().collect(),
+        roles: [model_types::TokenRole::User].into_iter().collect(),
         namespace: Some(namespace),
         policies: Vec::new(),
         anchors,

@@ -1,8 +1,8 @@
 //! How a leaf gets into the tree. Its time and its place in the Raft log are set here, so that no proposer
 //! can choose them.
 
-use audit::{Leaf, LeafOf, Stamp, Text, Tile};
-use terms::Span;
+use merkle_log::{Leaf, LeafOf, Stamp, Text, Tile};
+use model_types::Span;
 
 use super::{place as at, view};
 use crate::machine::{Applying, Broken, Principal, Records};

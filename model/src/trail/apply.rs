@@ -1,8 +1,8 @@
 //! The log begins, is signed, and goes on in a cluster that succeeds this one.
 
-use audit::{Leaf, Outcome, Who};
-use terms::limits::WITNESSES_MAX;
-use terms::{Namespace, Span};
+use merkle_log::{Leaf, Outcome, Who};
+use model_types::limits::WITNESSES_MAX;
+use model_types::{Namespace, Span};
 
 use super::change::{AddAuditKey, AuditChange, BeginAudit, Cosign, SealHead, Tally};
 use super::state::{
@@ -36,7 +36,7 @@ impl<R: Records> Applying<'_, R> {
         }
         let cluster = self.cluster()?;
         let log = AuditLog::new(begin.name.clone(), cluster.id, 0);
-        if !audit::is_name(&log.origin()) || !(2..=16).contains(&begin.segment_level) {
+        if !merkle_log::is_name(&log.origin()) || !(2..=16).contains(&begin.segment_level) {
             return Err(
                 Reject::Invalid("no audit log has such a name or such segments".into()).into()
             );

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use model_types::NodeId;
 use serde::{Deserialize, Serialize};
-use terms::NodeId;
 
 use super::state::{AUDIT_FORMAT, Counted, PruneCause};
 use crate::keys::CreateKey;

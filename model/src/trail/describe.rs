@@ -3,8 +3,8 @@
 //! Every replica must write the same bytes, whichever release it runs. So nothing here uses `Debug` or a
 //! message for people, and a golden file holds the leaves of a whole life.
 
-use audit::{KeyUseOf, Leaf, Outcome, Text};
-use terms::{Label, Namespace, Retention, Roles, Version};
+use merkle_log::{KeyUseOf, Leaf, Outcome, Text};
+use model_types::{Label, Namespace, Retention, Roles, Version};
 
 use super::change::AuditChange;
 use crate::access::{self, AccessChange};
@@ -188,7 +188,7 @@ fn of_patch(patch: &KeyPatch) -> Details {
 
 /// Times are milliseconds since 1970.
 fn of_life(life: &LifePatch) -> Details {
-    let (time, length) = (|at: terms::Time| text(at.0), |it| span(Some(it)));
+    let (time, length) = (|at: model_types::Time| text(at.0), |it| span(Some(it)));
     vec![
         ("activate_at", edit(life.activate_at, time)),
         ("deactivate_at", edit(life.deactivate_at, time)),

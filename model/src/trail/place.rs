@@ -1,7 +1,7 @@
 //! The keys of records about the audit log.
 
-use audit::Subtree;
-use terms::{NodeId, TokenId};
+use merkle_log::Subtree;
+use model_types::{NodeId, TokenId};
 
 use crate::machine::tables::{self, key_of};
 

@@ -1,7 +1,7 @@
 //! The oldest leaves are given up, and a leaf says so.
 
-use audit::Leaf;
-use terms::Retention;
+use merkle_log::Leaf;
+use model_types::Retention;
 
 use super::change::PruneAudit;
 use super::state::{AuditLog, PruneCause, Pruned};

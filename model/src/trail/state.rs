@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use audit::{Checkpoint, Frontier, Hash, Leaf};
+use merkle_log::{Checkpoint, Frontier, Hash, Leaf};
+use model_types::{Action, ClusterId, KeyId, NodeId, Retention, Span, Time};
 use serde::{Deserialize, Serialize};
-use terms::{Action, ClusterId, KeyId, NodeId, Retention, Span, Time};
 
 use crate::machine::Principal;
 

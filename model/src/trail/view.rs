@@ -1,7 +1,7 @@
 //! Questions about the audit log, asked of one view.
 
-use audit::{Hash, Subtree};
-use terms::{Time, TokenId};
+use merkle_log::{Hash, Subtree};
+use model_types::{Time, TokenId};
 
 use super::place as at;
 use super::state::{AuditHead, AuditLog, AuditMark, AuditSettings, Cosigned};

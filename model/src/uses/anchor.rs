@@ -1,7 +1,7 @@
 //! The things that a decision can rest on.
 
+use model_types::{KeyId, Namespace, Revision, TokenId, Version};
 use serde::{Deserialize, Serialize};
-use terms::{KeyId, Namespace, Revision, TokenId, Version};
 
 use trust::decode_first;
 
@@ -161,13 +161,13 @@ impl Anchor {
     /// An absence as a leaf lists it; the others stand with its caller and its keys. An absent id is bytes of
     /// what was sent as a ciphertext, and is left out. So is what is about access: the place of the leaf says
     /// which changes of that were in force.
-    pub(super) fn listed(&self) -> Option<audit::Anchor> {
+    pub(super) fn listed(&self) -> Option<merkle_log::Anchor> {
         let Self::Absent(record) = self else { return None };
         if revised(record).is_some() {
             return None;
         }
         let name = record.strip_prefix(&[tables::KEY]).unwrap_or_default();
         let id = String::from_utf8_lossy(name).replace('\0', "/");
-        Some(audit::Anchor { what: self.what().into(), id, revision: 0 })
+        Some(merkle_log::Anchor { what: self.what().into(), id, revision: 0 })
     }
 }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use audit::{KeyUseOf, Leaf, LeafOf, Outcome, Stamp};
-use terms::{KeyId, Span, Version};
+use merkle_log::{KeyUseOf, Leaf, LeafOf, Outcome, Stamp};
+use model_types::{KeyId, Span, Version};
 
 use super::anchor::Anchor;
 use super::basis::Basis;
@@ -45,7 +45,7 @@ impl<R: Records> Applying<'_, R> {
             let judged = judged
                 .get(one.basis)
                 .ok_or_else(|| Reject::Invalid("a use has no basis".into()))?;
-            let too_old = |at: terms::Time| (at.plus(AGE_MAX) < self.now).then_some("age");
+            let too_old = |at: model_types::Time| (at.plus(AGE_MAX) < self.now).then_some("age");
             let moved = one.decided_at.and_then(|at| judged.moved.or(too_old(at)));
             let (verdict, outcome, reason) = match (moved, &one.intent) {
                 (Some(what), _) => (Verdict::Superseded, Outcome::Superseded, what),

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use model_types::{KeyName, Namespace, Roles, Time};
 use serde::{Deserialize, Serialize};
-use terms::{KeyName, Namespace, Roles, Time};
 
 use super::anchor::Anchor;
 use crate::machine::{Broken, Principal, Records};

@@ -1,8 +1,8 @@
 //! A batch of uses, and what `apply` says to each.
 
-use audit::Tag;
+use merkle_log::Tag;
+use model_types::{KeyId, NodeId, OperationId, Time, Version};
 use serde::{Deserialize, Serialize};
-use terms::{KeyId, NodeId, OperationId, Time, Version};
 
 use super::basis::Basis;
 use crate::machine::{Attribution, changes};

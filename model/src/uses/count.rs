@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
-use terms::{KeyId, Time, Version};
+use model_types::{KeyId, Time, Version};
 
 use super::change::{Verdict, VersionUse};
 use super::view::{self, Count, Usage};

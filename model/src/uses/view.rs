@@ -1,7 +1,7 @@
 //! What is counted of each key and of each version. Counts move no revision.
 
+use model_types::{KeyId, Time, Version};
 use serde::{Deserialize, Serialize};
-use terms::{KeyId, Time, Version};
 
 use crate::keys::Limits;
 use crate::machine::records::{parse, read};

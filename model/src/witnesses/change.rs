@@ -1,6 +1,6 @@
 //! What can happen to witnesses.
 
-use audit::Hash;
+use merkle_log::Hash;
 use serde::{Deserialize, Serialize};
 
 use super::state::Witness;

@@ -1,8 +1,8 @@
 //! The two records of a witness. An ML-DSA key and its signature do not fit into one.
 
-use audit::Hash;
+use merkle_log::Hash;
+use model_types::Time;
 use serde::{Deserialize, Serialize};
-use terms::Time;
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Witness {

@@ -1,7 +1,7 @@
 //! Grants: what operators sign so that nodes are admitted without them.
 
+use model_types::{Lineage, MemberRole, Time, TokenId};
 use serde::{Deserialize, Serialize};
-use terms::{Lineage, MemberRole, Time, TokenId};
 
 use crate::{Signature, encode};
 

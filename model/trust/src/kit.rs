@@ -1,7 +1,7 @@
 //! What operators sign to have every epoch of the KEK wrapped to a recovery kit.
 
+use model_types::{KitId, Lineage};
 use serde::{Deserialize, Serialize};
-use terms::{KitId, Lineage};
 
 use crate::encode;
 use crate::fingerprint::groups;

@@ -1,7 +1,7 @@
 //! What operators sign to admit a node.
 
+use model_types::{Lineage, NodeId};
 use serde::{Deserialize, Serialize};
-use terms::{Lineage, NodeId};
 
 use crate::{encode, fingerprint};
 

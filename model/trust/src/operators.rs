@@ -3,9 +3,9 @@
 
 use std::collections::BTreeSet;
 
+use model_types::Lineage;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use terms::Lineage;
 
 use crate::fingerprint::digest;
 use crate::{Signature, encode};

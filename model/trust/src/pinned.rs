@@ -6,9 +6,9 @@
 
 use std::collections::BTreeSet;
 
+use model_types::{Lineage, NodeId};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use terms::{Lineage, NodeId};
 use thiserror::Error;
 
 use crate::signature::{self, OperatorPublic, Signature};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use model_types::{ClusterId, Lineage, Minting, Retention, Span, Time};
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, Lineage, Minting, Retention, Span, Time};
 
 /// Allows a change that takes away the time in which people can stop a destruction, or evidence of what
 /// was done.

@@ -1,7 +1,7 @@
 //! Who is believed, and for what.
 
 use crypto::sign::OperatorKey;
-use terms::{KitId, Lineage, MemberRole, NodeId, Time, TokenId};
+use model_types::{KitId, Lineage, MemberRole, NodeId, Time, TokenId};
 use trust::signature::{GRANT, GRANTED_MEMBER, KIT, MEMBER, Signature};
 use trust::{
     AdmissionGrant, GrantStatement, KitStatement, Operators, Pinned, Refused, Statement, Voucher,

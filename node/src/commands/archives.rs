@@ -9,9 +9,9 @@ use std::io::{Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use cluster::Archive;
+use cluster_service::Archive;
 use crypto::backup::Identities;
-use domain::{AuditHead, Records, view};
+use model::{AuditHead, Records, view};
 use raft_store::Stretch;
 use raft_store::archive::Reader;
 
@@ -115,7 +115,7 @@ impl Archives {
             let stretches =
                 self.open(*first, records)?.unverified().map_err(text).map_err(damaged)?;
             for (index, encoded) in stretches.iter().flat_map(Stretch::leaves) {
-                let leaf = audit::Leaf::parse(encoded).map_err(text).map_err(damaged)?;
+                let leaf = merkle_log::Leaf::parse(encoded).map_err(text).map_err(damaged)?;
                 let entry = wire::AuditEntry::of(index, encoded, leaf, false);
                 let line = serde_json::to_string(&entry).map_err(text)? + "\n";
                 file.write_all(line.as_bytes()).map_err(unwritten)?;

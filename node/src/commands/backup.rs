@@ -11,7 +11,7 @@ use std::process::ExitCode;
 use cli::backup::{Backup, Command, Verify};
 use cli::{Failure, Global, facts};
 use crypto::backup::{Decrypting, Identities, IdentityError};
-use domain::{Cluster, view};
+use model::{Cluster, view};
 use raft_store::View;
 use raft_store::backup::{Summary, test_restore};
 use serde::Serialize;
@@ -116,11 +116,11 @@ pub(crate) fn must_fit(cluster: Option<Cluster>, summary: &Summary) -> Result<Cl
     if (cluster.id, cluster.lineage) != (summary.cluster, summary.lineage) {
         return Err("its records are of another cluster than its header".into());
     }
-    domain::readable(cluster.format, domain::FORMAT).map_err(|newer| newer.to_string())?;
+    model::readable(cluster.format, model::FORMAT).map_err(|newer| newer.to_string())?;
     Ok(cluster)
 }
 
 /// The cluster, and how many keys callers made.
-fn look(records: &View<'_>) -> Result<(Option<Cluster>, Census), domain::Broken> {
+fn look(records: &View<'_>) -> Result<(Option<Cluster>, Census), model::Broken> {
     Ok((view::cluster(records)?, Census::of(records)?))
 }

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use domain::{Broken, Records, view};
+use model::{Broken, Records, view};
+use model_types::Namespace;
 use serde::Serialize;
-use terms::Namespace;
 
 const PAGE: usize = 1000;
 

@@ -9,9 +9,9 @@ use std::process::ExitCode;
 use cli::kit::{Command, Drill, combine};
 use cli::{Failure, Global, facts};
 use crypto::kit::KitPrivate;
-use domain::view;
+use model::view;
+use model_types::KitId;
 use serde::Serialize;
-use terms::KitId;
 
 use super::restore::{Restored, read_backup};
 use super::shared::text;

@@ -9,8 +9,8 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use cli::kit::{NewKit, operator_key};
 use crypto::sign::{GRANT, OPERATORS, OperatorKey};
+use model_types::{LongWait, Minting};
 use serde::Serialize;
-use terms::{LongWait, Minting};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use terms::LongWait;
+use model_types::LongWait;
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 

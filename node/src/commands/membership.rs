@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use cli::kit::{self, Made, NewKit};
 use client::Client;
 use crypto::sign::OperatorKey;
-use terms::Minting;
+use model_types::Minting;
 use tokio::time::Instant;
 use trust::Statement;
 use wire::{Approve, Bytes64, CreateJoinToken, MemberRole, Span};

@@ -9,14 +9,14 @@ use std::process::ExitCode;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{Roster, SlotIdentity};
-use domain::{Cause, KekEpoch, view};
+use cluster_service::{Roster, SlotIdentity};
 use hsm::{NodeKeys, Slot};
-use peers::Peers;
+use model::{Cause, KekEpoch, view};
+use model_types::NodeId;
 use raft_store::Survivor;
-use terms::NodeId;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, timeout};
+use transport::Peers;
 use trust::Statement;
 
 use super::shared::{CONFIG, run_offline, text};
@@ -146,7 +146,8 @@ async fn must_be_lost(
     }
     let roster = Arc::new(Roster::new(local.node, local.pinned.clone(), Vec::new()));
     let identity = SlotIdentity::new(slot.clone(), keys.identity_spki.clone());
-    let peers = Peers::new(Arc::new(identity), roster, peers::Options::default()).map_err(text)?;
+    let peers =
+        Peers::new(Arc::new(identity), roster, transport::Options::default()).map_err(text)?;
     let mut answering = BTreeSet::new();
     for voter in &others {
         match ask(&peers, voter).await {

@@ -8,7 +8,7 @@ use std::process::ExitCode;
 
 use cli::consent::{VALID, collect, collected};
 use crypto::sign::OperatorKey;
-use terms::Time;
+use model_types::Time;
 use trust::{Loosening, SettingsStatement};
 use wire::Span;
 
@@ -16,7 +16,7 @@ use super::shared::{CONFIG, admin_at, done, hand_out, text};
 use crate::admin::{AdminClient, NextRecovery, RecoveredToken, SignedRecovery};
 use crate::logging::say;
 
-const TTL_MAX: Span = Span(terms::Span::from_hours(24).0);
+const TTL_MAX: Span = Span(model_types::Span::from_hours(24).0);
 const SIGNATURE_BYTES: usize = 64;
 
 #[derive(clap::Args, Debug)]

@@ -12,13 +12,13 @@ use crypto::backup::Identities;
 use crypto::kit::KitPrivate;
 use crypto::sign::OperatorPublic;
 use crypto::signed::{Signed, TOMBSTONES};
-use domain::{
+use hsm::{NodeKeys, Slot};
+use model::{
     Cause, Cluster, Compromise, Forbidden, KekEpoch, LIFE_FORMAT, Phase, Records, Tombstone,
     Tombstones, view,
 };
-use hsm::{NodeKeys, Slot};
+use model_types::{KeyId, KitId, Lineage, Time, Version};
 use raft_store::backup::{Reader, Summary};
-use terms::{KeyId, KitId, Lineage, Time, Version};
 use trust::Statement;
 use wire::TombstoneState;
 
@@ -183,7 +183,7 @@ fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombstones, String>
         Some(Tombstone { key, version, forbidden, final_phase, still_processes })
     });
     Ok(Tombstones {
-        cluster: terms::ClusterId::parse(&list.cluster_id),
+        cluster: model_types::ClusterId::parse(&list.cluster_id),
         index: list.index,
         list: stones.collect::<Option<_>>().ok_or_else(malformed)?,
     })

@@ -6,16 +6,16 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use cluster::{bootstrap_token, installation_token, new_cluster_id};
+use cluster_service::{bootstrap_token, installation_token, new_cluster_id};
 use crypto::sign::OperatorKey;
-use decision::Seams;
-use domain::{
+use hsm::{NodeKeys, Slot};
+use model::{
     Callers, Cause, EpochState, KekEpoch, Member, Plan, Records, SUCCESSION_FORMAT, Standing,
     Tombstones, view,
 };
-use hsm::{NodeKeys, Slot};
+use model_types::{Epoch, MemberRole, NodeId, Revision, Time};
+use pipeline::Seams;
 use serde::Serialize;
-use terms::{Epoch, MemberRole, NodeId, Revision, Time};
 use trust::Pinned;
 use trust::{Signature, Statement};
 
@@ -49,7 +49,7 @@ pub(crate) struct Wanted {
 /// A new cluster, decided and not yet made.
 pub(crate) struct Heir {
     plan: Plan,
-    changes: domain::Changes,
+    changes: model::Changes,
     pinned: Pinned,
     last_term: u64,
     token: Option<String>,
@@ -165,7 +165,7 @@ pub(crate) fn decide<R: Records>(
         tombstones: wanted.tombstones,
         audit_from: wanted.audit_from,
     };
-    let changes = domain::succeed(before.records, &plan).map_err(text)?;
+    let changes = model::succeed(before.records, &plan).map_err(text)?;
     let authority = view::authority(before.records).map_err(text)?;
     Ok(Heir {
         changes,

@@ -1,6 +1,6 @@
 //! `[access]`: whom this node may ask about callers, and how often an address may fail to authenticate.
 
-use access::{Kubernetes, Options};
+use access_service::{Kubernetes, Options};
 use http::Uri;
 use outbound::{Hosts, Proxy, Url};
 
@@ -38,7 +38,7 @@ pub(super) fn read<'a>(
     reader.finish(section);
     Access {
         options: Options { hosts, kubernetes, reviewers, proxy },
-        failures_max: failures_max.unwrap_or(edge::Options::default().failures_max),
+        failures_max: failures_max.unwrap_or(gateway::Options::default().failures_max),
     }
 }
 

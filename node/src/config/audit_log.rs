@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use decision::AuditShape;
 use outbound::{ClientCertificate, Folder, Hosts, Proxy};
+use pipeline::AuditShape;
 
 use super::reader::{Reader, Section};
 use super::values::{allowed_host, bytes, host_and_port, path};
@@ -29,7 +29,7 @@ pub(crate) struct Audit {
 }
 
 impl Audit {
-    pub(crate) fn options(&self, data_dir: &Path, reserve: u64) -> ledger::Options {
+    pub(crate) fn options(&self, data_dir: &Path, reserve: u64) -> audit_service::Options {
         let Self {
             dir,
             size_max: bytes_max,
@@ -53,7 +53,14 @@ impl Audit {
             guarded,
             free_min: reserve / 2 * 3,
         };
-        ledger::Options { bytes_max, folder, hosts, proxy, witness_proxy, client_certificate }
+        audit_service::Options {
+            bytes_max,
+            folder,
+            hosts,
+            proxy,
+            witness_proxy,
+            client_certificate,
+        }
     }
 }
 
@@ -64,7 +71,7 @@ pub(super) fn read<'a>(
 ) -> Audit {
     let (mut section, usual) = (reader.section(root, "audit", false), AuditShape::default());
     let name = reader.optional(&mut section, "name", |text| {
-        let fits = audit::is_name(text) && text.len() <= 128;
+        let fits = merkle_log::is_name(text) && text.len() <= 128;
         fits.then(|| text.to_owned())
             .ok_or("must be 1 to 128 visible ASCII characters without `+`".into())
     });

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use terms::Minting;
+use model_types::Minting;
 
 use super::reader::{Reader, Section};
 use super::values::{host_and_port, path, word};

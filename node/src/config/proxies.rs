@@ -1,7 +1,7 @@
 //! Of `[api]`: the proxies that may say from which address a caller comes.
 
 use api::ServeOptions;
-use terms::Network;
+use model_types::Network;
 
 use super::reader::{Reader, Section};
 

@@ -242,8 +242,8 @@ fn proxies_are_trusted_by_their_networks() {
 fn access_has_defaults_and_a_table_for_kubernetes() {
     let access =
         |text: &str| Config::parse(&format!("{GOOD}{text}"), Path::new("f")).unwrap().access;
-    assert_eq!(access("").options, access::Options::default());
-    assert_eq!(access("").failures_max, edge::Options::default().failures_max);
+    assert_eq!(access("").options, access_service::Options::default());
+    assert_eq!(access("").failures_max, gateway::Options::default().failures_max);
     let closed = access("[access]\nhosts = []\nfailures_max = 0\n");
     assert_eq!((closed.options.hosts.0, closed.failures_max), (Some(Vec::new()), 0));
     let table = |url: &str| format!("[access.kubernetes]\nurl = \"{url}\"\ntoken_file = \"/t\"\n");
@@ -274,8 +274,8 @@ fn a_cluster_founds_itself_within_unless_it_is_told() {
     };
     let minting =
         |key| Config::parse(&with(key), Path::new("f")).unwrap().bootstrap.unwrap().minting;
-    assert_eq!(minting(""), terms::Minting::Within);
-    assert_eq!(minting("minting = \"open\""), terms::Minting::Open);
+    assert_eq!(minting(""), model_types::Minting::Within);
+    assert_eq!(minting("minting = \"open\""), model_types::Minting::Open);
     let why = "bootstrap.minting must be \"within\" or \"open\"";
     assert_eq!(reasons(&with("minting = \"closed\""))[0].1, why);
 }

@@ -65,7 +65,7 @@ pub(super) fn name_and_address(text: &str) -> Result<(String, String), Reason> {
 
 /// A name or an address in a certificate.
 pub(super) fn host_name(text: &str) -> Result<String, Reason> {
-    terms::host::canonical(text)
+    model_types::host::canonical(text)
         .map_err(|_| "must be a DNS name or an IP address, such as kms.example".into())
 }
 

@@ -9,9 +9,9 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use domain::Member;
+use model::Member;
+use model_types::{ClusterId, Lineage, NodeId};
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, Lineage, NodeId};
 use trust::{Operators, Pinned, Statement};
 
 use super::error::DataDirError;

@@ -5,11 +5,11 @@
 use std::fs;
 use std::sync::{Mutex, PoisonError};
 
-use meters::{Gauge, Seconds};
 use rustix::param::{clock_ticks_per_second, page_size};
 use rustix::process::{Resource, getrlimit};
+use telemetry::{Gauge, Seconds};
 
-meters::metrics! {
+telemetry::metrics! {
     /// Processor time that the process used.
     CPU_SECONDS: Seconds = "process_cpu_seconds_total";
     /// When the process started, in Unix time.
@@ -108,7 +108,7 @@ mod tests {
     #[test]
     fn this_process_is_measured() {
         measure();
-        let text = meters::text();
+        let text = telemetry::text();
         let value = |name: &str| -> f64 {
             let line = text.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
             line.unwrap_or_else(|| panic!("no {name} in {text}")).parse().expect("a number")

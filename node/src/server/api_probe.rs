@@ -5,22 +5,22 @@
 
 use std::sync::Arc;
 
-use peers::BoxFuture;
+use model_types::NodeId;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::aws_lc_rs::default_provider;
 use rustls::{ClientConfig, DigitallySignedStruct, Error, SignatureScheme};
 use rustls_pki_types::{CertificateDer, ServerName, UnixTime};
-use terms::NodeId;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
+use transport::BoxFuture;
 
 const HEAD_BYTES_MAX: u64 = 4096;
 
 #[derive(Debug)]
 pub(super) struct OverHttps;
 
-impl cluster::ApiProbe for OverHttps {
+impl cluster_service::ApiProbe for OverHttps {
     fn node_at<'a>(&'a self, host: &'a str, port: u16) -> BoxFuture<'a, Option<NodeId>> {
         Box::pin(async move {
             let config = ClientConfig::builder_with_provider(Arc::new(default_provider()));

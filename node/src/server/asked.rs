@@ -1,8 +1,8 @@
 //! What a member is asked on its admin socket: whether it may end, whether its slot is lost, who the
 //! operators of a cluster are that founded itself, and to let them back in.
 
-use cluster::{ClusterServices, Introduction, Signed, Stewardship, Unsigned};
-use edge::{Edge, Services};
+use cluster_service::{ClusterServices, Introduction, Signed, Stewardship, Unsigned};
+use gateway::{Edge, Services};
 use hsm::Slot;
 use raft_store::Replica;
 use tokio::sync::{mpsc, oneshot};

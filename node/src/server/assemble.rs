@@ -4,18 +4,18 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use access::Access;
+use access_service::Access;
+use audit_service::Ledger;
 use axum::Router;
-use cluster::{ClusterServices, Founded, Naming, Roster, SlotIdentity};
-use custody::Keys;
-use decision::{Lane, NodeInfo};
-use edge::{Edge, Services};
-use ledger::Ledger;
-use peers::Peers;
+use cluster_service::{ClusterServices, Founded, Naming, Roster, SlotIdentity};
+use gateway::{Edge, Services};
+use key_service::Keys;
+use pipeline::{Lane, NodeInfo};
 use raft_store::{Recovered, Replica};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
+use transport::Peers;
 use trust::Pinned;
 use wrapping::Unwrapper;
 
@@ -87,7 +87,7 @@ pub(super) async fn assemble(
 
     if let Begin::Found { founded, minting, answer } = begin {
         let format = node.config.format_max;
-        cluster::start(&node.seams, &replica, &founded, format, minting, FOUND).await?;
+        cluster_service::start(&node.seams, &replica, &founded, format, minting, FOUND).await?;
         node.dir.write(&local)?;
         node.dir.finish()?;
         if let Some(answer) = answer {
@@ -99,7 +99,7 @@ pub(super) async fn assemble(
     let unwrapper = Unwrapper::new(node.slot.clone());
     let keys = Keys::new(lane.clone(), unwrapper.clone(), node.config.cache);
     let pins = Arc::clone(&roster);
-    let members = ledger::Members {
+    let members = audit_service::Members {
         peers: peers.clone(),
         addresses: roster.clone(),
         operators: Arc::new(move || pins.pinned()),
@@ -126,10 +126,10 @@ pub(super) async fn assemble(
     let forwarder = ToLeader { peers, addresses: roster.clone() };
     let services =
         Services::new(lane.clone(), keys.clone(), access.clone(), cluster.clone(), ledger.clone());
-    let options = edge::Options {
+    let options = gateway::Options {
         stale_max: node.config.api_stale_max,
         failures_max: node.config.access.failures_max,
-        ..edge::Options::default()
+        ..gateway::Options::default()
     };
     let edge = Edge::new(services, Arc::new(forwarder), options);
     let router = api::router(edge.clone(), api::Options::default());

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cluster::{Founded, Prepared};
-use terms::Minting;
+use cluster_service::{Founded, Prepared};
+use model_types::Minting;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -82,7 +82,8 @@ async fn begin(
                 ask.refuse("[bootstrap] is configured: this node founds or joins by itself");
             }
             Ask::Prepare(answer) => {
-                let made = cluster::prepare(&node.seams, &node.slot, &node.newcomer(false)).await;
+                let made =
+                    cluster_service::prepare(&node.seams, &node.slot, &node.newcomer(false)).await;
                 let made = made.map(|made| prepared.insert(made));
                 let _ = answer.send(made.map(|made| unsigned(node, made)).map_err(Refused::from));
             }
@@ -153,7 +154,13 @@ async fn founded(
     let prepared = prepared.ok_or_else(|| Refused::new("nothing was prepared to be signed"))?;
     let operators = operators(&found.operators, found.threshold)?;
     let (signatures, newcomer) = (signatures(&found.signatures)?, node.newcomer(false));
-    let founded =
-        cluster::found(&node.seams, &node.slot, &newcomer, prepared, operators, &signatures);
+    let founded = cluster_service::found(
+        &node.seams,
+        &node.slot,
+        &newcomer,
+        prepared,
+        operators,
+        &signatures,
+    );
     Ok(founded.await?)
 }

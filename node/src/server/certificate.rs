@@ -4,7 +4,7 @@
 use std::os::unix::fs::MetadataExt;
 use std::time::{Duration, SystemTime};
 
-use cluster::{Certificates, Setting, Warnings};
+use cluster_service::{Certificates, Setting, Warnings};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 

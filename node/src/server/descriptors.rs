@@ -1,7 +1,7 @@
 //! The file descriptors of the process, shared out: whatever comes to the listeners, the storage, the
 //! slot and the members' connections have theirs.
 
-use lobby::FIRST_ACCEPTED;
+use connection_limiter::FIRST_ACCEPTED;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use thiserror::Error;
 
@@ -46,7 +46,7 @@ impl Budget {
             return Err(TooFew { limit, wanted: LEAST });
         }
         let shared = limit - reserve(limit);
-        let (full, api) = (peers::Options::default(), api::ServeOptions::default());
+        let (full, api) = (transport::Options::default(), api::ServeOptions::default());
         let handshakes = (shared / 12).min(full.handshakes_max);
         let strangers = (shared / 20).min(full.strangers_max);
         let metrics = (shared / 20).min(64);
@@ -63,11 +63,11 @@ impl Budget {
         }
     }
 
-    pub(super) fn peers(&self) -> peers::Options {
-        peers::Options {
+    pub(super) fn peers(&self) -> transport::Options {
+        transport::Options {
             handshakes_max: self.handshakes,
             strangers_max: self.strangers,
-            ..peers::Options::default()
+            ..transport::Options::default()
         }
     }
 }
@@ -79,7 +79,7 @@ fn reserve(limit: usize) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use lobby::Lobby;
+    use connection_limiter::Lobby;
 
     use super::*;
 

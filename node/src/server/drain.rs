@@ -6,7 +6,7 @@
 
 use std::time::Duration;
 
-use cluster::ClusterServices;
+use cluster_service::ClusterServices;
 use hsm::Slot;
 use tokio::time::{Instant, sleep, timeout_at};
 use tracing::{info, warn};

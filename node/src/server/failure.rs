@@ -4,10 +4,10 @@ use std::io;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
-use cluster::InitError;
-use peers::SetupError;
+use cluster_service::InitError;
 use raft_store::OpenError;
 use thiserror::Error;
+use transport::SetupError;
 
 use super::descriptors::TooFew;
 use super::installation::InstallationError;

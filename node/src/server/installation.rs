@@ -6,11 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
-use cluster::{Authorized, Expected, Installation};
+use cluster_service::{Authorized, Expected, Installation};
 use crypto::admission::{GrantFile, OperatorsFile, Unreadable};
 use crypto::installation::{SharedSecret, TooShort};
-use decision::Seams;
 use files::{Refused, Unread};
+use pipeline::Seams;
 use thiserror::Error;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;

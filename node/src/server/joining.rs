@@ -1,6 +1,6 @@
 //! The node asks a cluster to admit it.
 
-use cluster::Progress;
+use cluster_service::Progress;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -10,20 +10,24 @@ use crate::admin::{Join, REPLACEABLE};
 /// Asks to be admitted until it is, or is refused; a refusal leaves the node as it was.
 pub(super) async fn join(node: &Node, join: &Join, deadline: Instant) -> Option<Begin> {
     let me = node.newcomer(join.replace);
-    let admitted =
-        cluster::join(&node.slot, &join.token, &join.addresses, &me, deadline, |progress| {
-            match progress {
-                Progress::Waiting { why } => {
-                    info!(%why, "waiting for a member to answer");
-                    node.show("joining", Some(why));
-                }
-                Progress::Pending { node: id, fingerprint } => {
-                    info!(node = %id, %fingerprint, "an operator has to compare and sign");
-                    node.show("awaiting_approval", None);
-                }
+    let admitted = cluster_service::join(
+        &node.slot,
+        &join.token,
+        &join.addresses,
+        &me,
+        deadline,
+        |progress| match progress {
+            Progress::Waiting { why } => {
+                info!(%why, "waiting for a member to answer");
+                node.show("joining", Some(why));
             }
-        })
-        .await;
+            Progress::Pending { node: id, fingerprint } => {
+                info!(node = %id, %fingerprint, "an operator has to compare and sign");
+                node.show("awaiting_approval", None);
+            }
+        },
+    )
+    .await;
     match admitted {
         Ok(admitted) => {
             let (admitted, before) = (Box::new(admitted), node.lost.clone().map(Box::new));

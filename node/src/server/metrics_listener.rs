@@ -7,10 +7,10 @@ use axum::Router;
 use axum::http::{StatusCode, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
+use connection_limiter::{Lobby, Place};
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::server::conn::auto::Builder;
 use hyper_util::service::TowerToHyperService;
-use lobby::{Lobby, Place};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::{sleep, timeout};
 
@@ -33,7 +33,7 @@ pub(super) async fn serve(address: SocketAddr, connections_max: usize) -> Result
     let lobby = Lobby::new(connections_max);
     tokio::spawn(async move {
         loop {
-            match lobby::accept(&listener).await {
+            match connection_limiter::accept(&listener).await {
                 Ok((stream, from)) => {
                     tokio::spawn(answer(
                         stream,

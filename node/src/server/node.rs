@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use cluster::{Admitted, Expected, Founded, Installation, Newcomer, Warnings};
-use decision::Seams;
+use cluster_service::{Admitted, Expected, Founded, Installation, Newcomer, Warnings};
 use hsm::{NodeKeys, Slot};
-use terms::Minting;
+use model_types::Minting;
+use pipeline::Seams;
 use tokio::sync::{oneshot, watch};
 
 use super::descriptors::Budget;

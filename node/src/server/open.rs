@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use cluster::{Setting, Warnings};
-use decision::Seams;
+use cluster_service::{Setting, Warnings};
+use pipeline::Seams;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;

@@ -1,7 +1,7 @@
 //! `recover-access` at a member. The socket only carries the request: the leader checks the signatures.
 
-use edge::{Consent, Edge, Recovery, Refusal, Services};
-use terms::Span;
+use gateway::{Consent, Edge, Recovery, Refusal, Services};
+use model_types::Span;
 
 use crate::admin::{NextRecovery, RecoveredToken, Refused, SignedRecovery};
 

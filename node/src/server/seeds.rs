@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{ClusterServices, Roster};
+use cluster_service::{ClusterServices, Roster};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use api::ServeOptions;
-use cluster::{CertificateOptions, Outcast, Schedule};
-use terms::LongWait;
+use cluster_service::{CertificateOptions, Outcast, Schedule};
+use model_types::LongWait;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{JoinHandle, JoinSet};
@@ -63,7 +63,7 @@ pub(super) fn serve(node: &Node, member: &Member, api: TcpListener) -> Result<Ru
     });
     let (warnings, stop) = (node.warnings.clone(), loops_stop.clone());
     let warn = move |trouble: Option<&str>| {
-        warnings.tell(cluster::Setting::Audit, trouble.map_or(Ok(()), Err));
+        warnings.tell(cluster_service::Setting::Audit, trouble.map_or(Ok(()), Err));
     };
     let ledger = member.ledger.clone().keep(Box::new(warn));
     loops.spawn(async move {
@@ -97,7 +97,7 @@ pub(super) fn serve(node: &Node, member: &Member, api: TcpListener) -> Result<Ru
     Ok(Running { api, loops, loops_stop, cluster_loops, ending })
 }
 
-fn options(node: &Node) -> cluster::Options {
+fn options(node: &Node) -> cluster_service::Options {
     let certificate = node
         .config
         .tls
@@ -107,7 +107,7 @@ fn options(node: &Node) -> cluster::Options {
         let Backup { interval, folder, keep, recipients, audit } = backup;
         Schedule { interval, folder, keep, recipients, audit }
     });
-    cluster::Options { schedule, election_max: node.config.raft.election_max, certificate }
+    cluster_service::Options { schedule, election_max: node.config.raft.election_max, certificate }
 }
 
 /// Waits until there is a reason to end.

@@ -4,7 +4,7 @@
 use std::io;
 use std::time::Duration;
 
-use cluster::{Setting, Warnings};
+use cluster_service::{Setting, Warnings};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use cluster::{ClusterServices, Phase};
-use terms::LongWait;
+use cluster_service::{ClusterServices, Phase};
+use model_types::LongWait;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cluster::{Candidate, Installation, Step, Volume};
-use terms::{LongWait, Minting};
+use cluster_service::{Candidate, Installation, Step, Volume};
+use model_types::{LongWait, Minting};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -49,7 +49,7 @@ async fn look_around(
 ) -> Result<Begin, Failure> {
     let returning = is_returning(node);
     let spki = node.keys.identity_spki.clone();
-    let peers = cluster::stranger(&node.slot, &node.keys, node.budget.peers())?;
+    let peers = cluster_service::stranger(&node.slot, &node.keys, node.budget.peers())?;
     let name = node.config.name.clone();
     let candidate = Candidate::new(name, Arc::clone(&installation), spki.clone(), returning);
     let listener = second_handle(peers_listener)?;
@@ -66,7 +66,7 @@ async fn look_around(
             return Err(Failure::OtherInstallation);
         }
         let name = &node.config.name;
-        match cluster::next(&peers, &spki, &installation, name, volume).await {
+        match cluster_service::next(&peers, &spki, &installation, name, volume).await {
             Step::Found => match found(node, &installation).await {
                 Ok(begin) => break begin,
                 Err(why) => {
@@ -98,7 +98,7 @@ async fn found(node: &Node, installation: &Installation) -> Result<Begin, Failur
         installation::hand_out("", file)?;
     }
     let founded =
-        cluster::found_unattended(&node.slot, &node.newcomer(false), installation).await?;
+        cluster_service::found_unattended(&node.slot, &node.newcomer(false), installation).await?;
     node.dir.begin()?;
     if let Some(file) = file {
         installation::hand_out(&founded.token, file)?;

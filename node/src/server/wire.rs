@@ -8,15 +8,15 @@ use std::panic::resume_unwind;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 
+use audit_service::{LEDGER_PREFIX, Ledger};
 use axum::Router;
-use cluster::Answering;
-use domain::view;
-use edge::{ASK_PREFIX, Edge, Form, ForwardError, Forwarder, Services};
-use ledger::{LEDGER_PREFIX, Ledger};
-use peers::{BoxFuture, Bytes, CallError, Caller, Incoming, Lane, Peers, Refusal, Service};
+use cluster_service::Answering;
+use gateway::{ASK_PREFIX, Edge, Form, ForwardError, Forwarder, Services};
+use model::view;
+use model_types::NodeId;
 use raft_store::Handler;
-use terms::NodeId;
 use tokio::time::Instant;
+use transport::{BoxFuture, Bytes, CallError, Caller, Incoming, Lane, Peers, Refusal, Service};
 
 /// First byte on the forward lane: a caller's request, from a program that is older than format 4.
 const OLDER_REQUEST: u8 = 1;
@@ -30,7 +30,7 @@ pub(super) struct WireService {
 }
 
 struct Above {
-    lane: decision::Lane,
+    lane: pipeline::Lane,
     members: Answering,
     ledger: Ledger,
     edge: Edge<Services>,
@@ -59,7 +59,7 @@ impl WireService {
 
     pub(super) fn serve_all(
         &self,
-        lane: decision::Lane,
+        lane: pipeline::Lane,
         members: Answering,
         ledger: Ledger,
         edge: Edge<Services>,
@@ -140,7 +140,7 @@ impl Service for WireService {
 #[derive(Clone, Debug)]
 pub(super) struct ToLeader {
     pub(super) peers: Peers,
-    pub(super) addresses: Arc<cluster::Roster>,
+    pub(super) addresses: Arc<cluster_service::Roster>,
 }
 
 impl Forwarder for ToLeader {

@@ -6,10 +6,10 @@ use std::cmp::Reverse;
 use std::ops::Range;
 use std::time::Duration;
 
+use model_types::Time;
+use model_types::issuer::{CertificateRules, GroupPatterns};
+use model_types::limits::{CLIENT_CHAIN_BYTES_MAX, CLIENT_CHAIN_MAX};
 use rustls_pki_types::{CertificateDer, SignatureVerificationAlgorithm, TrustAnchor, UnixTime};
-use terms::Time;
-use terms::issuer::{CertificateRules, GroupPatterns};
-use terms::limits::{CLIENT_CHAIN_BYTES_MAX, CLIENT_CHAIN_MAX};
 use webpki::{ALL_VERIFICATION_ALGS, EndEntityCert, KeyUsage, VerifiedPath};
 use x509_parser::certificate::X509Certificate;
 use x509_parser::time::ASN1Time;

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use model_types::issuer::{GroupPatterns, JwtOptions, JwtRules};
+use model_types::{Span, Time};
 use serde_json::Value;
-use terms::issuer::{GroupPatterns, JwtOptions, JwtRules};
-use terms::{Span, Time};
 
 use crate::error::Refused;
 use crate::json;

@@ -1,6 +1,6 @@
 //! Why a credential is refused, and why a key, a root or a fetched document can not be used.
 
-use terms::limits::{
+use model_types::limits::{
     CLIENT_CHAIN_BYTES_MAX, CLIENT_CHAIN_MAX, GROUPS_BYTES_MAX, GROUPS_MAX, ISSUER_KEYS_MAX,
     JWT_MAX, SUBJECT_NAME_MAX,
 };

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use model_types::issuer::{JwtAlgorithm, JwtKey};
+use model_types::limits::ISSUER_KEYS_MAX;
+use model_types::text::is_plain_line;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use terms::issuer::{JwtAlgorithm, JwtKey};
-use terms::limits::ISSUER_KEYS_MAX;
-use terms::text::is_plain_line;
 
 use crate::error::Unfit;
 use crate::json;

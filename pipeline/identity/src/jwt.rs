@@ -4,10 +4,10 @@ use std::fmt;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use model_types::Time;
+use model_types::issuer::{GroupPatterns, JwtAlgorithm, JwtKey, JwtOptions, JwtRules};
+use model_types::limits::JWT_MAX;
 use serde_json::Value;
-use terms::Time;
-use terms::issuer::{GroupPatterns, JwtAlgorithm, JwtKey, JwtOptions, JwtRules};
-use terms::limits::JWT_MAX;
 
 use crate::error::Refused;
 use crate::subject::Identity;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use model_types::issuer::GroupPatterns;
+use model_types::{Span, Time};
 use serde_json::json;
-use terms::issuer::GroupPatterns;
-use terms::{Span, Time};
 
 use crate::error::Refused;
 use crate::json;

@@ -2,8 +2,8 @@
 
 use std::fmt::Write;
 
+use model_types::issuer::{CertificateRules, SubjectSource};
 use rustls_pki_types::DnsName;
-use terms::issuer::{CertificateRules, SubjectSource};
 use x509_parser::asn1_rs::ToDer;
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;

@@ -4,7 +4,7 @@ use aws_lc_rs::signature::{
     self as aws, ParsedPublicKey, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey,
     VerificationAlgorithm,
 };
-use terms::issuer::{JwtAlgorithm, JwtKey};
+use model_types::issuer::{JwtAlgorithm, JwtKey};
 
 /// The kind of key that an algorithm takes.
 #[derive(Clone, Copy)]

@@ -1,9 +1,9 @@
 //! What a verified credential says, and the bounds of its names.
 
-use terms::Time;
-use terms::issuer::GroupPatterns;
-use terms::limits::{GROUPS_BYTES_MAX, GROUPS_MAX, SUBJECT_NAME_MAX};
-use terms::text::is_plain_line;
+use model_types::Time;
+use model_types::issuer::GroupPatterns;
+use model_types::limits::{GROUPS_BYTES_MAX, GROUPS_MAX, SUBJECT_NAME_MAX};
+use model_types::text::is_plain_line;
 
 use crate::error::Refused;
 

@@ -3,7 +3,7 @@
 //! If (r, s) verifies, so does (r, n - s), and issuers make both. A credential that is refused by the digest of its
 //! bytes must therefore be looked up under the digest of its twin too.
 
-use terms::issuer::JwtAlgorithm;
+use model_types::issuer::JwtAlgorithm;
 
 use crate::der::{self, BIT_STRING, INTEGER, SEQUENCE};
 

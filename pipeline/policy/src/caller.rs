@@ -2,8 +2,8 @@
 
 use std::sync::OnceLock;
 
+use model_types::AuthMethod;
 use sha2::{Digest, Sha256};
-use terms::AuthMethod;
 
 /// The Cedar type of a principal.
 #[derive(Clone, Copy, Debug, Eq, Hash, PartialEq)]

@@ -8,7 +8,7 @@ use cedar_policy_core::fuzzy_match::fuzzy_search;
 use cedar_policy_core::parser::Loc;
 use cedar_policy_core::validator::typecheck::{PolicyCheck, Typechecker};
 use cedar_policy_core::validator::{ValidationError, ValidationMode, Validator, ValidatorSchema};
-use terms::{Level, Namespace, Scope};
+use model_types::{Level, Namespace, Scope};
 
 use crate::caller::Kind;
 use crate::entities::{CLUSTER_ID, Type, parts};

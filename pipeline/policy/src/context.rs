@@ -8,9 +8,9 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use cedar_policy_core::ast::{self, ExtensionFunction, Value};
 use cedar_policy_core::extensions::Extensions;
+use model_types::{Algorithm, Export, Level, Purpose, Right, RightGroup, Roles, Time};
 use serde::de::{self, Deserializer, MapAccess, Visitor};
 use sha2::{Digest, Sha256};
-use terms::{Algorithm, Export, Level, Purpose, Right, RightGroup, Roles, Time};
 
 use crate::caller::Caller;
 use crate::mentions::Mentions;

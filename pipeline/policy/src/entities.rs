@@ -6,7 +6,7 @@ use std::sync::{Arc, LazyLock};
 use cedar_policy_core::ast::{Eid, Entity, EntityType, EntityUID, Value};
 use cedar_policy_core::entities::{Entities, NoEntitiesSchema, TCComputation};
 use cedar_policy_core::extensions::Extensions;
-use terms::{KeyName, Label, Level, Right, Time};
+use model_types::{KeyName, Label, Level, Right, Time};
 
 use crate::caller::{Caller, Kind};
 use crate::context::datetime;

@@ -1,6 +1,6 @@
 //! Action groups: those that roles are made of, and those whose members have the same effect.
 
-use terms::Right;
+use model_types::Right;
 
 /// The first state format whose nodes all know [`EFFECT_GROUPS`]. An older node would match no
 /// action against such a group, and so ignore a `forbid`.

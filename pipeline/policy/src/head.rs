@@ -5,7 +5,7 @@
 use cedar_policy_core::ast::{
     ActionConstraint, EntityReference, EntityUID, PrincipalOrResourceConstraint as Constraint,
 };
-use terms::{KeyId, Level, Right};
+use model_types::{KeyId, Level, Right};
 
 use crate::caller::{Caller, Kind};
 use crate::entities::{CLUSTER_ID, Type, parts};

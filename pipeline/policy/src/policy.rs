@@ -1,7 +1,7 @@
 //! A stored policy: one text of one or more statements.
 
+use model_types::{Name, Right, Scope};
 use sha2::{Digest, Sha256};
-use terms::{Name, Right, Scope};
 
 use crate::groups::EFFECT_GROUPS_FORMAT;
 use crate::statement::Statement;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cedar_policy_core::ast::{EntityUID, EntityUIDEntry, Request};
 use cedar_policy_core::evaluator::Evaluator;
 use cedar_policy_core::extensions::Extensions;
-use terms::{Level, Right, Roles};
+use model_types::{Level, Right, Roles};
 
 use crate::caller::Caller;
 use crate::context::Context;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use terms::{
+use model_types::{
     Algorithm, KeyId, KeyName, Label, Level, Namespace, Protection, Purpose, Revision, Time,
 };
 

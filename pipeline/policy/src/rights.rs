@@ -1,6 +1,6 @@
 //! A set of rights.
 
-use terms::Right;
+use model_types::Right;
 
 const WORDS: usize = Right::ALL.len().div_ceil(64);
 

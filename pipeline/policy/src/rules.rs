@@ -3,8 +3,8 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use model_types::{Revision, Roles, TokenRole};
 use sha2::{Digest, Sha256};
-use terms::{Revision, Roles, TokenRole};
 
 use crate::caller::Caller;
 use crate::policy::Policy;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use terms::Level;
+use model_types::Level;
 
 use crate::entities::World;
 use crate::question::Question;

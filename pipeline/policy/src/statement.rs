@@ -4,7 +4,7 @@ use std::fmt;
 
 use cedar_policy_core::ast::{self, Expr, ExprKind, Literal, ValueKind, Var};
 use cedar_policy_core::evaluator::Evaluator;
-use terms::{Level, Right, Scope};
+use model_types::{Level, Right, Scope};
 
 use crate::caller::Caller;
 use crate::entities::{Type, parts};

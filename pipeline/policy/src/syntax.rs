@@ -7,7 +7,7 @@
 use cedar_policy_core::ast::{self, Expr, ExprKind};
 use cedar_policy_core::parser::{Loc, parse_policyset};
 use miette::Diagnostic;
-use terms::limits::POLICY_TEXT_MAX;
+use model_types::limits::POLICY_TEXT_MAX;
 
 /// Brackets of all kinds within each other.
 const NESTING_MAX: usize = 32;

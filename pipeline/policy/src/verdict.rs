@@ -3,7 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use terms::{Level, Roles, TokenRole};
+use model_types::{Level, Roles, TokenRole};
 
 use crate::mentions::Mentions;
 use crate::question::Question;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
-use terms::Time;
+use model_types::Time;
 
 use crate::context::Context;
 use crate::entities::World;

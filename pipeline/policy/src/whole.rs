@@ -9,7 +9,7 @@ use std::sync::{Arc, LazyLock};
 use cedar_policy_core::ast::{self, EntityUID, PolicyID, PolicySet, SlotId, Template};
 use cedar_policy_core::authorizer::{AuthorizationError, Authorizer, Decision};
 use cedar_policy_core::parser::parse_policyset;
-use terms::{Level, Right, Roles, TokenRole};
+use model_types::{Level, Right, Roles, TokenRole};
 
 use crate::entities::{Type, World, cluster, namespace_uid};
 use crate::mentions::Mentions;

@@ -4,9 +4,9 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use domain::view;
+use model::view;
+use model_types::Time;
 use raft_store::View;
-use terms::Time;
 use tokio::time::Instant;
 
 use super::Lane;

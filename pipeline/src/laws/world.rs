@@ -3,10 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use domain::*;
 use identity::Identity;
-use terms::issuer::{IssuerKind, JwtAlgorithm, JwtKey, JwtRules, SubjectType};
-use terms::{
+use model::*;
+use model_types::issuer::{IssuerKind, JwtAlgorithm, JwtKey, JwtRules, SubjectType};
+use model_types::{
     Algorithm, AuthMethod, BindingId, ClusterId, Epoch, KekId, KeyId, KeyName, Lineage, MachineId,
     MemberRole, Minting, Name, Namespace, NodeId, OperationId, Purpose, Scope, Span, Time, TokenId,
     TokenRole,

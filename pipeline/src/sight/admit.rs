@@ -1,8 +1,8 @@
 //! The right of the request itself, which is asked for before its verb sees anything.
 
-use domain::view;
+use model::view;
+use model_types::{Action, Namespace, Right, Scope};
 use policy::{Context, Effect, Mentions, Statement};
-use terms::{Action, Namespace, Right, Scope};
 
 use super::{Ruling, Sight, check_namespace};
 use crate::{Error, Place};

@@ -7,7 +7,7 @@
 
 use std::io;
 
-use audit::{Frontier, Hash, bundle};
+use merkle_log::{Frontier, Hash, bundle};
 use wal::DataFile;
 
 use super::stretch::Stretch;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use audit::Hash;
+use merkle_log::Hash;
 
 use super::frame::Frame;
 

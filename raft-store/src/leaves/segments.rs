@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use audit::Hash;
+use merkle_log::Hash;
 use wal::{DataFile, Files};
 
 use super::frame::Frame;

@@ -7,8 +7,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use audit::{Hash, Subtree, bundle};
-use domain::{AuditHead, Records, view};
+use merkle_log::{Hash, Subtree, bundle};
+use model::{AuditHead, Records, view};
 use wal::Files;
 
 use super::frame::BODY_MAX;

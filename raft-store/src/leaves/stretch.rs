@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use audit::{Frontier, bundle};
+use merkle_log::{Frontier, bundle};
 use serde::{Deserialize, Serialize};
 
 /// Whoever trusts the root of the segment's tree behind these leaves can verify them, and then trusts the

@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use audit::{Frontier, Hash, bundle};
-use domain::AuditHead;
+use merkle_log::{Frontier, Hash, bundle};
+use model::AuditHead;
 
 use super::frame::BODY_MAX;
 use super::stretch::Stretch;

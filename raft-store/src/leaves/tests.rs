@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::{fs, io};
 
-use audit::bundle;
-use domain::{BeginAudit, Command, SwitchFormat};
-use terms::{ClusterId, Lineage, NodeId};
+use merkle_log::bundle;
+use model::{BeginAudit, Command, SwitchFormat};
+use model_types::{ClusterId, Lineage, NodeId};
 use wal::DataFile;
 
 use super::frame::Frame;
@@ -29,7 +29,7 @@ impl Scene {
     /// With no files yet. Logs of different names differ from their first leaf on.
     fn new(name: &str, size: usize) -> Self {
         let first = commands::initialise();
-        let switch = || SwitchFormat { to: domain::AUDIT_FORMAT }.into();
+        let switch = || SwitchFormat { to: model::AUDIT_FORMAT }.into();
         let begin = [
             first.change.clone(),
             switch(),
@@ -37,8 +37,8 @@ impl Scene {
         ];
         let (mut records, mut leaves) = (Map::new(), Vec::new());
         for (index, change) in (1..).zip(begin.into_iter().chain((1..size).map(|_| switch()))) {
-            let command = Command { change, by: domain::Principal::Cluster, ..first.clone() };
-            let (effects, _) = domain::apply(&records, (1, index), &command).unwrap();
+            let command = Command { change, by: model::Principal::Cluster, ..first.clone() };
+            let (effects, _) = model::apply(&records, (1, index), &command).unwrap();
             records.extend(effects.changes.into_iter().map(|(name, value)| (name, value.unwrap())));
             leaves.extend(bundle::leaves(&effects.leaves).map(<[u8]>::to_vec));
         }
@@ -52,8 +52,8 @@ impl Scene {
         }
     }
 
-    fn head(&self) -> domain::AuditHead {
-        domain::view::audit_head(&self.records).unwrap().unwrap()
+    fn head(&self) -> model::AuditHead {
+        model::view::audit_head(&self.records).unwrap().unwrap()
     }
 
     fn bundle(&self, from: usize) -> Vec<u8> {
@@ -187,7 +187,7 @@ impl DataFile for BadSector {
 #[test]
 fn a_bad_sector_costs_only_the_frames_in_it() {
     let file = BadSector(tempfile::tempfile().unwrap(), 8_192..12_288);
-    let (mut before, mut offset, mut spared) = (audit::Frontier::default(), 0, Vec::new());
+    let (mut before, mut offset, mut spared) = (merkle_log::Frontier::default(), 0, Vec::new());
     for first in 0..40 {
         let mut stretch = Stretch { first, before, bundle: Vec::new() };
         bundle::push(&mut stretch.bundle, &[7; 500]);

@@ -9,7 +9,7 @@
 
 use std::time::Duration;
 
-use terms::NodeId;
+use model_types::NodeId;
 use tokio::task::JoinSet;
 
 use crate::doubt::Doubts;

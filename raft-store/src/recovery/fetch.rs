@@ -8,12 +8,12 @@
 use std::io::{self, Write};
 use std::time::Duration;
 
-use peers::CallError;
-use terms::NodeId;
+use model_types::NodeId;
 use thiserror::Error;
 use tokio::runtime::Handle;
 use tokio::task::{JoinSet, block_in_place};
 use tokio::time::{Instant, sleep};
+use transport::CallError;
 
 use crate::files::Writer;
 use crate::messages::Message;

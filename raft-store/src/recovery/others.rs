@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use peers::{CallError, Lane, Peers};
+use model_types::NodeId;
 use serde::de::DeserializeOwned;
-use terms::NodeId;
 use thiserror::Error;
 use tokio::time::Instant;
+use transport::{CallError, Lane, Peers};
 
 use crate::codec::{decode, encode};
 use crate::config::Addresses;

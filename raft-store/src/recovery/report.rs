@@ -1,7 +1,7 @@
 //! How a start found the replica's files.
 
+use model_types::NodeId;
 use serde::{Deserialize, Serialize};
-use terms::NodeId;
 
 /// Where the state came from. Crosses the wire between members: append variants only.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]

@@ -4,8 +4,8 @@ use std::io;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
-use peers::BoxFuture;
 use tokio::time::{Instant, timeout_at};
+use transport::BoxFuture;
 
 use crate::backup::Export;
 use crate::error::SnapshotError;

@@ -7,13 +7,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use model_types::NodeId;
 use openraft::Instant as _;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::VoteRequest;
-use peers::BoxFuture;
-use terms::NodeId;
 use tokio::sync::{RwLock, watch};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
+use transport::BoxFuture;
 
 use crate::error::TransferError;
 use crate::leader_watch::Leader;

@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model_types::NodeId;
 use openraft::errors::{ClientWriteError, RaftError};
 use openraft::{ChangeMembers, ServerState};
-use peers::BoxFuture;
-use terms::NodeId;
 use tokio::time::{Instant, timeout_at};
+use transport::BoxFuture;
 
 use crate::error::MembershipError;
 use crate::replica::Replica;

@@ -5,13 +5,13 @@
 
 use std::time::Duration;
 
-use domain::{Command, Outcome};
+use model::{Command, Outcome};
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason};
 use openraft::impls::ProgressResponder;
-use peers::BoxFuture;
 use tokio::time::{Instant, sleep, timeout_at};
+use transport::BoxFuture;
 
 use crate::error::ProposeError;
 use crate::replica::Replica;

@@ -2,8 +2,8 @@
 
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
-use peers::BoxFuture;
 use tokio::time::{Instant, timeout_at};
+use transport::BoxFuture;
 
 use crate::error::BarrierError;
 use crate::raft::read_index;

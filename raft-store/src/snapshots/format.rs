@@ -13,10 +13,10 @@ use std::io::{self, BufReader, Read, Write};
 use std::path::Path;
 use std::sync::mpsc::sync_channel;
 
-use domain::Record;
+use model::Record;
+use model_types::{ClusterId, Lineage};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use terms::{ClusterId, Lineage};
 use wal::{DataFile, Files};
 
 use crate::codec::{decode, encode};

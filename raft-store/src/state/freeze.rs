@@ -4,7 +4,7 @@
 //! own copy. So reading takes no lock, and writers neither wait for it nor have to keep anything
 //! for it.
 
-use domain::{Broken, Record};
+use model::{Broken, Record};
 
 use crate::note::Note;
 use crate::state::layer::Layer;

@@ -8,7 +8,7 @@
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use domain::{Broken, Record};
+use model::{Broken, Record};
 use wal::{DataFile, Files};
 
 use crate::snapshots::{CHUNK_RECORDS, Place, SnapshotFile, read_chunk};

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use domain::{Broken, Changes, Record};
+use model::{Broken, Changes, Record};
 
 use crate::damage::Damage;
 use crate::digest::SetKey;

@@ -1,10 +1,10 @@
-//! openraft's state machine: decide with `domain::apply`, then one batch, then the answers.
+//! openraft's state machine: decide with `model::apply`, then one batch, then the answers.
 
 use std::io;
 use std::sync::Arc;
 
-use domain::{Broken, Change, Changes, Command};
 use futures_util::{Stream, StreamExt};
+use model::{Broken, Change, Changes, Command};
 use openraft::entry::RaftPayload;
 use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
@@ -43,7 +43,7 @@ pub(crate) struct Decided {
     pub(crate) changes: Changes,
     pub(crate) note: Note,
     /// A bundle, with the head behind it; `None` where there are none.
-    pub(crate) leaves: Option<(domain::AuditHead, Vec<u8>)>,
+    pub(crate) leaves: Option<(model::AuditHead, Vec<u8>)>,
     /// The change of each entry; `None` where nothing was changed.
     applied: Vec<Option<Change>>,
     replies: Vec<Reply>,
@@ -81,7 +81,7 @@ impl StateMachine {
         }
         let written = decided.changes.iter();
         let touched: Vec<_> = written
-            .filter_map(|(record, value)| domain::Touched::of(record, value.as_ref()?))
+            .filter_map(|(record, value)| model::Touched::of(record, value.as_ref()?))
             .collect();
         self.store.commit(decided.changes, decided.note).map_err(io::Error::other)?;
         self.subscribers.touched(&touched);
@@ -139,10 +139,10 @@ pub(crate) fn decide(
             let command = Command::from_bytes(&proposal.0)
                 .map_err(|error| Broken(format!("the command of entry {index}: {error}")))?;
             let (effects, outcome) =
-                domain::apply(&records, (term_of(Some(&entry.log_id)), index), &command)?;
+                model::apply(&records, (term_of(Some(&entry.log_id)), index), &command)?;
             if let (Some(to), Ok(_)) = (command.change.switches_to(), &outcome) {
                 // To go on without it would be to go another way than the others.
-                domain::readable(to, format_max).map_err(|newer| Broken(newer.to_string()))?;
+                model::readable(to, format_max).map_err(|newer| Broken(newer.to_string()))?;
             }
             let changed = effects.is_made && !effects.changes.is_empty();
             if leaves.is_empty() {
@@ -154,7 +154,7 @@ pub(crate) fn decide(
             applied.push(changed.then_some(command.change));
             replies.push(Reply(Some(outcome), effects.recorded));
         }
-        let head = if leaves.is_empty() { None } else { domain::view::audit_head(&records)? };
+        let head = if leaves.is_empty() { None } else { model::view::audit_head(&records)? };
         let leaves = head.map(|head| (head, leaves));
         Ok(Decided { changes: records.into_changes(), note, leaves, applied, replies, bytes })
     })

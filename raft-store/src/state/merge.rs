@@ -1,6 +1,6 @@
 //! Merges several sorted sources of records into one sorted sequence.
 
-use domain::{Broken, Record};
+use model::{Broken, Record};
 
 pub(super) type Sources<'a> = Vec<Box<dyn Iterator<Item = Result<Record, Broken>> + 'a>>;
 

@@ -1,4 +1,4 @@
-//! The state machine: records changed by `domain::apply` in the order of the log.
+//! The state machine: records changed by `model::apply` in the order of the log.
 //!
 //! Three layers hold them: a snapshot, which is never written to; runs in sled, with what changed
 //! since the snapshot; and memory, with what changed since the last run. Each new snapshot replaces

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::cell::RefCell;
 use std::collections::HashMap;
 
-use domain::{Broken, Changes, Record, Records, scan_over};
+use model::{Broken, Changes, Record, Records, scan_over};
 
 #[derive(Debug)]
 pub(crate) struct Overlay<'a, R> {
@@ -100,7 +100,7 @@ impl<R: Records> Records for Overlay<'_, R> {
 mod tests {
     use std::collections::BTreeMap;
 
-    use domain::{Changes, Records};
+    use model::{Changes, Records};
     use proptest::prelude::*;
 
     use super::Overlay;

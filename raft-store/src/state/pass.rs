@@ -6,7 +6,7 @@
 //! long for a pass that takes a day.) A new generation starts a new pass, because building one
 //! reads and sums everything.
 
-use domain::{Broken, Records};
+use model::{Broken, Records};
 
 use crate::digest::SetKey;
 use crate::note::Note;

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
-use domain::Record;
+use model::Record;
 
 /// Memory that a map entry takes besides its bytes, roughly.
 const OVERHEAD: usize = 96;

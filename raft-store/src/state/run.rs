@@ -9,7 +9,7 @@
 
 use std::io;
 
-use domain::Broken;
+use model::Broken;
 
 use crate::codec::{decode, encode};
 use crate::damage::Damage;

@@ -10,7 +10,7 @@ use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::thread::JoinHandle;
 
-use domain::{Broken, Changes};
+use model::{Broken, Changes};
 use tokio::sync::oneshot;
 
 use crate::damage::Damage;
@@ -142,7 +142,7 @@ impl Store {
     }
 
     /// Comes before the commit of the same entries. Returns the index of the first leaf.
-    pub(crate) fn append(&self, head: &domain::AuditHead, leaves: &[u8]) -> u64 {
+    pub(crate) fn append(&self, head: &model::AuditHead, leaves: &[u8]) -> u64 {
         let (first, bytes) = self.leaves.append(head, leaves);
         let passes = |every: u64| bytes.start / every < bytes.end / every;
         if passes(LEAVES_WRITTEN_BYTES) {

@@ -1,6 +1,6 @@
 //! The records at one point in time.
 
-use domain::{Broken, NewerFormat, Record, Records};
+use model::{Broken, NewerFormat, Record, Records};
 use thiserror::Error;
 
 use crate::state::loaded::Loaded;
@@ -25,9 +25,8 @@ impl<'a> View<'a> {
 
     /// Whether a replica that reads formats up to `most` can read this state.
     pub(crate) fn check_format(&self, most: u16) -> Result<(), Unreadable> {
-        let found =
-            domain::view::cluster(self)?.map_or(domain::FORMAT_OLDEST, |found| found.format);
-        Ok(domain::readable(found, most)?)
+        let found = model::view::cluster(self)?.map_or(model::FORMAT_OLDEST, |found| found.format);
+        Ok(model::readable(found, most)?)
     }
 
     /// The last applied index.

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use domain::{Changes, Records};
+use model::{Changes, Records};
 use proptest::prelude::*;
 use wal::RealFiles;
 
@@ -54,9 +54,9 @@ impl Rig {
         let index = loaded.note.index();
         let config = crate::Config::new(
             generations.path(0),
-            terms::NodeId(1),
-            terms::ClusterId([0; 16]),
-            terms::Lineage([0; 16]),
+            model_types::NodeId(1),
+            model_types::ClusterId([0; 16]),
+            model_types::Lineage([0; 16]),
         );
         let leaves =
             crate::leaves::LeafStore::open(&config, &BTreeMap::new(), crate::leaves::Surplus::Cut)

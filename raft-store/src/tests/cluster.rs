@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use terms::NodeId;
+use model_types::NodeId;
 use tokio::time::Instant;
 
 use super::commands::{create_key, has_key};

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::{
+use model::{
     Authority, Change, Command, CreateKey, DisableKey, Initialise, Member, NewEpoch, Principal,
     Standing, SwitchFormat, Target, Token, Traits, Wrapped,
 };
-use terms::{
+use model_types::{
     Algorithm, ClusterId, Epoch, KekId, KeyId, KeyName, Lineage, MemberRole, Namespace, NodeId,
     OperationId, Purpose, Time, TokenId,
 };
@@ -77,7 +77,7 @@ pub(super) fn switch_format(to: u16) -> Command {
 }
 
 pub(super) fn begin_audit(segment_level: u32) -> Command {
-    command(1 << 41, Change::from(domain::BeginAudit { name: "test".into(), segment_level }))
+    command(1 << 41, Change::from(model::BeginAudit { name: "test".into(), segment_level }))
 }
 
 pub(super) fn create_key(number: u64) -> Command {
@@ -112,7 +112,7 @@ fn new_key(number: u64, namespace: Namespace, name: KeyName) -> CreateKey {
 }
 
 /// Whether the key of [`create_key`] is among the records.
-pub(super) fn has_key(records: &impl domain::Records, number: u64) -> bool {
+pub(super) fn has_key(records: &impl model::Records, number: u64) -> bool {
     let name = format!("key-{number}");
-    domain::view::key(records, &Namespace::default(), &name).expect("it reads").is_some()
+    model::view::key(records, &Namespace::default(), &name).expect("it reads").is_some()
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use terms::NodeId;
+use model_types::NodeId;
 use tokio::time::Instant;
 
 use super::commands::{create_key, disable_key, has_key};

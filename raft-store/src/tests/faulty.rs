@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
+use model_types::NodeId;
 use openraft::raft::{TransferLeaderRequest, VoteRequest, VoteResponse};
-use peers::{Bytes, CallError, Lane};
-use terms::NodeId;
+use transport::{Bytes, CallError, Lane};
 
 use super::commands::switch_format;
 use super::test_cluster::{TestCluster, commits, doubted_by, soon, until, within};

@@ -9,8 +9,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use domain::{FORMAT, FORMAT_OLDEST, view};
-use terms::NodeId;
+use model::{FORMAT, FORMAT_OLDEST, view};
+use model_types::NodeId;
 
 use super::commands::{create_key, has_key, switch_format};
 use super::test_cluster::{TestCluster, listed, soon, until, within};
@@ -160,7 +160,7 @@ fn a_state_of_a_newer_format_is_refused() {
     let config = cluster.config(1);
     let opened = recovery::open(&config, &Fatal::new(), &recovery::no_peers).expect("it opens");
     let cluster = opened.store.read(|view| view::cluster(view)).expect("it reads");
-    let newer = domain::Cluster { format: 99, ..cluster.expect("there is one") };
+    let newer = model::Cluster { format: 99, ..cluster.expect("there is one") };
     let changes = [(vec![17], Some(trust::encode(&newer)))].into();
     opened.store.commit(changes, opened.store.note()).expect("it is made");
     opened.store.flush_now().expect("it is written");

@@ -2,8 +2,8 @@
 
 use std::sync::{Arc, Mutex};
 
-use domain::{Change, Command, Receipt};
-use terms::{NodeId, OperationId};
+use model::{Change, Command, Receipt};
+use model_types::{NodeId, OperationId};
 
 use super::commands::{create_key, has_key};
 use super::test_cluster::{TestCluster, leader_of, soon, until, within};

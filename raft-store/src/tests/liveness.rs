@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use model_types::NodeId;
 use openraft::{EntryPayload, Membership};
-use terms::NodeId;
 use tokio::time::sleep;
 
 use super::commands::create_key;

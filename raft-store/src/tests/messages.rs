@@ -117,7 +117,11 @@ fn all() -> Vec<(String, Vec<u8>)> {
         ("offered", bytes(&Some(Offer { meta: meta(), bytes: 4096 }))),
         (
             "leads-told",
-            bytes(&Leads { vote: vote(), last: log_id(3, 9), voters: vec![terms::NodeId(1)] }),
+            bytes(&Leads {
+                vote: vote(),
+                last: log_id(3, 9),
+                voters: vec![model_types::NodeId(1)],
+            }),
         ),
         ("snapshot-header", bytes(&SnapshotHeader { vote: vote(), meta: meta() })),
     ];

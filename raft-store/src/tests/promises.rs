@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
-use terms::NodeId;
+use model_types::NodeId;
 use tokio::time::Instant;
 
 use super::commands::{create_key, has_key};

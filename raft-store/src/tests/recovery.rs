@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use terms::NodeId;
+use model_types::NodeId;
 
 use super::commands::{create_key, has_key};
 use super::test_cluster::{TestCluster, copy, listed, outgrow, soon, until, within};

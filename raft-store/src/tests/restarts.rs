@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use terms::NodeId;
+use model_types::NodeId;
 use wal::{DataFile, Files, RealFiles};
 
 use super::commands::{create_key, has_key};

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use domain::{Changes, Records};
-use terms::NodeId;
+use model::{Changes, Records};
+use model_types::NodeId;
 
 use super::commands::{create_key, has_key};
 use super::test_cluster::{TestCluster, leader_of, soon, until};

@@ -21,7 +21,8 @@ struct Stores;
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Stores {
     async fn build(&self) -> Result<(TempDir, LogStore, StateMachine), StorageError<TypeConfig>> {
         let dir = tempfile::tempdir().expect("a directory");
-        let mut config = Config::new(dir.path().join("node"), terms::NodeId(0), CLUSTER, LINEAGE);
+        let mut config =
+            Config::new(dir.path().join("node"), model_types::NodeId(0), CLUSTER, LINEAGE);
         config.segment_bytes = 1 << 20;
         config.sled_cache_bytes = 1 << 20;
         let opened = recovery::create(&config, &Fatal::new()).expect("it is created");
@@ -32,7 +33,7 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Stores {
             DiskBudget::new(&config.dir, Arc::clone(&config.space), 0).expect("there is a disk");
         let (weight, budget) = (Arc::default(), Arc::new(budget));
         let machine =
-            StateMachine::new(opened.store, opened.snapshots, None, weight, budget, domain::FORMAT);
+            StateMachine::new(opened.store, opened.snapshots, None, weight, budget, model::FORMAT);
         Ok((dir, log, machine))
     }
 }

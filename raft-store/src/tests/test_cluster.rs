@@ -10,15 +10,15 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use peers::testing::{FixedRoster, MemoryNetwork, SoftwareIdentity};
-use peers::{
-    BoxFuture, Bytes, Caller, CancellationToken, Incoming, Lane, Options, Peers, Refusal, Service,
-};
+use model_types::NodeId;
 use tempfile::TempDir;
-use terms::NodeId;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
+use transport::testing::{FixedRoster, MemoryNetwork, SoftwareIdentity};
+use transport::{
+    BoxFuture, Bytes, Caller, CancellationToken, Incoming, Lane, Options, Peers, Refusal, Service,
+};
 
 use super::commands::{CLUSTER, LINEAGE, create_key};
 use crate::{Addresses, Config, FreeSpace, Handler, OpenError, Recovered, RecoveryReport, Replica};

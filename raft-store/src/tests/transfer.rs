@@ -4,7 +4,7 @@ use std::fs;
 use std::io;
 
 use futures_util::stream::{self, StreamExt};
-use peers::{Bytes, CallError, Peers, Refusal};
+use transport::{Bytes, CallError, Peers, Refusal};
 
 use super::commands::{create_key, has_key};
 use super::test_cluster::{TestCluster, listed, soon, until, within};

@@ -11,7 +11,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lobby::Lobby;
+use connection_limiter::Lobby;
 use tokio::io::{AsyncBufReadExt, BufReader, split};
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;

@@ -19,7 +19,7 @@ use crate::transport::{Expect, Listener, Transport};
 impl Listener for TcpListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(Box<dyn ByteStream>, SocketAddr)>> {
         Box::pin(async {
-            let (tcp, from) = lobby::accept(self).await?;
+            let (tcp, from) = connection_limiter::accept(self).await?;
             Ok((Box::new(tcp) as Box<dyn ByteStream>, from))
         })
     }

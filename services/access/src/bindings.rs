@@ -1,8 +1,8 @@
 //! Roles are given to principals and groups, at the cluster or in a namespace.
 
-use decision::{Caller, Changed, Error, Invocation, Page, Sight};
-use domain::{Binding, CreateBinding, DeleteBinding, Holder, Principal, view};
-use terms::{BindingId, Right, Scope, TokenRole};
+use model::{Binding, CreateBinding, DeleteBinding, Holder, Principal, view};
+use model_types::{BindingId, Right, Scope, TokenRole};
+use pipeline::{Caller, Changed, Error, Invocation, Page, Sight};
 
 use crate::ceiling::Ceiling;
 use crate::given::{self, invalid};

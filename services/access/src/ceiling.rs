@@ -7,10 +7,10 @@
 
 use std::collections::BTreeSet;
 
-use decision::{Caller, Error, Sight, Site, principal_of};
-use domain::{Holder, Principal, view};
+use model::{Holder, Principal, view};
+use model_types::{MachineId, Minting, Right, Scope, TokenRole};
+use pipeline::{Caller, Error, Sight, Site, principal_of};
 use policy::{Effect, Kind, Policy, Principals, Statement};
-use terms::{MachineId, Minting, Right, Scope, TokenRole};
 
 /// Policies that are searched for a forbid of the caller. Where there are more, one is taken to be there.
 const SINGLING_MAX: usize = 1_000;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use decision::{Caller, Context, Error, Invocation, Place, Seen, Sight, Site};
-use domain::{Holder, Principal, view};
+use model::{Holder, Principal, view};
+use model_types::limits::GROUPS_MAX;
+use model_types::{Action, Algorithm, KeyName, Level, Purpose, Right, Scope, Time};
+use pipeline::{Caller, Context, Error, Invocation, Place, Seen, Sight, Site};
 use policy::{Effect, Match, Mentions, Policy};
-use terms::limits::GROUPS_MAX;
-use terms::{Action, Algorithm, KeyName, Level, Purpose, Right, Scope, Time};
 use wire::{CallContext, Reason};
 
 use crate::given::{self, invalid};

@@ -7,11 +7,11 @@ use std::path::PathBuf;
 use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
-use decision::Error;
-use domain::{Fetch, Issuer, IssuerBody, IssuerConfig, JwtIssuer, NoteKeys, view};
+use model::{Fetch, Issuer, IssuerBody, IssuerConfig, JwtIssuer, NoteKeys, view};
+use model_types::Name;
+use model_types::issuer::{IssuerKind, JwtKey};
 use outbound::{Hosts, Undelivered, Url};
-use terms::Name;
-use terms::issuer::{IssuerKind, JwtKey};
+use pipeline::Error;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;
 use zeroize::Zeroizing;

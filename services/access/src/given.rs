@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use decision::{Error, Sight};
-use domain::{Holder, Principal, view};
-use terms::limits::SOURCES_MAX;
-use terms::{Label, Name, Network, Span};
+use model::{Holder, Principal, view};
+use model_types::limits::SOURCES_MAX;
+use model_types::{Label, Name, Network, Span};
+use pipeline::{Error, Sight};
 
 pub(crate) fn invalid(why: impl Into<String>) -> Error {
     Error::Invalid(why.into())

@@ -5,10 +5,10 @@ mod config;
 mod show;
 mod warnings;
 
-use decision::{ChangeAccess, Changed, Error, Invocation, Page, Seen, Sight};
-use domain::{DeleteIssuer, ISSUER_OPTIONS_FORMAT, Issuer, PutIssuer, view};
-use terms::issuer::IssuerKind;
-use terms::{Name, Revision};
+use model::{DeleteIssuer, ISSUER_OPTIONS_FORMAT, Issuer, PutIssuer, view};
+use model_types::issuer::IssuerKind;
+use model_types::{Name, Revision};
+use pipeline::{ChangeAccess, Changed, Error, Invocation, Page, Seen, Sight};
 
 use self::show::show;
 use crate::service::{Access, Listed, begun, paged};

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use decision::{Credential, Error, Invocation, digests};
-use domain::{ISSUER_OPTIONS_FORMAT, Issuer, IssuerConfig, view};
 use identity::{Jwt, Refused};
+use model::{ISSUER_OPTIONS_FORMAT, Issuer, IssuerConfig, view};
+use model_types::issuer::IssuerKind;
 use outbound::Undelivered;
-use terms::issuer::IssuerKind;
+use pipeline::{Credential, Error, Invocation, digests};
 use wire::LoginMethod;
 
 use crate::fetch::Unfetched;

@@ -1,8 +1,8 @@
 //! What a login brings.
 
-use decision::Credential;
+use model_types::Span;
+use pipeline::Credential;
 use serde::{Deserialize, Serialize};
-use terms::Span;
 use wire::LoginMethod;
 use zeroize::Zeroizing;
 

@@ -1,11 +1,11 @@
 //! Machines: workloads without an issuer, which log in with a secret, `srm.<id>.<secret>`.
 
-use decision::{Changed, Error, Invocation, Minted, Page, Seen, Sight, mint};
-use domain::{
+use model::{
     CreateMachine, CreateSecret, Machine, MachineSecret, Principal, RevokeMachine, RevokeSecret,
     view,
 };
-use terms::{MachineId, Name, Right, Span, TokenId};
+use model_types::{MachineId, Name, Right, Span, TokenId};
+use pipeline::{Changed, Error, Invocation, Minted, Page, Seen, Sight, mint};
 use zeroize::Zeroizing;
 
 use crate::bindings::in_reach;

@@ -1,8 +1,8 @@
 //! What is counted of issuers.
 
-use meters::Counter;
+use telemetry::Counter;
 
-meters::metrics! {
+telemetry::metrics! {
     /// Attempts of this node, as the leader, to fetch the keys of an issuer.
     FETCHES: Counter = "strongroom_issuer_fetches_total";
     /// Attempts to fetch the keys of an issuer that failed. `strongroom issuer show` says why.

@@ -2,12 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use decision::{Changed, Error, Invocation, Page, Seen, Sight};
-use domain::{
+use model::{
     Counts, CreateNamespace, DeleteNamespace, FreezeNamespace, NamespaceRecord, NamespaceState,
     Quotas, Records, UpdateNamespace, view,
 };
-use terms::{Namespace, Revision, Right, Scope};
+use model_types::{Namespace, Revision, Right, Scope};
+use pipeline::{Changed, Error, Invocation, Page, Seen, Sight};
 use wire::Patch;
 
 use crate::given::{self, invalid};

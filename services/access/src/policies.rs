@@ -2,12 +2,12 @@
 
 mod references;
 
-use decision::{ChangeAccess, Changed, Error, Invocation, Page, Seen, Sight};
-use domain::{Broken, DeletePolicy, PutPolicy, view};
+use model::{Broken, DeletePolicy, PutPolicy, view};
+use model_types::limits::POLICY_DESCRIPTION_MAX;
+use model_types::text::is_plain;
+use model_types::{Name, Scope};
+use pipeline::{ChangeAccess, Changed, Error, Invocation, Page, Seen, Sight};
 use policy::{Effect, Fault, LintReport, Policy, Reference};
-use terms::limits::POLICY_DESCRIPTION_MAX;
-use terms::text::is_plain;
-use terms::{Name, Scope};
 
 use self::references::ReferenceChecker;
 use crate::ceiling::Ceiling;
@@ -52,7 +52,7 @@ impl Access {
         };
         Ok(self.change_rules(invocation, decide).await?.map(|put| {
             let (text, description) = (text.clone(), description.clone());
-            let stored = domain::Policy { revision: put.revision, text, description };
+            let stored = model::Policy { revision: put.revision, text, description };
             (wire::Policy { warnings, ..show(policy.scope(), id, stored) }, put.is_new)
         }))
     }
@@ -179,15 +179,15 @@ pub(crate) fn check_key(sight: &Sight<'_>) -> Result<(), Error> {
     }
 }
 
-fn show_in(sight: &Sight<'_>, id: &Name, stored: domain::Policy) -> wire::Policy {
+fn show_in(sight: &Sight<'_>, id: &Name, stored: model::Policy) -> wire::Policy {
     let scope = &sight.site().scope;
     let is_unreadable =
         sight.site().policies().any(|it| (it.scope(), it.id()) == (scope, id) && !it.is_readable());
     wire::Policy { is_unreadable, ..show(scope, id, stored) }
 }
 
-fn show(scope: &Scope, id: &Name, stored: domain::Policy) -> wire::Policy {
-    let domain::Policy { revision, text, description } = stored;
+fn show(scope: &Scope, id: &Name, stored: model::Policy) -> wire::Policy {
+    let model::Policy { revision, text, description } = stored;
     let (id, scope) = (id.to_string(), scope.to_string());
     wire::Policy {
         id,

@@ -1,8 +1,8 @@
 //! The way back in when nobody has access: the operators sign for one token with every role.
 
-use decision::{Consent, Error, Invocation, Minted, mint};
-use domain::{RecoverAccess, Reject, view};
-use terms::{ClusterId, Span, TokenId};
+use model::{RecoverAccess, Reject, view};
+use model_types::{ClusterId, Span, TokenId};
+use pipeline::{Consent, Error, Invocation, Minted, mint};
 use trust::{Loosening, Pinned};
 use zeroize::Zeroizing;
 

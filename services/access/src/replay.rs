@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use decision::{Context, Error, Invocation, Permit, Place, ReadAccess, Seen, Sight};
-use domain::{Holder, Principal, view};
+use model::{Holder, Principal, view};
+use model_types::limits::{NAMESPACE_POLICIES_MAX, TESTED_CALLS_MAX};
+use model_types::{Action, KeyName, Namespace, Revision, Right, Time};
+use pipeline::{Context, Error, Invocation, Permit, Place, ReadAccess, Seen, Sight};
 use policy::{Mentions, Policy, Rules, Verdict};
-use terms::limits::{NAMESPACE_POLICIES_MAX, TESTED_CALLS_MAX};
-use terms::{Action, KeyName, Namespace, Revision, Right, Time};
 use tokio::time::Instant;
 use wire::{AuditEntry, ChangedCall, PolicyTest};
 
@@ -170,7 +170,7 @@ fn verdicts(
     let place =
         match (key.map(|key| KeyName::new(key.name.clone().unwrap_or_default())), &namespace) {
             (Some(Ok(name)), Some(_)) => Place::Key(name),
-            (None, Some(_)) if right.levels() != [terms::Level::Key] => Place::Namespace,
+            (None, Some(_)) if right.levels() != [model_types::Level::Key] => Place::Namespace,
             (_, None) => Place::Cluster,
             (Some(Err(_)) | None, Some(_)) => return Ok(None),
         };

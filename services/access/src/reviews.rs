@@ -5,9 +5,9 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 
-use decision::{Error, Invocation};
-use domain::Issuer;
-use terms::{Name, Revision};
+use model::Issuer;
+use model_types::{Name, Revision};
+use pipeline::{Error, Invocation};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 

@@ -1,8 +1,8 @@
 //! Ends what others have issued, which no list of the cluster has.
 
-use decision::{Changed, Error, Invocation, Sight};
-use domain::{Holder, RefuseCredential, RevokePrincipal};
-use terms::{Right, Scope, Time};
+use model::{Holder, RefuseCredential, RevokePrincipal};
+use model_types::{Right, Scope, Time};
+use pipeline::{Changed, Error, Invocation, Sight};
 
 use crate::given::{self, invalid};
 use crate::service::Access;

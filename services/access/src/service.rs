@@ -5,12 +5,12 @@ use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use decision::{
+use model::{Asks, Change, ReceiptOf, Reject, view};
+use model_types::Name;
+use outbound::{Hosts, Proxy};
+use pipeline::{
     ChangeAccess, Changed, Error, Invocation, Lane, Page, Permits, ReadAccess, Seen, Sight,
 };
-use domain::{Asks, Change, ReceiptOf, Reject, view};
-use outbound::{Hosts, Proxy};
-use terms::Name;
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use trust::Pinned;

@@ -3,11 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use decision::{
+use model::{IssueToken, Principal, RevokeToken, Session, TokenDetails, view};
+use model_types::{Scope, Span, TokenId};
+use pipeline::{
     BeKnown, Caller, Changed, Credential, Error, Invocation, Minted, Seen, Sight, mint,
 };
-use domain::{IssueToken, Principal, RevokeToken, Session, TokenDetails, view};
-use terms::{Scope, Span, TokenId};
 use zeroize::Zeroizing;
 
 use crate::given::invalid;

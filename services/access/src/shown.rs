@@ -1,7 +1,7 @@
 //! Records as answers have them.
 
-use domain::{Binding, BindingOrigin, Principal};
-use terms::{Network, Time};
+use model::{Binding, BindingOrigin, Principal};
+use model_types::{Network, Time};
 
 pub(crate) fn time(time: Time) -> wire::Time {
     wire::Time(time.0).min(wire::Time::MAX)

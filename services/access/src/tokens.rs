@@ -2,16 +2,16 @@
 
 use std::collections::BTreeSet;
 
-use decision::{
-    BeKnown, ChangeAccess, Changed, Error, Invocation, Minted, Page, ReadAccess, Seen, Sight, mint,
-};
-use domain::{
+use model::{
     Binding, CreateToken, Holder, IssueToken, Principal, Records, Reject, RenewToken, RevokeToken,
     Token, TokenDetails, usual_scope, view,
 };
-use terms::limits::TOKEN_NAME_MAX;
-use terms::text::is_plain_line;
-use terms::{NodeId, Right, Scope, Span, TokenId, TokenRole};
+use model_types::limits::TOKEN_NAME_MAX;
+use model_types::text::is_plain_line;
+use model_types::{NodeId, Right, Scope, Span, TokenId, TokenRole};
+use pipeline::{
+    BeKnown, ChangeAccess, Changed, Error, Invocation, Minted, Page, ReadAccess, Seen, Sight, mint,
+};
 use wire::TokenKind;
 use zeroize::Zeroizing;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use decision::Error;
-use domain::{CountKeys, NoteGroups, Principal, view};
-use terms::Span;
+use model::{CountKeys, NoteGroups, Principal, view};
+use model_types::Span;
+use pipeline::Error;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 

@@ -3,10 +3,10 @@
 use std::cell::Cell;
 use std::collections::HashMap;
 
-use decision::{Caller, Error, Invocation, Seen, Sight, principal_of};
-use domain::{Binding, Holder, Principal, Sighting, view};
+use model::{Binding, Holder, Principal, Sighting, view};
+use model_types::{AuthMethod, Scope, TokenRole};
+use pipeline::{Caller, Error, Invocation, Seen, Sight, principal_of};
 use policy::{Effect, Kind, Mentions, Policy, Principals, Statement};
-use terms::{AuthMethod, Scope, TokenRole};
 use wire::PermittedSubject;
 
 use crate::explain::{Supposed, last_groups};

@@ -6,9 +6,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crypto::note::{LogSigner, Verifier};
-use decision::Error;
-use domain::{AuditLog, Cosign, SealHead, view};
-use terms::NodeId;
+use model::{AuditLog, Cosign, SealHead, view};
+use model_types::NodeId;
+use pipeline::Error;
 use tokio::time::Instant;
 use trust::Statement;
 
@@ -130,7 +130,7 @@ impl Ledger {
 
 /// The origin is checked because the identity key signs TLS handshakes too, and a snapshot may say anything.
 fn offered(log: &AuditLog) -> Result<(u64, String), Error> {
-    let head = log.offered.as_ref().filter(|_| audit::is_name(&log.origin()));
+    let head = log.offered.as_ref().filter(|_| merkle_log::is_name(&log.origin()));
     let head = head.ok_or_else(|| Error::WrongState("no checkpoint is offered".into()))?;
     Ok((head.size, log.checkpoint_of(head.size, head.root).to_string()))
 }

@@ -4,11 +4,11 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
-use audit::Subtree;
-use decision::{ChangeCluster, Error, Invocation};
-use domain::AuditCopies;
+use merkle_log::Subtree;
+use model::AuditCopies;
+use model_types::NodeId;
+use pipeline::{ChangeCluster, Error, Invocation};
 use raft_store::Stretch;
-use terms::NodeId;
 
 use crate::ledger::{Ledger, lock};
 use crate::messages::{Message, Reply, Report, Reports};

@@ -3,13 +3,13 @@
 
 use std::sync::Arc;
 
-use audit::Tag;
 use crypto::note::LogSigner;
 use crypto::tag::TagKey;
 use crypto::{Header, SecretBytes, Suite};
-use decision::{Error, Tagger, active_epoch};
-use domain::{AddAuditKey, AuditLog, CreateKey, Key, SinkSecret, Traits, view};
-use terms::{Algorithm, KeyId, KeyName, Namespace, Version};
+use merkle_log::Tag;
+use model::{AddAuditKey, AuditLog, CreateKey, Key, SinkSecret, Traits, view};
+use model_types::{Algorithm, KeyId, KeyName, Namespace, Version};
+use pipeline::{Error, Tagger, active_epoch};
 use wrapping::Bound;
 
 use crate::ledger::{Ledger, soon};
@@ -77,7 +77,7 @@ impl Ledger {
         let key = self.read(|view| view::key_by_id(view, secret.key))?;
         // Tombstones that are newer than a backup can do that.
         let key = key
-            .filter(|key| key.state == domain::KeyState::Enabled)
+            .filter(|key| key.state == model::KeyState::Enabled)
             .ok_or_else(|| Error::WrongState("its secret was destroyed: give it again".into()))?;
         crypto::decrypt(&self.open_key(&key).await?, sink.as_bytes(), &secret.ciphertext)
             .map_err(|_| Error::Cryptographic)

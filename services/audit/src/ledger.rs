@@ -6,14 +6,14 @@ use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use decision::{Error, Lane};
-use domain::{AuditHead, AuditLog, Broken, Reject, view};
 use futures_util::future::join_all;
+use model::{AuditHead, AuditLog, Broken, Reject, view};
+use model_types::NodeId;
 use outbound::{ClientCertificate, Folder, Hosts, Proxy};
-use peers::Peers;
+use pipeline::{Error, Lane};
 use raft_store::{Addresses, AuditFiles, Unheld, View};
-use terms::NodeId;
 use tokio::time::Instant;
+use transport::Peers;
 use trust::Pinned;
 use wrapping::Unwrapper;
 
@@ -141,7 +141,7 @@ impl Ledger {
         let reply = self
             .members
             .peers
-            .call(node.0, &address, peers::Lane::Forward, request.into(), until)
+            .call(node.0, &address, transport::Lane::Forward, request.into(), until)
             .await;
         trust::decode(&reply.ok()?).ok()
     }

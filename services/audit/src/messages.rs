@@ -6,10 +6,10 @@ mod golden_tests;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use domain::{SinkMove, Tally};
+use model::{SinkMove, Tally};
+use model_types::NodeId;
 use raft_store::Stretch;
 use serde::{Deserialize, Serialize};
-use terms::NodeId;
 
 /// The first byte of a request on the forward lane that is one of these.
 pub const LEDGER_PREFIX: u8 = 5;

@@ -1,8 +1,8 @@
 //! What is measured of the audit log.
 
-use meters::{Counter, Gauge, Open};
+use telemetry::{Counter, Gauge, Open};
 
-meters::metrics! {
+telemetry::metrics! {
     /// Leaves in the audit log, pruned ones too.
     SIZE: Gauge = "strongroom_audit_size";
     /// Leaves under the newest checkpoint.

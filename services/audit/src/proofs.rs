@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use audit::{Hash, Tile, leaf_hash, proof};
+use merkle_log::{Hash, Tile, leaf_hash, proof};
 use raft_store::{AuditFiles, Unheld};
 
 pub(crate) fn hashes(files: &AuditFiles, path: Vec<Range<u64>>) -> Result<Vec<Hash>, Unheld> {

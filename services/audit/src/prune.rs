@@ -1,10 +1,10 @@
 //! A prune by hand. Evidence that is still young goes only if the operators sign.
 
-use audit::{Hash, Stamp};
-use decision::{ChangeCluster, Changed, Consent, Error, Invocation, Seen};
-use domain::{PruneAudit, PruneCause, view};
+use merkle_log::{Hash, Stamp};
+use model::{PruneAudit, PruneCause, view};
+use model_types::Time;
+use pipeline::{ChangeCluster, Changed, Consent, Error, Invocation, Seen};
 use serde::{Deserialize, Serialize};
-use terms::Time;
 use trust::Loosening;
 
 use crate::ledger::Ledger;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use audit::proof::{Inclusion, consistency_path, inclusion_path};
-use audit::{Tag, Tile};
-use decision::{Error, Invocation, Permit, ReadAccess, ReadAudit};
-use domain::view;
-use terms::{Scope, Time};
+use merkle_log::proof::{Inclusion, consistency_path, inclusion_path};
+use merkle_log::{Tag, Tile};
+use model::view;
+use model_types::{Scope, Time};
+use pipeline::{Error, Invocation, Permit, ReadAccess, ReadAudit};
 use tokio::time::{Instant, sleep};
 use wire::{
     AuditConsistency, AuditCopy, AuditEntry, AuditRange, AuditSigners, AuditStatus, Bytes64,
@@ -98,7 +98,7 @@ impl Reader {
     pub async fn status(&self) -> Result<AuditStatus, Error> {
         let (log, head) = self.ledger.log()?;
         let reports = self.ledger.reports().await?;
-        let progress = |sink: domain::Sink| SinkProgress {
+        let progress = |sink: model::Sink| SinkProgress {
             position: sink.position(),
             lag: head.tree.size().saturating_sub(sink.position()),
             failure: Outside::Sink(sink.id.clone()).failure(&reports),
@@ -271,14 +271,14 @@ impl Reader {
 
 /// Of the keys with this name in a namespace, or in all of them.
 fn ids_of(
-    records: &impl domain::Records,
+    records: &impl model::Records,
     scope: &Scope,
     name: &str,
-) -> Result<Vec<String>, domain::Broken> {
+) -> Result<Vec<String>, model::Broken> {
     let mut namespaces = vec![scope.namespace().cloned().unwrap_or_default()];
     if *scope == Scope::Cluster {
         let others = view::namespaces(records, None, usize::MAX)?.into_iter().map(|it| it.name);
-        namespaces.extend(others.filter(|it| *it != terms::Namespace::DEFAULT));
+        namespaces.extend(others.filter(|it| *it != model_types::Namespace::DEFAULT));
     }
     let keys =
         namespaces.iter().filter_map(|namespace| view::key(records, namespace, name).transpose());

@@ -4,10 +4,10 @@ use std::ops::Range;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use decision::Error;
-use domain::{AuditMark, PruneAudit, PruneCause, view};
+use model::{AuditMark, PruneAudit, PruneCause, view};
+use model_types::{Retention, Span};
+use pipeline::Error;
 use raft_store::AuditRoom;
-use terms::{Retention, Span};
 use tokio::time::Instant;
 
 use crate::ledger::{Ledger, lock, soon};

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Mutex;
 
-use audit::{Leaf, Stamp};
+use merkle_log::{Leaf, Stamp};
+use model_types::Namespace;
 use raft_store::{AuditFiles, Unheld};
-use terms::Namespace;
 use wire::AuditEntry;
 
 use crate::summary::Summary;
@@ -125,7 +125,7 @@ impl Search {
     }
 
     fn matches(&self, leaf: &Leaf) -> bool {
-        let is_wanted = |key: &audit::KeyUse| {
+        let is_wanted = |key: &merkle_log::KeyUse| {
             self.keys.contains(&key.name)
                 || key.id.is_some_and(|id| self.keys.contains(&hex::encode(id)))
         };

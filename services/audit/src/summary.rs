@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 
-use audit::{LeafOf, Outcome, Stamp, Who};
+use merkle_log::{LeafOf, Outcome, Stamp, Who};
 use raft_store::{AuditFiles, Stretch, Unheld};
 use serde::{Deserialize, Serialize};
 
@@ -117,7 +117,7 @@ fn mix(hash: u32, byte: u8) -> u32 {
 
 #[cfg(test)]
 mod tests {
-    use audit::{Frontier, KeyUse, Leaf};
+    use merkle_log::{Frontier, KeyUse, Leaf};
 
     use super::*;
 

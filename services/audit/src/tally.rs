@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use decision::{Counts, Error};
-use domain::{Principal, Tally};
+use model::{Principal, Tally};
+use pipeline::{Counts, Error};
 use tokio::time::Instant;
 
 use crate::ledger::{Ledger, soon};

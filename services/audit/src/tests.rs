@@ -11,12 +11,12 @@ mod sinks;
 use std::sync::Arc;
 use std::time::Duration;
 
-use decision::Place;
-use domain::AuditSettingsPatch;
-use edge::ClusterSettingsPatch;
+use gateway::ClusterSettingsPatch;
+use model::AuditSettingsPatch;
+use model_types::Action;
 use outbound::Hosts;
+use pipeline::Place;
 use service_fixture::{Caller, TestNode, new_key};
-use terms::Action;
 use tokio::time::Instant;
 
 use crate::checkpoints::Sealing;
@@ -94,7 +94,7 @@ impl Fixture {
         self.node.block_on(self.ledger.gather_cosignatures(&mut last)).unwrap();
     }
 
-    fn update_settings(&self, audit: AuditSettingsPatch, consent: Option<decision::Consent>) {
+    fn update_settings(&self, audit: AuditSettingsPatch, consent: Option<pipeline::Consent>) {
         let audit = Some(audit);
         self.node.update_settings(ClusterSettingsPatch {
             audit,

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use decision::Error;
-use domain::Tally;
-use peers::{BoxFuture, Refusal};
-use terms::NodeId;
+use model::Tally;
+use model_types::NodeId;
+use pipeline::Error;
 use tokio::time::{Instant, sleep};
+use transport::{BoxFuture, Refusal};
 
 use crate::checkpoints::Sealing;
 use crate::ledger::{Ledger, soon};

@@ -1,10 +1,10 @@
 //! What operators can do with witnesses.
 
 use crypto::note::{Verifier, cosigner_vkey};
-use decision::{ChangeCluster, Changed, Error, Invocation, ReadSinks, Seen};
-use domain::{SetWitnesses, Witness, view};
+use model::{SetWitnesses, Witness, view};
+use model_types::limits::{SINK_TEXT_MAX, WITNESSES_MAX};
 use outbound::Url;
-use terms::limits::{SINK_TEXT_MAX, WITNESSES_MAX};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, ReadSinks, Seen};
 use wire::WitnessConfig;
 
 use crate::ledger::{Ledger, lock};
@@ -50,7 +50,7 @@ impl Ledger {
                 return Err(invalid("vkey", "must be the key of a cosigner, not that of this log"));
             }
             let name = name.as_deref().unwrap_or(key.name()).to_owned();
-            if !audit::is_name(&name) {
+            if !merkle_log::is_name(&name) {
                 return Err(invalid(
                     "name",
                     "must be 1 to 255 visible ASCII characters without `+`",

@@ -2,12 +2,12 @@
 
 use std::sync::atomic::Ordering;
 
-use audit::proof::consistency_path;
 use crypto::note::Verifier;
-use decision::Error;
-use domain::{KeepCosignature, SignedHead, Witness, Witnessed, view};
+use merkle_log::proof::consistency_path;
+use model::{KeepCosignature, SignedHead, Witness, Witnessed, view};
+use model_types::Span;
 use outbound::{Added, Undelivered, Url, add_checkpoint};
-use terms::Span;
+use pipeline::Error;
 use tokio::time::sleep;
 
 use crate::ledger::{Ledger, soon};

@@ -43,7 +43,7 @@ impl<T: PartialEq> Workers<T> {
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
     #[error(transparent)]
-    Here(#[from] decision::Error),
+    Here(#[from] pipeline::Error),
     #[error(transparent)]
     There(#[from] Undelivered),
     #[error("its answer has no valid cosignature of its `vkey`")]

@@ -1,8 +1,8 @@
 //! Answers the other members: each message goes to the service that it is for.
 
-use decision::{Error, Lane};
-use peers::{Caller, Refusal};
-use terms::NodeId;
+use model_types::NodeId;
+use pipeline::{Error, Lane};
+use transport::{Caller, Refusal};
 
 use crate::backup::ScheduledBackups;
 use crate::ca::Certificates;

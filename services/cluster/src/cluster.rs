@@ -3,10 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use decision::Lane;
-use peers::Peers;
+use pipeline::Lane;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
+use transport::Peers;
 use wrapping::Unwrapper;
 
 use crate::answering::Answering;

@@ -13,10 +13,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use decision::Lane;
-use domain::{Broken, Standing, view};
+use model::{Broken, Standing, view};
+use model_types::{MemberRole, NodeId};
+use pipeline::Lane;
 use raft_store::{Storage, StorageState};
-use terms::{MemberRole, NodeId};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use wrapping::Unwrapper;

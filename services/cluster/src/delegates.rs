@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use peers::{Identity, MemoryKey, SignError};
-use terms::{Lineage, NodeId, Time};
+use model_types::{Lineage, NodeId, Time};
 use tokio::time::Instant;
+use transport::{Identity, MemoryKey, SignError};
 
 use crate::lock::lock;
 use crate::protocol::SignedDelegation;
@@ -110,7 +110,7 @@ impl Delegates {
             Some((until, _)) if until > delegation.until => return Err(Unbelieved::Older),
             Some(_) | None => {}
         }
-        if !peers::is_signed(identity, &delegation.to_sign(), signature) {
+        if !transport::is_signed(identity, &delegation.to_sign(), signature) {
             return Err(Unbelieved::Signature);
         }
         let believed = Believed {

@@ -2,11 +2,9 @@
 
 use std::time::Duration;
 
-use decision::{Error, Lane};
-use domain::{
-    Asks, Broken, Change, ReceiptOf, Records, Reject, RevokeJoinToken, RevokeToken, view,
-};
-use terms::{Span, Time, TokenId};
+use model::{Asks, Broken, Change, ReceiptOf, Records, Reject, RevokeJoinToken, RevokeToken, view};
+use model_types::{Span, Time, TokenId};
+use pipeline::{Error, Lane};
 use tokio::time::Instant;
 
 /// So long people see in the lists that a token has expired.

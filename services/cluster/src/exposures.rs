@@ -1,9 +1,9 @@
 //! What slots in other hands could open.
 
-use decision::{Error, Invocation, Lane, Page, ReadCluster, Seen};
-use domain::{Exposure, Key, KeyState, view};
+use model::{Exposure, Key, KeyState, view};
+use model_types::{KeyId, NodeId, Version};
+use pipeline::{Error, Invocation, Lane, Page, ReadCluster, Seen};
 use serde::{Deserialize, Serialize};
-use terms::{KeyId, NodeId, Version};
 
 #[derive(Clone, Debug)]
 pub struct Exposures {
@@ -74,7 +74,7 @@ fn place(text: &str) -> Result<view::ExposedPlace, Error> {
         let (key, version) = rest.split_once('/')?;
         let under = match under {
             "-" => None,
-            epoch => Some(terms::Epoch(epoch.parse().ok()?)),
+            epoch => Some(model_types::Epoch(epoch.parse().ok()?)),
         };
         let version = Version(version.parse().ok()?);
         Some(view::ExposedPlace { under, key: KeyId::parse(key)?, version })

@@ -5,9 +5,9 @@
 
 use std::sync::{Arc, Mutex};
 
-use decision::{Error, Lane};
-use domain::{FollowUp, view};
-use terms::{Epoch, KeyId, LongWait, Namespace};
+use model::{FollowUp, view};
+use model_types::{Epoch, KeyId, LongWait, Namespace};
+use pipeline::{Error, Lane};
 
 use crate::lock::lock;
 use crate::metrics::EXPOSED_KEYS;

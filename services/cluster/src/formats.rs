@@ -9,11 +9,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use decision::Lane;
-use domain::{FORMAT_OLDEST, view};
-use peers::{CallError, Refusal};
+use model::{FORMAT_OLDEST, view};
+use model_types::NodeId;
+use pipeline::Lane;
 use serde::{Deserialize, Serialize};
-use terms::NodeId;
+use transport::{CallError, Refusal};
 
 use crate::lock::lock;
 use crate::messenger::Messenger;

@@ -9,14 +9,16 @@ use raft_store::Replica;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use decision::{Minted, NoEntropy, Seams, mint};
-use domain::{
+use hsm::{HsmError, Slot};
+use model::{
     ACCESS_FORMAT, BeginAccess, Change, Command, EpochState, FORMAT_OLDEST, FOUNDING_FORMAT,
     KekEpoch, Member, NewEpoch, Principal, RecordFounding, Standing, SwitchFormat, Token,
 };
-use hsm::{HsmError, Slot};
+use model_types::{
+    ClusterId, Epoch, KekId, KeyId, Lineage, MemberRole, Minting, NodeId, TokenRole,
+};
+use pipeline::{Minted, NoEntropy, Seams, mint};
 use raft_store::ProposeError;
-use terms::{ClusterId, Epoch, KekId, KeyId, Lineage, MemberRole, Minting, NodeId, TokenRole};
 use thiserror::Error;
 use tokio::time::Instant;
 use trust::{Operators, Pinned, Refused, Signature, Statement};
@@ -49,7 +51,7 @@ pub enum InitError {
     #[error("the replica: {0}")]
     Replica(String),
     #[error("the cluster refused its beginning: {0}")]
-    Rejected(#[from] domain::Reject),
+    Rejected(#[from] model::Reject),
 }
 
 /// A cluster that waits for its operators' signatures over `statement.to_bytes()`.
@@ -67,7 +69,7 @@ pub struct Founded {
     /// The bootstrap token, shown once: every role.
     pub token: String,
     pub authority_pem: String,
-    initialise: Box<domain::Initialise>,
+    initialise: Box<model::Initialise>,
     /// What the log goes on with, once it is at the format of the first node.
     then: Vec<Change>,
 }
@@ -171,7 +173,7 @@ async fn begin(
         .await
         .map_err(NoAuthority::from)?;
     let authority_pem = authority.certificate_pem.clone();
-    let initialise = domain::Initialise {
+    let initialise = model::Initialise {
         cluster: *cluster,
         lineage: statement.lineage,
         operators: pinned.operators.clone(),

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hsm::Slot;
-use peers::SignError;
+use transport::SignError;
 
 use crate::roster::Roster;
 
@@ -29,7 +29,7 @@ impl SlotIdentity {
     }
 }
 
-impl peers::Identity for SlotIdentity {
+impl transport::Identity for SlotIdentity {
     fn spki(&self) -> &[u8] {
         &self.spki
     }
@@ -38,7 +38,7 @@ impl peers::Identity for SlotIdentity {
         self.slot.sign_blocking(message).map_err(|error| SignError(error.to_string()))
     }
 
-    fn delegate(&self) -> Option<Arc<dyn peers::Identity>> {
+    fn delegate(&self) -> Option<Arc<dyn transport::Identity>> {
         let is_away = !self.slot.health().borrow().is_healthy();
         self.roster.as_ref().filter(|_| is_away)?.delegates().identity()
     }

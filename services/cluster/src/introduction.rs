@@ -9,12 +9,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use decision::{Error, Lane};
-use domain::{Member, Standing, view};
-use peers::{Bytes, CallError, NotSent, Peers};
-use terms::{NodeId, Time};
+use model::{Member, Standing, view};
+use model_types::{NodeId, Time};
+use pipeline::{Error, Lane};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use transport::{Bytes, CallError, NotSent, Peers};
 use trust::Statement;
 use wrapping::{Unwrapper, unserved};
 
@@ -93,7 +93,7 @@ impl Introducer {
         let delegation = Delegation {
             lineage: self.roster.lineage(),
             node: self.lane.node_id(),
-            key: peers::Identity::spki(&key).to_vec(),
+            key: transport::Identity::spki(&key).to_vec(),
             until,
         };
         let signature = self.unwrapper.slot().sign(delegation.to_sign()).await.map_err(unserved)?;

@@ -30,8 +30,8 @@ pub(crate) use reconciler::Reconciler;
 pub(crate) use renewal::Renewal;
 pub(crate) use rewrap::Rewrapper;
 
-use decision::{ChangeCluster, Changed, Error, Invocation, Lane};
-use domain::{KekEpoch, ProposeEpoch, ProposeEscrowedEpoch};
+use model::{KekEpoch, ProposeEpoch, ProposeEscrowedEpoch};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, Lane};
 use wrapping::Unwrapper;
 
 /// What operators ask of the KEK.

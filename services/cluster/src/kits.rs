@@ -5,10 +5,10 @@
 
 use std::sync::Arc;
 
-use decision::{ChangeCluster, Changed, Error, Invocation, Lane, ReadEscrow, Seen};
-use domain::{DropKit, EpochState, KekEpoch, Kit, PinKit, Records, view};
+use model::{DropKit, EpochState, KekEpoch, Kit, PinKit, Records, view};
+use model_types::{Epoch, KekId, KitId, Time};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, Lane, ReadEscrow, Seen};
 use serde::{Deserialize, Serialize};
-use terms::{Epoch, KekId, KitId, Time};
 use trust::KitStatement;
 
 use crate::kek::check_kit;

@@ -9,10 +9,10 @@ pub(crate) use log_clock::LogClock;
 
 use std::time::Duration;
 
-use decision::{ChangeCluster, Error, Invocation, Lane, Seen, Sight};
-use domain::{Standing, view};
+use model::{Standing, view};
+use model_types::NodeId;
+use pipeline::{ChangeCluster, Error, Invocation, Lane, Seen, Sight};
 use raft_store::TransferError;
-use terms::NodeId;
 use tokio::sync::watch;
 use tokio::time::Instant;
 

@@ -15,9 +15,9 @@ mod seats;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use decision::{Error, Lane};
-use domain::{Standing, view};
-use terms::NodeId;
+use model::{Standing, view};
+use model_types::NodeId;
+use pipeline::{Error, Lane};
 
 use self::book::Book;
 use self::seats::{Seats, Verdict, spare};

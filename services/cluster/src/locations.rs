@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use terms::NodeId;
+use model_types::NodeId;
 
 use crate::lock::lock;
 use crate::protocol::{Here, Located, ProcessId};

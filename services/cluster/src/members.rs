@@ -6,9 +6,9 @@ pub(crate) use margin::{Loss, loses, needed_to_leave};
 
 use std::time::Duration;
 
-use decision::{ChangeCluster, Changed, Error, Invocation, Lane, Permits, Sight};
-use domain::{Asks, Change, EvictLost, Member, SetStanding, Standing, Voter, view};
-use terms::NodeId;
+use model::{Asks, Change, EvictLost, Member, SetStanding, Standing, Voter, view};
+use model_types::NodeId;
+use pipeline::{ChangeCluster, Changed, Error, Invocation, Lane, Permits, Sight};
 use tokio::time::Instant;
 
 use crate::installation::Unattended;

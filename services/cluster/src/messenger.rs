@@ -3,12 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use decision::{Error, Lane};
-use peers::{Bytes, CallError, Peers, Refusal};
+use model_types::{NodeId, Time};
+use pipeline::{Error, Lane};
 use serde::de::DeserializeOwned;
-use terms::{NodeId, Time};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use transport::{Bytes, CallError, Peers, Refusal};
 
 use crate::protocol;
 use crate::protocol::{ERRAND_PREFIX, Errand, LANE_PREFIX, Message, Reply, unexpected};
@@ -199,10 +199,10 @@ impl Messenger {
         limit: Duration,
     ) -> Result<Bytes, CallError> {
         let peer = self.roster.peer(node);
-        let address = peer.ok_or(peers::NotSent::NoSuchNode(node.0))?.peer_address;
+        let address = peer.ok_or(transport::NotSent::NoSuchNode(node.0))?.peer_address;
         let request = Bytes::from([&[prefix], &body[..]].concat());
         let deadline = Instant::now() + limit;
-        self.peers.call(node.0, &address, peers::Lane::Forward, request, deadline).await
+        self.peers.call(node.0, &address, transport::Lane::Forward, request, deadline).await
     }
 }
 

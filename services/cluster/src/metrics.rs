@@ -1,15 +1,15 @@
 //! What is counted and measured of the members, the leadership, the KEK and backups.
 
-use meters::{Counter, Each, Gauge, Histogram, Open, buckets};
+use telemetry::{Counter, Each, Gauge, Histogram, Open, buckets};
 
 use crate::condition::Setting;
 
-meters::label! {
+telemetry::label! {
     /// How the download of a backup ended.
     Download in "outcome" { Whole = "whole", Broken = "broken" }
 }
 
-meters::metrics! {
+telemetry::metrics! {
     /// How many nodes the cluster can lose at once, from now, and still serve. Only on the leader.
     SURVIVES_NODES: Open<Gauge> = "strongroom_survives_nodes";
     /// How many zones the cluster can lose at once, from now, and still serve. Only on the leader.

@@ -5,10 +5,10 @@
 
 use std::collections::BTreeMap;
 
-use decision::Lane;
-use domain::Survives;
+use model::Survives;
+use pipeline::Lane;
 
-use terms::LongWait;
+use model_types::LongWait;
 
 use crate::metrics::{
     MEMBER_LAG, MEMBER_ROUND_TRIP, MEMBER_UP, SURVIVES_NODES, SURVIVES_ZONES, VOTERS,
@@ -88,7 +88,7 @@ fn show(survey: Option<&Survey>, before: &Shown) -> Shown {
         }
         return now;
     };
-    let Survives { nodes, zones } = domain::survives(halves);
+    let Survives { nodes, zones } = model::survives(halves);
     SURVIVES_NODES.of(&[]).set(nodes);
     SURVIVES_ZONES.of(&[]).set(zones);
     VOTERS.of(&[]).set(halves.iter().map(Vec::len).min().unwrap_or(0));

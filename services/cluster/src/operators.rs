@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use crypto::sign::OPERATORS;
-use decision::{ChangeCluster, Changed, Error, Invocation, Lane, ReadCluster, Seen};
-use domain::{RotateOperators, view};
+use model::{RotateOperators, view};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, Lane, ReadCluster, Seen};
 use serde::{Deserialize, Serialize};
 use trust::{Operators, OperatorsLink, OperatorsStatement};
 
@@ -23,7 +23,7 @@ pub struct OperatorRotation {
 /// The operators, and what they signed for that is in force.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct OperatorsView {
-    pub lineage: terms::Lineage,
+    pub lineage: model_types::Lineage,
     /// How often they changed.
     pub number: u32,
     pub operators: Operators,

@@ -5,8 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use decision::Lane;
-use terms::NodeId;
+use model_types::NodeId;
+use pipeline::Lane;
 use tokio::time::{Instant, sleep};
 
 use crate::condition::Condition;

@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use decision::{Error, Invocation, Lane, ReadCluster, Seen, Sight};
-use domain::{
+use model::{
     Cluster, Deletion, EpochState, KekEpoch, KekPolicy, Key, Kit, Member, Remains, Standing,
     Succession, Survives, view,
 };
-use serde::{Deserialize, Serialize};
-use terms::{
+use model_types::{
     ClusterId, Epoch, KeyId, KitId, Lineage, Namespace, NodeId, Revision, Span, Time, Version,
 };
+use pipeline::{Error, Invocation, Lane, ReadCluster, Seen, Sight};
+use serde::{Deserialize, Serialize};
 
 use crate::backup::{BackupView, ScheduledBackups};
 use crate::exposures::ExposureView;
@@ -71,7 +71,7 @@ pub struct ClusterStatus {
     pub installation: Option<InstallationStatus>,
     /// Another service knows it.
     #[serde(default)]
-    pub audit: Option<domain::AuditCopies>,
+    pub audit: Option<model::AuditCopies>,
     /// Keys that only their owners may rotate, and have to.
     #[serde(default)]
     pub left_out: Vec<(Namespace, String)>,
@@ -158,7 +158,7 @@ impl Overview {
             recoveries,
             leaving,
             warnings,
-            survives: domain::survives(&survey.halves),
+            survives: model::survives(&survey.halves),
             nodes: survey.nodes,
             kits,
             backups,

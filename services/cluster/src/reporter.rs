@@ -1,9 +1,9 @@
 //! What a member says of itself that stands in the log: where it is, and which KEKs its slot took in or
 //! destroyed.
 
-use decision::{Error, Lane};
-use domain::{AcknowledgeEpoch, ForgetEpoch, MoveMember};
-use terms::{Epoch, NodeId};
+use model::{AcknowledgeEpoch, ForgetEpoch, MoveMember};
+use model_types::{Epoch, NodeId};
+use pipeline::{Error, Lane};
 use tokio::time::Instant;
 
 use crate::messenger::{Leader, Messenger, PATIENCE};

@@ -14,10 +14,10 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, PoisonError, RwLock};
 
-use decision::Error;
-use domain::{Member, Standing, view};
+use model::{Member, Standing, view};
+use model_types::{Lineage, NodeId, Time};
+use pipeline::Error;
 use raft_store::State;
-use terms::{Lineage, NodeId, Time};
 use trust::{OperatorsLink, Pinned};
 
 pub use self::known::Peer;
@@ -209,8 +209,8 @@ impl Roster {
     }
 }
 
-impl peers::Roster for Roster {
-    fn node(&self, spki: &[u8]) -> Option<peers::NodeId> {
+impl transport::Roster for Roster {
+    fn node(&self, spki: &[u8]) -> Option<transport::NodeId> {
         self.known(|known| {
             let delegate =
                 || self.delegates.node(spki).filter(|node| known.peers.contains_key(node));
@@ -222,7 +222,7 @@ impl peers::Roster for Roster {
         self.known(|known| known.peers.values().map(|peer| self.address(peer)).collect())
     }
 
-    fn spki(&self, node: peers::NodeId) -> Option<Vec<u8>> {
+    fn spki(&self, node: transport::NodeId) -> Option<Vec<u8>> {
         self.known(|known| {
             known.peers.get(&NodeId(node)).map(|peer| peer.statement.identity.clone())
         })

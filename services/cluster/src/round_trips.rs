@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use terms::NodeId;
+use model_types::NodeId;
 
 use crate::condition::{Setting, Warnings};
 use crate::messenger::Messenger;

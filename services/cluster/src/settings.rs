@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use decision::{ChangeCluster, Changed, Consent, Error, Invocation, Lane, ReadCluster, Seen};
-use domain::{
+use model::{
     AuditSettings, AuditSettingsPatch, KekPolicy, KekPolicyPatch, KeySettings, KeySettingsPatch,
     PatchAuditSettings, PatchKekPolicy, PatchKeySettings, PatchMinting, PatchSafeguards,
     PatchSettings, Records, SAFEGUARDS_FORMAT, SafeguardsPatch, view,
 };
+use model_types::Minting;
+use pipeline::{ChangeCluster, Changed, Consent, Error, Invocation, Lane, ReadCluster, Seen};
 use serde::{Deserialize, Serialize};
-use terms::Minting;
 use trust::Loosening;
 
 use crate::ca::Vetting;
@@ -30,7 +30,7 @@ pub struct Settings {
 /// All that can be set.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ClusterSettings {
-    pub settings: domain::Settings,
+    pub settings: model::Settings,
     pub kek: KekPolicy,
     pub certificate_names: BTreeSet<String>,
     pub development: bool,
@@ -46,7 +46,7 @@ pub struct ClusterSettings {
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct ClusterSettingsPatch {
-    pub settings: domain::SettingsPatch,
+    pub settings: model::SettingsPatch,
     pub kek: KekPolicyPatch,
     pub safeguards: SafeguardsPatch,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -152,7 +152,7 @@ impl ClusterSettings {
 
 #[cfg(test)]
 mod tests {
-    use terms::{ClusterId, Span, Time};
+    use model_types::{ClusterId, Span, Time};
     use trust::SettingsStatement;
     use trust::signature::SETTINGS;
 

@@ -1,8 +1,8 @@
 //! Members that operators signed for, as tests need them.
 
 use crypto::sign::{MEMBER, OperatorKey};
-use domain::{Member, Standing};
-use terms::{Lineage, MemberRole, NodeId, Time};
+use model::{Member, Standing};
+use model_types::{Lineage, MemberRole, NodeId, Time};
 use trust::{Operators, Pinned, Signature, Statement};
 
 pub(crate) const LINEAGE: Lineage = Lineage([7; 16]);

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use decision::{ChangeCluster, Error, Invocation, Lane, Page, ReadCluster, Seen};
-use domain::{Tombstone, view};
+use model::{Tombstone, view};
+use model_types::{ClusterId, Lineage, Namespace};
+use pipeline::{ChangeCluster, Error, Invocation, Lane, Page, ReadCluster, Seen};
 use raft_store::SnapshotError;
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, Lineage, Namespace};
 use tokio::time::Instant;
 
 const SNAPSHOT: Duration = Duration::from_mins(1);

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use decision::{Error, Lane};
-use domain::{Standing, Voter, view};
-use peers::CallError;
+use model::{Standing, Voter, view};
+use model_types::{MemberRole, NodeId, Time};
+use pipeline::{Error, Lane};
 use raft_store::Storage;
 use serde::{Deserialize, Serialize};
-use terms::{MemberRole, NodeId, Time};
+use transport::CallError;
 
 use crate::condition::Condition;
 use crate::lag::CAUGHT_UP;
@@ -80,7 +80,7 @@ impl Surveyor {
         let (members, active) = self
             .lane
             .replica()
-            .read(|view| Ok::<_, Error>((view::members(view)?, decision::active_epoch(view)?)))?;
+            .read(|view| Ok::<_, Error>((view::members(view)?, pipeline::active_epoch(view)?)))?;
         let status = self.lane.replica().status();
         let matched = status.replication.unwrap_or_default();
         let lag = |node: NodeId, seen: Option<&NodeStatus>| {

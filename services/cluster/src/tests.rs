@@ -25,21 +25,21 @@ use std::time::Duration;
 
 use crypto::SecretBytes;
 use crypto::sign::OperatorKey;
-use custody::{CacheOptions, DecryptItem, EncryptItem, Keys, NewKey};
-use decision::{
-    About, Clock, Credential, Entropy, Error, Invocation, NoEntropy, NodeInfo, Precondition, Seams,
-};
-use domain::{ApproveJoin, EpochState, RequestJoin, Standing, view};
 use hsm::Slot;
-use peers::{BoxFuture, Bytes, Caller, CancellationToken, Incoming, Lane, Peers, Refusal};
-use raft_store::{Handler, OpenError, Replica};
-use terms::{
+use key_service::{CacheOptions, DecryptItem, EncryptItem, Keys, NewKey};
+use model::{ApproveJoin, EpochState, RequestJoin, Standing, view};
+use model_types::{
     Action, Algorithm, KeyName, MemberRole, Minting, Namespace, NodeId, OperationId, Purpose, Span,
     Time,
 };
+use pipeline::{
+    About, Clock, Credential, Entropy, Error, Invocation, NoEntropy, NodeInfo, Precondition, Seams,
+};
+use raft_store::{Handler, OpenError, Replica};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use transport::{BoxFuture, Bytes, Caller, CancellationToken, Incoming, Lane, Peers, Refusal};
 use trust::Operators;
 use trust::signature::MEMBER;
 use wrapping::Unwrapper;
@@ -73,7 +73,7 @@ struct Cluster {
 
 impl Cluster {
     async fn of_one() -> Self {
-        Self::of_one_reading(domain::FORMAT).await
+        Self::of_one_reading(model::FORMAT).await
     }
 
     async fn of_one_reading(format_max: u16) -> Self {
@@ -217,7 +217,7 @@ impl Cluster {
             action,
             about: About::default(),
             attempt: 1,
-            trace: decision::Trace::default(),
+            trace: pipeline::Trace::default(),
             credential: Credential::Bearer { digest: crypto::sha256(self.token.as_bytes()) },
             request_id: "test".into(),
             operation: OperationId(id),
@@ -227,7 +227,7 @@ impl Cluster {
             precondition: Precondition::default(),
             idempotency: None,
             stale: false,
-            origin: decision::Origin::default(),
+            origin: pipeline::Origin::default(),
         }
     }
 
@@ -257,7 +257,7 @@ impl Cluster {
                 let status = node.replica().status();
                 let rested = node.replica().read(|view| {
                     let cluster = view::cluster(view).unwrap()?;
-                    if cluster.format >= domain::LIFE_FORMAT {
+                    if cluster.format >= model::LIFE_FORMAT {
                         view::key(view, &Namespace::system(), "lineage").unwrap()?;
                     }
                     Some(view::epochs(view).unwrap().iter().all(|epoch| {

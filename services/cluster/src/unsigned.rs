@@ -1,6 +1,6 @@
 //! What callers are told of a statement that is not signed as it must be.
 
-use decision::Error;
+use pipeline::Error;
 use trust::Refused;
 
 /// That signatures are missing is said, as whoever collects them has to know. All else has one answer.

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use decision::Subscriber;
-use domain::{Change, ClusterChange, KekChange, Receipt};
+use model::{Change, ClusterChange, KekChange, Receipt};
+use pipeline::Subscriber;
 use tokio::sync::Notify;
 
 /// Clones wake the same loop.

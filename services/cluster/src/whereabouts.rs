@@ -5,10 +5,10 @@ mod reachability;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use decision::{Error, Lane};
-use peers::{Bytes, CallError, Peers, Refusal};
-use terms::NodeId;
+use model_types::NodeId;
+use pipeline::{Error, Lane};
 use tokio::time::Instant;
+use transport::{Bytes, CallError, Peers, Refusal};
 
 use self::reachability::Reachability;
 use crate::condition::{Condition, Setting};
@@ -137,7 +137,7 @@ impl Whereabouts {
         let Ok(server) = self.peers.introduce(address, deadline).await else {
             return Found::Nobody;
         };
-        if peers::Roster::node(&*self.roster, &server.server_spki) != Some(node.0) {
+        if transport::Roster::node(&*self.roster, &server.server_spki) != Some(node.0) {
             return Found::Nobody;
         }
         let asked = Bytes::from(trust::encode(&JoinRequest::Process));

@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 
 use crypto::key::Key;
 use crypto::{SecretBytes, Vault};
-use decision::{Lane, Subscriber};
-use domain::{KeyState, Touched};
-use terms::{Algorithm, KeyId, Version};
+use model::{KeyState, Touched};
+use model_types::{Algorithm, KeyId, Version};
+use pipeline::{Lane, Subscriber};
 use wrapping::Unwrapper;
 
 use crate::metrics::CACHED_KEYS;
@@ -284,7 +284,7 @@ mod tests {
         (1..=2).for_each(|id| put(&cache, id));
         cache.touched(&[
             Touched::Version(KeyId([1; 16])),
-            Touched::Used(KeyId([2; 16]), terms::Time(1)),
+            Touched::Used(KeyId([2; 16]), model_types::Time(1)),
         ]);
         assert_eq!([1, 2].map(|id| held(&cache, id)), [false, true]);
         cache.replaced();

@@ -9,10 +9,10 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use decision::{Error, Lane, Subscriber};
-use domain::{Key, Touched, view};
+use model::{Key, Touched, view};
+use model_types::{Algorithm, KeyId, KeyOrder, Namespace, State, Time};
+use pipeline::{Error, Lane, Subscriber};
 use serde::{Deserialize, Serialize};
-use terms::{Algorithm, KeyId, KeyOrder, Namespace, State, Time};
 
 const UNUSED: Duration = Duration::from_hours(1);
 const CATCH_UP: Duration = Duration::from_secs(1);

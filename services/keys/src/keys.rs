@@ -27,9 +27,9 @@ mod wrap;
 
 use std::sync::Arc;
 
-use decision::{Context, Error, Invocation, Lane, Sight};
-use domain::Key;
-use terms::{KeyName, Right, Scope};
+use model::Key;
+use model_types::{KeyName, Right, Scope};
+use pipeline::{Context, Error, Invocation, Lane, Sight};
 use wrapping::Unwrapper;
 
 use crate::cache::{Cache, CacheOptions};

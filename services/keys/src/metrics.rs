@@ -1,6 +1,6 @@
 //! What is measured of the keys in use.
 
-meters::metrics! {
+telemetry::metrics! {
     /// Unwrapped keys in the memory of this node; 0 when it does not lead.
-    CACHED_KEYS: meters::Gauge = "strongroom_cached_keys";
+    CACHED_KEYS: telemetry::Gauge = "strongroom_cached_keys";
 }

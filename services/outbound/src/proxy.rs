@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use terms::Network;
+use model_types::Network;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use zeroize::Zeroizing;
@@ -38,7 +38,7 @@ impl NoProxy {
     pub fn parse(text: &str) -> Option<Self> {
         let domain = text.strip_prefix("*.").or(text.strip_prefix('.')).unwrap_or(text);
         let network = text.parse().ok().map(Self::Network);
-        network.or_else(|| terms::host::canonical(domain).ok().map(Self::Domain))
+        network.or_else(|| model_types::host::canonical(domain).ok().map(Self::Domain))
     }
 
     fn matches(&self, host: &str) -> bool {

@@ -32,7 +32,7 @@ impl Hosts {
         } else {
             Some(authority.port_u16().filter(|port| *port > 0)?)
         };
-        Some((terms::host::canonical(authority.host().trim_matches(['[', ']'])).ok()?, port))
+        Some((model_types::host::canonical(authority.host().trim_matches(['[', ']'])).ok()?, port))
     }
 
     fn allow(&self, host: &str, port: u16) -> bool {

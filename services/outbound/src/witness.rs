@@ -1,6 +1,6 @@
 //! The one call of c2sp.org/tlog-witness.
 
-use audit::{Hash, proof};
+use merkle_log::{Hash, proof};
 
 use crate::error::Undelivered;
 use crate::post::{Url, accepted};

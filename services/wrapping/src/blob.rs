@@ -3,10 +3,10 @@
 use crypto::key::PublicKey;
 use crypto::wrapped::{Kek, Place, Suite, Wrapped as Parsed};
 use crypto::{CryptographicFailure, Sealed, SecretBytes};
-use decision::Error;
-use domain::{KekEpoch, Key, Traits, Wrapped};
 use hsm::Slot;
-use terms::{Algorithm, Epoch, KeyId, Lineage, Purpose, Version};
+use model::{KekEpoch, Key, Traits, Wrapped};
+use model_types::{Algorithm, Epoch, KeyId, Lineage, Purpose, Version};
+use pipeline::Error;
 
 use crate::{internal, unserved};
 

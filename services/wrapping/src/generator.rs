@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crypto::key::Key;
-use decision::Error;
-use terms::{Algorithm, Family};
+use model_types::{Algorithm, Family};
+use pipeline::Error;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 

@@ -8,8 +8,8 @@ mod blob;
 mod generator;
 mod unwrapper;
 
-use decision::Error;
 use hsm::HsmError;
+use pipeline::Error;
 
 pub use blob::{Bound, kek, public_key, rewrap, unwrap, wrap};
 pub use unwrapper::Unwrapper;

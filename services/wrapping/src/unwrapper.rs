@@ -8,10 +8,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use crypto::SecretBytes;
 use crypto::key::{Key, PublicKey};
-use decision::Error;
-use domain::{KekEpoch, Wrapped};
 use hsm::Slot;
-use terms::Algorithm;
+use model::{KekEpoch, Wrapped};
+use model_types::Algorithm;
+use pipeline::Error;
 
 use crate::generator::Generator;
 use crate::{Bound, blob, internal};

@@ -7,7 +7,8 @@ use super::definitions::definitions;
 use super::finding::Finding;
 use super::sources::Sources;
 
-pub(super) const PAGES: [&str; 3] = ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals/design.md"];
+pub(super) const PAGES: [&str; 3] =
+    ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals/design.md"];
 
 /// `files` are all files of the checkout, `sources` the text of the Rust files.
 pub(super) fn findings(
@@ -98,7 +99,8 @@ mod tests {
             "pub struct Facts { pub epoch: u64 } impl Facts { fn of() {} } fn next_steps() {}",
         )]);
         let files: Vec<_> = sources.keys().cloned().collect();
-        let page = "`services/keys/src/cluster/steps.rs:next_steps`, `steps.rs`, `cluster/`, `epoch`
+        let page =
+            "`services/keys/src/cluster/steps.rs:next_steps`, `steps.rs`, `cluster/`, `epoch`
             in `steps.rs`, `Facts::of` (`steps.rs`), `GET /v1/keys`, `/v1/keys`, `node.json`
             `steps.rs:gone` and `lost` in `steps.rs`, not `it` of `steps.rs`
             `services/keys/src/gone.rs`";

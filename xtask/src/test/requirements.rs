@@ -125,12 +125,7 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     },
     Requirement {
         tier: Tier::Default,
-        tests: &[
-            "e2e::chart::",
-            "e2e::deploy::",
-            "e2e::files::",
-            "a_generated_python_client",
-        ],
+        tests: &["e2e::chart::", "e2e::deploy::", "e2e::files::", "a_generated_python_client"],
         provide: |_| Ok(variables([("STRONGROOM_PYTHON", tools::python()?)])),
     },
     Requirement {
@@ -140,11 +135,7 @@ pub(super) const REQUIREMENTS: [Requirement; 14] = [
     },
     Requirement {
         tier: Tier::Default,
-        tests: &[
-            "e2e::audit_sinks::",
-            "e2e::audit_witnesses::",
-            "an_export_verifies_elsewhere",
-        ],
+        tests: &["e2e::audit_sinks::", "e2e::audit_witnesses::", "an_export_verifies_elsewhere"],
         provide: |_| Ok(variables(tools::audit_readers()?)),
     },
 ];

@@ -6,11 +6,11 @@ use std::io::Write;
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use audit::proof::Inclusion;
-use audit::{Checkpoint, Leaf, Tile};
 use clap::{ArgGroup, Args, ValueHint};
 use client::Client;
 use indicatif::ProgressBar;
+use merkle_log::proof::Inclusion;
+use merkle_log::{Checkpoint, Leaf, Tile};
 use wire::{AuditEntry, AuditStatus, Bytes64};
 
 use super::copies::from_any;

@@ -3,7 +3,7 @@
 //! The lookups are optional: the caller may lack the right to list tokens, keys or records.
 
 use client::Client;
-use terms::{Action, TokenId};
+use model_types::{Action, TokenId};
 use wire::ListKeys;
 
 use super::copies::from_any;

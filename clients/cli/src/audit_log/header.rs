@@ -1,6 +1,6 @@
 //! What an export says of itself: the first line of JSON lines, or a file beside the tiles.
 
-use audit::Hash;
+use merkle_log::Hash;
 use serde::{Deserialize, Serialize};
 use wire::{AuditSigners, Bytes64};
 

@@ -1,9 +1,9 @@
 //! `audit prune`: gives up the oldest leaves.
 
-use audit::Hash;
 use clap::Args;
 use client::Client;
 use hex::FromHex;
+use merkle_log::Hash;
 use trust::Loosening;
 use wire::PruneAudit;
 

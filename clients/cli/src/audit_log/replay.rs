@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use audit::proof::is_consistent;
-use audit::{Checkpoint, Frontier, Hash, Leaf, Subtree, Tile, Who};
 use crypto::note::Verifier;
+use merkle_log::proof::is_consistent;
+use merkle_log::{Checkpoint, Frontier, Hash, Leaf, Subtree, Tile, Who};
 use serde_json::Value;
 use wire::AuditEntry;
 

@@ -193,7 +193,7 @@ async fn resolve_principals(client: &Client, list: &str) -> Result<String, Failu
         let has_kind = ["token:", "machine:", "user:", "service:", "cluster", "stranger"]
             .iter()
             .any(|kind| principal.starts_with(kind));
-        if !has_kind && terms::TokenId::parse(&principal).is_none() {
+        if !has_kind && model_types::TokenId::parse(&principal).is_none() {
             notice(format!(
                 "warning: {principal:?} selects no records: write token:<id>, machine:<id>, \
                  user:<issuer>/<subject> or service:<issuer>/<subject>"

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::Path;
 
-use audit::{Hash, Subtree, Tile, bundle, leaf_hash, root_over};
+use merkle_log::{Hash, Subtree, Tile, bundle, leaf_hash, root_over};
 
 use super::header::{Header, hashes};
 use super::replay::Replay;

@@ -5,9 +5,9 @@ use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use audit::Checkpoint;
 use clap::{Args, ValueHint};
 use crypto::note::Verifier;
+use merkle_log::Checkpoint;
 use serde::Serialize;
 use trust::{Operators, OperatorsLink, Pinned, Signature, Statement};
 use wire::SignedStatement;

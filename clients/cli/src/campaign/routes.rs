@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use client::Error;
 use crypto::Header;
-use terms::KeyId;
+use model_types::KeyId;
 use wire::{Key, Word};
 
 use super::cluster::Cluster;

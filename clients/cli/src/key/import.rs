@@ -11,7 +11,7 @@ use clap::{Args, ValueHint};
 use client::Client;
 use crypto::SecretBytes;
 use crypto::key::file::{self, DecodedKey, KeyUsage};
-use terms::Family;
+use model_types::Family;
 use wire::{
     Algorithm, Code, CreateKey, ImportParametersRequest, Key, Origin, Purpose, Scheme, Time, Word,
 };

@@ -5,8 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::{Args, ValueHint};
 use client::{Answered, Client};
 use crypto::key::PublicKey;
+use model_types::limits::KEY_BACKUP_MAX;
 use serde::Serialize;
-use terms::limits::KEY_BACKUP_MAX;
 use wire::{
     Algorithm, Bytes64, ExportRequest, KeyBackupRequest, KeyFormat, KeyMaterial, RestoreKey,
 };
@@ -88,7 +88,8 @@ impl Export {
         };
         let request_id =
             head.request_id.ok_or_else(|| Failure::local("the answer has no request id"))?;
-        let info = terms::sealing_info(&request_id, key, *version, &crypto::sha256(b"")).into();
+        let info =
+            model_types::sealing_info(&request_id, key, *version, &crypto::sha256(b"")).into();
         global.show(&Sealed { answer: &answer, info }, |it| {
             facts(made_by(
                 [("sealed", sealed.to_string()), ("info", it.info.to_string())],

@@ -5,7 +5,7 @@ use base64::engine::general_purpose::STANDARD;
 use client::{Error, Proxy};
 use http::uri::Authority;
 use http::{HeaderValue, Uri};
-use terms::Network;
+use model_types::Network;
 
 use super::callback::percent_decode;
 

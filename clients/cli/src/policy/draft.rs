@@ -4,7 +4,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use client::Error;
-use terms::limits::POLICY_TEXT_MAX;
+use model_types::limits::POLICY_TEXT_MAX;
 use unicode_width::UnicodeWidthStr;
 use wire::{Policy, PolicyError};
 

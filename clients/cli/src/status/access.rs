@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use client::{Client, Error, Place};
-use terms::Right;
+use model_types::Right;
 use wire::{Binding, Code, Minting, NamespaceState, Page, Time, TokenRole, Word};
 
 use crate::output::{count, some_of};

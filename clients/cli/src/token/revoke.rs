@@ -58,7 +58,7 @@ impl Revoke {
 
 async fn what_is_lost(client: &Client, tokens: &[Token], id: &str) -> Option<&'static str> {
     // The admins of the cluster make tokens for every other namespace.
-    if client.namespace_name().is_some_and(|name| name != terms::Namespace::DEFAULT) {
+    if client.namespace_name().is_some_and(|name| name != model_types::Namespace::DEFAULT) {
         return None;
     }
     if is_last_maker(tokens, id, Time::now()) {

@@ -1,6 +1,6 @@
 //! Recognizes a credential in an argument that expects an id. It must reach no URL and no message.
 
-use terms::TokenId;
+use model_types::TokenId;
 
 use crate::Failure;
 

@@ -68,7 +68,7 @@ pub(super) async fn locate(error: Error, asked: &str, client: &Client) -> Failur
         .await;
     }
     // One that has expired here is listed, and not found by its name.
-    let own = client.namespace_name().unwrap_or(terms::Namespace::DEFAULT);
+    let own = client.namespace_name().unwrap_or(model_types::Namespace::DEFAULT);
     places.retain(|place| *place != format!("--namespace {own}"));
     Failure::from(error).advised(|_| {
         some_of(&places).map(|places| format!("it is not in the namespace {own}: use {places}"))

@@ -112,7 +112,7 @@ async fn the_device_repeats_ivs() -> Result {
     epoch(KEK, &[(&slot, "one")]).await?;
     let sealed = slot.wrap(KEK, secret(b"key"), Vec::new()).await?;
     slot.close().await;
-    assert!(meters::text().contains("strongroom_hsm_replace_token 0"));
+    assert!(telemetry::text().contains("strongroom_hsm_replace_token 0"));
 
     quirk("stuck-iv");
     let slot = token("one").open();
@@ -122,7 +122,7 @@ async fn the_device_repeats_ivs() -> Result {
     assert!(refused.contains("replace the token"), "{refused}");
     let profile = slot.info().profile;
     assert!(profile.contains("REPLACE THIS TOKEN: its AES-GCM uses an IV twice"), "{profile}");
-    assert!(meters::text().contains("strongroom_hsm_replace_token 1"));
+    assert!(telemetry::text().contains("strongroom_hsm_replace_token 1"));
     slot.close().await;
     Ok(())
 }

@@ -1,6 +1,6 @@
 //! Private keys in DER: PKCS#8 (RFC 5958), PKCS#1 (RFC 8017) and SEC 1 (RFC 5915).
 
-use terms::{Algorithm, Family};
+use model_types::{Algorithm, Family};
 
 use super::decoded::{DecodedKey, KeyFileError, KeyUsage};
 use crate::der::{self, BIT_STRING, OCTET_STRING, OID, Reader, SEQUENCE};

@@ -1,6 +1,6 @@
 //! A key that was read from a file and checked, or the reason why it cannot be imported.
 
-use terms::{Algorithm, KeyFormat};
+use model_types::{Algorithm, KeyFormat};
 
 use crate::SecretBytes;
 use crate::der::Reader;

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use model_types::{Algorithm, Family};
 use serde::Deserialize;
 use serde_json::value::RawValue;
-use terms::{Algorithm, Family};
 use zeroize::Zeroizing;
 
 use super::decoded::{DecodedKey, KeyFileError, KeyUsage};

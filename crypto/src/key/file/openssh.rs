@@ -1,6 +1,6 @@
 //! Unencrypted Ed25519 keys in the format of OpenSSH. `ssh-keygen` converts its other keys to PKCS#8.
 
-use terms::Algorithm;
+use model_types::Algorithm;
 
 use super::decoded::{DecodedKey, KeyFileError};
 

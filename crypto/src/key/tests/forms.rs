@@ -1,7 +1,7 @@
 //! Import, export, and the forms of public keys.
 
+use model_types::{Algorithm, Encoding, Family, KeyFormat, Scheme};
 use proptest::prelude::*;
-use terms::{Algorithm, Encoding, Family, KeyFormat, Scheme};
 
 use super::{Damage, bytes, key, keys, plain};
 use crate::der::{self, OCTET_STRING, element, sequence};

@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ml_kem::{EncapsulateDeterministic, EncodedSizeUser, KemCore, MlKem768};
-use terms::{Algorithm, Encoding, KeyFormat, Scheme};
+use model_types::{Algorithm, Encoding, KeyFormat, Scheme};
 
 use super::{bytes, plain, unhex};
 use crate::key::{Key, Signed};

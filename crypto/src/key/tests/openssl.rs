@@ -2,8 +2,8 @@
 
 use std::fmt;
 
+use model_types::{Algorithm, Encoding, Family, KeyFormat, Scheme};
 use tempfile::NamedTempFile;
-use terms::{Algorithm, Encoding, Family, KeyFormat, Scheme};
 
 use super::{bytes, key, keys, openssl, plain};
 use crate::key::{Key, Signed};

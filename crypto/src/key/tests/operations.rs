@@ -1,6 +1,6 @@
 //! Every algorithm does what the catalogue says, and nothing else.
 
-use terms::{Algorithm, Encoding, Family, Scheme};
+use model_types::{Algorithm, Encoding, Family, Scheme};
 
 use super::{bytes, key, keys, plain};
 use crate::digest::hash;

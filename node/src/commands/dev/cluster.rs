@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cli::kit::NewKit;
 use client::Client;
-use terms::Minting;
+use model_types::Minting;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::Instant;
 

@@ -3,7 +3,7 @@
 use std::error::Error;
 
 use client::Client;
-use domain::SAFEGUARDS_FORMAT;
+use model::SAFEGUARDS_FORMAT;
 use wire::{Patch, SettingsPatch};
 
 use super::plan::{Plan, PlannedNode};

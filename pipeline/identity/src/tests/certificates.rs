@@ -1,3 +1,5 @@
+use model_types::Time;
+use model_types::issuer::{CertificateRules, GroupPatterns, SubjectSource};
 use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
 use rcgen::KeyUsagePurpose::{CrlSign, DigitalSignature, KeyCertSign, KeyEncipherment};
 use rcgen::{
@@ -5,8 +7,6 @@ use rcgen::{
     GeneralSubtree, IsCa, Issuer, KeyPair, NameConstraints, SanType, SignatureAlgorithm,
     date_time_ymd,
 };
-use terms::Time;
-use terms::issuer::{CertificateRules, GroupPatterns, SubjectSource};
 
 use crate::der::{self, BIT_STRING, INTEGER, SEQUENCE};
 use crate::{Identity, Refused, Unfit, certificate_twin, check_root, verify_chain};

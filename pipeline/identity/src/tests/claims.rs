@@ -1,6 +1,6 @@
+use model_types::Time;
+use model_types::issuer::{JwtAlgorithm, JwtRules};
 use serde_json::{Value, json};
-use terms::Time;
-use terms::issuer::{JwtAlgorithm, JwtRules};
 
 use super::signer::{NOW, SECONDS, Signer, rules, verify};
 use crate::subject::matches;

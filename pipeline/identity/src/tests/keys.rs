@@ -1,8 +1,8 @@
 use std::collections::BTreeSet;
 
+use model_types::issuer::JwtAlgorithm::{self, EdDsa, Es256, Es384, Ps256, Rs256, Rs512};
+use model_types::issuer::JwtKey;
 use serde_json::{Value, json};
-use terms::issuer::JwtAlgorithm::{self, EdDsa, Es256, Es384, Ps256, Rs256, Rs512};
-use terms::issuer::JwtKey;
 
 use super::signer::{Signer, all, encode, with};
 use crate::{Unfit, fingerprint, jwks_uri, read_key, read_keys, write_key};

@@ -1,5 +1,5 @@
+use model_types::Time;
 use serde_json::{Value, json};
-use terms::Time;
 
 use super::signer::{NOW, rules, with};
 use crate::{Identity, Refused, review_request, reviewed, service_account};

@@ -2,10 +2,10 @@
 
 use std::process::Command;
 
+use model_types::Time;
+use model_types::issuer::{CertificateRules, SubjectSource};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
-use terms::Time;
-use terms::issuer::{CertificateRules, SubjectSource};
 
 use crate::name_constraints::MaskedCertificate;
 use crate::{Refused, der, verify_chain};

@@ -1,13 +1,13 @@
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use model_types::issuer::JwtAlgorithm::{self, EdDsa, Es256, Es384, Ps256, Rs256};
+use model_types::issuer::{JwtKey, JwtRules};
+use model_types::limits::JWT_MAX;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proptest::test_runner::{Config, RngSeed, TestRunner};
 use serde_json::json;
-use terms::issuer::JwtAlgorithm::{self, EdDsa, Es256, Es384, Ps256, Rs256};
-use terms::issuer::{JwtKey, JwtRules};
-use terms::limits::JWT_MAX;
 
 use super::signer::{NOW, Signer, encode, good_claims, rules, verify};
 use crate::{Jwt, Refused, is_jwt};

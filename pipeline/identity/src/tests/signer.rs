@@ -8,9 +8,9 @@ use aws_lc_rs::rsa::KeySize;
 use aws_lc_rs::signature::{self as aws, EcdsaKeyPair, Ed25519KeyPair, KeyPair, RsaKeyPair};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use model_types::issuer::{GroupPatterns, JwtAlgorithm, JwtKey, JwtOptions, JwtRules};
+use model_types::{Span, Time};
 use serde_json::{Value, json};
-use terms::issuer::{GroupPatterns, JwtAlgorithm, JwtKey, JwtOptions, JwtRules};
-use terms::{Span, Time};
 
 use crate::{Identity, Jwt, Refused, der, read_key};
 

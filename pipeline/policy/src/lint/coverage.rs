@@ -1,7 +1,7 @@
 //! Finds a `forbid` that blocks one way to a result and leaves another open.
 
 use cedar_policy_core::ast::{BinaryOp, Expr, ExprKind, PrincipalOrResourceConstraint, Var};
-use terms::{Right, RightGroup};
+use model_types::{Right, RightGroup};
 
 use super::expression::{elements, entity, evaluate, variable};
 use crate::entities::parts;

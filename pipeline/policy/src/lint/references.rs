@@ -1,7 +1,7 @@
 //! The names in a policy that refer to the state of the cluster.
 
 use cedar_policy_core::ast::{EntityUID, Var};
-use terms::{KeyId, KeyName, Level, Namespace};
+use model_types::{KeyId, KeyName, Level, Namespace};
 
 use super::expression::{Term, attribute, compared, entity, string};
 use crate::caller::Kind;

@@ -1,7 +1,7 @@
 //! Finds conditions that test for a value or an attribute that no request has.
 
 use cedar_policy_core::ast::{BinaryOp, Expr, ExprKind, Literal, Var};
-use terms::{
+use model_types::{
     Algorithm, AuthMethod, Export, KeyName, Label, Protection, Purpose, Right, Scope, TokenRole,
 };
 

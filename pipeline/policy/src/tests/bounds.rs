@@ -3,8 +3,8 @@
 use std::thread;
 use std::time::Instant;
 
-use terms::Level;
-use terms::limits::POLICY_TEXT_MAX;
+use model_types::Level;
+use model_types::limits::POLICY_TEXT_MAX;
 
 use super::case::{Case, policy, scope};
 use crate::{Verdicts, check};

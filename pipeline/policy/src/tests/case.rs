@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use terms::{
+use model_types::{
     Algorithm, AuthMethod, KeyId, KeyName, Label, Level, Name, Namespace, Protection, Purpose,
     Revision, Right, Roles, Scope, Time, TokenRole,
 };

@@ -1,6 +1,6 @@
 //! What is taken and what is refused at put.
 
-use terms::Level::{self, Cluster, Key, Namespace};
+use model_types::Level::{self, Cluster, Key, Namespace};
 
 use super::case::{KEY, TOKEN, scope};
 use crate::{Fault, check};

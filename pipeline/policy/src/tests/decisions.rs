@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use terms::Level::{Cluster, Key, Namespace};
-use terms::{Algorithm, Export, Purpose, Revision, Right, Roles, Time, TokenRole};
+use model_types::Level::{Cluster, Key, Namespace};
+use model_types::{Algorithm, Export, Purpose, Revision, Right, Roles, Time, TokenRole};
 
 use super::case::{Case, KEY, TOKEN, caller, only, policy, when};
 use crate::{Kind, Mentions, Principals, Rules};

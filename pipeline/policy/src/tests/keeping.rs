@@ -3,7 +3,7 @@
 use std::hint::black_box;
 use std::time::Instant;
 
-use terms::{Level, Revision, Span, TokenRole};
+use model_types::{Level, Revision, Span, TokenRole};
 
 use super::case::{Case, labels, only, when};
 use crate::Verdicts;

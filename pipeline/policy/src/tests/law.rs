@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use terms::{
+use model_types::{
     Algorithm, AuthMethod, Export, KeyId, KeyName, Label, Level, Namespace, Protection, Purpose,
     Revision, Right, Roles, Time, TokenRole,
 };

@@ -6,7 +6,7 @@ use cedar_policy_core::ast::{EntityUID, RequestSchema};
 use cedar_policy_core::entities::Dereference;
 use cedar_policy_core::extensions::Extensions;
 use cedar_policy_core::validator::ValidatorActionId;
-use terms::{Level, Right, RightGroup, TokenRole};
+use model_types::{Level, Right, RightGroup, TokenRole};
 
 use super::case::{Case, only};
 use crate::check::VALIDATOR;

@@ -1,6 +1,6 @@
 //! The warnings that the text of a policy alone causes.
 
-use terms::{Level, Name};
+use model_types::{Level, Name};
 
 use super::case::scope;
 use crate::groups::EFFECT_GROUPS;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use connection_limiter::{Lobby, Place};
 use futures_util::future::join_all;
-use lobby::{Lobby, Place};
 use tokio::sync::watch;
 use tokio::time::sleep;
 

@@ -1,10 +1,10 @@
 //! Tells an admin whether an issuer accepts a credential, and why not.
 
-use decision::{Caller, Credential, Error, Invocation, Seen, Sight, verify_jwt};
-use domain::{IssuerBody, Vouches};
 use identity::{Jwt, Refused};
-use terms::issuer::IssuerKind;
-use terms::{Name, Time};
+use model::{IssuerBody, Vouches};
+use model_types::issuer::IssuerKind;
+use model_types::{Name, Time};
+use pipeline::{Caller, Credential, Error, Invocation, Seen, Sight, verify_jwt};
 use wire::{CheckCredential, CredentialCheck};
 
 use super::config::certificates_of;

@@ -2,18 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use decision::{Error, MACHINES};
-use domain::{Fetching, IssuerConfig, JwtIssuer, Vouches};
 use identity::Unfit;
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject;
-use terms::issuer::{
+use model::{Fetching, IssuerConfig, JwtIssuer, Vouches};
+use model_types::issuer::{
     CertificateRules, IssuerKind, JwtAlgorithm, JwtKey, JwtOptions, JwtRules, SubjectSource,
     SubjectType,
 };
-use terms::limits::{GROUPS_MAX, ISSUER_KEYS_MAX, SINK_TEXT_MAX, SUBJECT_NAME_MAX};
-use terms::text::is_plain_line;
-use terms::{Name, Span};
+use model_types::limits::{GROUPS_MAX, ISSUER_KEYS_MAX, SINK_TEXT_MAX, SUBJECT_NAME_MAX};
+use model_types::text::is_plain_line;
+use model_types::{Name, Span};
+use pipeline::{Error, MACHINES};
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
 use wire::{IssuerOptions, PutIssuer};
 
 use crate::given::{self, invalid};

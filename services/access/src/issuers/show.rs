@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use domain::{Issuer, IssuerBody, KeysFetched, Vouches};
+use model::{Issuer, IssuerBody, KeysFetched, Vouches};
 use wire::{IssuerGroups, IssuerLogin, IssuerMfa, IssuerSubject, KeysState, Span};
 
 use super::warnings::warnings;

@@ -1,7 +1,7 @@
 //! Settings of an issuer that are valid, but unsafe or unlikely to do what the admin meant.
 
-use domain::{IssuerConfig, Vouches};
-use terms::issuer::{IssuerKind, SubjectSource};
+use model::{IssuerConfig, Vouches};
+use model_types::issuer::{IssuerKind, SubjectSource};
 
 pub(super) fn warnings(config: &IssuerConfig) -> Vec<String> {
     let mut warnings = Vec::new();

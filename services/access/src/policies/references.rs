@@ -1,10 +1,10 @@
 //! Looks up the names that a policy uses, and says why one of them matches nothing.
 
-use decision::{MACHINES, principal_of};
-use domain::{Broken, IssuerConfig, Principal, Records, Vouches, view};
+use model::{Broken, IssuerConfig, Principal, Records, Vouches, view};
+use model_types::issuer::{IssuerKind, SubjectType};
+use model_types::{Name, Scope};
+use pipeline::{MACHINES, principal_of};
 use policy::{Kind, Referent};
-use terms::issuer::{IssuerKind, SubjectType};
-use terms::{Name, Scope};
 
 /// Why a name matches no caller.
 struct NoMatch(String);

@@ -1,11 +1,11 @@
 //! Role bindings: what they grant, where they apply, and how they are listed.
 
-use decision::{Page, Place};
-use edge::asks;
+use gateway::asks;
+use model_types::Span;
+use model_types::TokenRole::{Auditor, Officer, Operator, User};
+use pipeline::{Page, Place};
 use serde_json::json;
 use service_fixture::{Outcome, TestNode, first_page, for_each_seed};
-use terms::Span;
-use terms::TokenRole::{Auditor, Officer, Operator, User};
 
 use crate::issuer::Issuer;
 use crate::support::{AccessRequests, parse};

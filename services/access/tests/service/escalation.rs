@@ -1,10 +1,10 @@
 //! The privilege-escalation check: callers cannot grant themselves a permission that they do not have.
 
-use decision::{Error, Place};
+use model_types::Minting;
+use model_types::TokenRole::{self, Admin, Auditor, Officer, Operator, User};
+use pipeline::{Error, Place};
 use serde_json::json;
 use service_fixture::{Caller, Options, Outcome, TestNode, for_each_seed};
-use terms::Minting;
-use terms::TokenRole::{self, Admin, Auditor, Officer, Operator, User};
 
 use self::Allowed::{Always, IfMintingIsOpen, Never};
 use crate::issuer::Issuer;

@@ -1,10 +1,10 @@
 //! `explain`, `who-can` and policy tests must agree with the decisions that requests really get.
 
-use decision::Place;
-use edge::asks;
+use gateway::asks;
+use model_types::TokenRole::{Auditor, User};
+use pipeline::Place;
 use serde_json::{Value, json};
 use service_fixture::{Caller, Outcome, TestNode, encrypt_item, for_each_seed, key_name};
-use terms::TokenRole::{Auditor, User};
 
 use crate::issuer::Issuer;
 use crate::support::{AccessRequests, forbid, on_key, parse, permit, permit_when};

@@ -3,10 +3,10 @@
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crypto::key::{Key, Signed};
-use edge::asks;
+use gateway::asks;
+use model_types::{Algorithm, Encoding, Scheme};
 use serde_json::{Value, json};
 use service_fixture::{Caller, TestNode, name};
-use terms::{Algorithm, Encoding, Scheme};
 
 use crate::support::parse;
 
@@ -31,7 +31,7 @@ impl<'n> Issuer<'n> {
     }
 
     /// Puts the issuer with these fields replaced.
-    pub(crate) fn put(&self, changes: &Value) -> Result<wire::Issuer, decision::Error> {
+    pub(crate) fn put(&self, changes: &Value) -> Result<wire::Issuer, pipeline::Error> {
         let body = json!({
             "kind": "jwt", "url": URL, "audiences": ["strongroom"], "keys": [self.jwk()],
             "groups": {"claim": "groups"}, "mfa": {"amr": ["mfa"]},

@@ -1,9 +1,9 @@
 //! The options of issuers, their warnings, and the reasons that `issuer check` gives.
 
-use edge::asks;
+use gateway::asks;
+use model_types::Span;
 use serde_json::{Value, json};
 use service_fixture::{Options, Outcome, TestNode, name};
-use terms::Span;
 
 use crate::issuer::Issuer;
 use crate::support::parse;
@@ -150,7 +150,7 @@ fn an_issuer_of_format_4_keeps_working_and_gets_a_warning() {
         .assert_error("wrong_state", "format 5");
 
     let deadline = tokio::time::Instant::now() + std::time::Duration::from_mins(1);
-    node.block_on(node.lane().change_cluster(domain::SwitchFormat { to: 5 }, deadline)).unwrap();
+    node.block_on(node.lane().change_cluster(model::SwitchFormat { to: 5 }, deadline)).unwrap();
     assert_eq!(issuer.put(&by_email).unwrap(), before);
     assert!(check(&node, &issuer.jwt("1", json!({"email": "a@corp.test"}))).accepted);
 }

@@ -1,11 +1,11 @@
 //! Machines, their secrets, and the sessions that a login creates.
 
-use decision::{Error, Place};
-use edge::{Shown, asks};
+use gateway::{Shown, asks};
+use model_types::Span;
+use model_types::TokenRole::User;
+use pipeline::{Error, Place};
 use serde_json::json;
 use service_fixture::{Caller, Outcome, TestNode, name};
-use terms::Span;
-use terms::TokenRole::User;
 
 use crate::support::{AccessRequests, parse, text_of};
 

@@ -1,13 +1,13 @@
 //! Namespaces: isolation, quotas, freezing and deletion.
 
-use decision::{Error, Place};
-use edge::{ClusterSettingsPatch, DecryptItem, KeyFilter, asks};
+use gateway::{ClusterSettingsPatch, DecryptItem, KeyFilter, asks};
+use model_types::TokenRole::{self, Admin, Auditor, Officer, User};
+use model_types::{Span, State};
+use pipeline::{Error, Place};
 use serde_json::{Value, json};
 use service_fixture::{
     Caller, Outcome, PLAINTEXT, TestNode, first_page, key_name, new_key, plaintext_of, single,
 };
-use terms::TokenRole::{self, Admin, Auditor, Officer, User};
-use terms::{Span, State};
 use trust::Loosening;
 use wire::NamespaceState;
 

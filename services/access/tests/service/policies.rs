@@ -1,14 +1,14 @@
 //! Policies: what their conditions see, how they combine, and how they are validated and stored.
 
-use decision::{Error, Place};
-use domain::{Edit, KeyPatch, LifePatch};
-use edge::{DecryptItem, ExportItem, NewKey, ReencryptItem, asks};
+use gateway::{DecryptItem, ExportItem, NewKey, ReencryptItem, asks};
+use model::{Edit, KeyPatch, LifePatch};
+use model_types::TokenRole::{Officer, User};
+use model_types::{Algorithm, Export, Label, Purpose, Span};
+use pipeline::{Error, Place};
 use serde_json::json;
 use service_fixture::{
     Caller, Options, Outcome, TestNode, encrypt_item, key_name, name, new_key, single,
 };
-use terms::TokenRole::{Officer, User};
-use terms::{Algorithm, Export, Label, Purpose, Span};
 
 use crate::issuer::Issuer;
 use crate::support::{AccessRequests, forbid, on_key, permit, permit_when};

@@ -1,11 +1,11 @@
 //! Shorthands for the requests of the access service.
 
-use decision::{Error, Place};
-use edge::asks;
+use gateway::asks;
+use model_types::{BindingId, Export, TokenId, TokenRole};
+use pipeline::{Error, Place};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use service_fixture::{Caller, key_name, name, new_key};
-use terms::{BindingId, Export, TokenId, TokenRole};
 
 pub(crate) trait AccessRequests: Sized {
     /// Creates a namespace with the exportable key `k`, and returns this caller in it.
@@ -91,8 +91,8 @@ pub(crate) fn parse<T: DeserializeOwned>(body: Value) -> T {
     serde_json::from_value(body).unwrap()
 }
 
-pub(crate) fn text_of(secret: &edge::Secret) -> String {
-    let edge::Secret::Plain(secret) = secret else { panic!("the request named no recipient") };
+pub(crate) fn text_of(secret: &gateway::Secret) -> String {
+    let gateway::Secret::Plain(secret) = secret else { panic!("the request named no recipient") };
     String::from_utf8(secret.expose(<[u8]>::to_vec)).unwrap()
 }
 

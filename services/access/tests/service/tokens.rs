@@ -1,12 +1,12 @@
 //! Tokens and child tokens: validation, expiry, renewal and revocation.
 
-use decision::{Error, Page, Place};
-use edge::asks;
+use gateway::asks;
+use model_types::TokenRole::{Admin, Officer, Operator, User};
+use model_types::limits::TOKEN_NAME_MAX;
+use model_types::{Span, Time};
+use pipeline::{Error, Page, Place};
 use serde_json::json;
 use service_fixture::{Caller, Outcome, TestNode, first_page, for_each_seed};
-use terms::TokenRole::{Admin, Officer, Operator, User};
-use terms::limits::TOKEN_NAME_MAX;
-use terms::{Span, Time};
 
 use crate::support::{AccessRequests, forbid, parse, token_id};
 

@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use audit::Leaf;
-use decision::Error;
-use domain::{Sink, SinkFilter};
+use merkle_log::Leaf;
+use model::{Sink, SinkFilter};
 use outbound::{Batch, Outlet, Record, SinkSecrets, Undelivered};
+use pipeline::Error;
 use raft_store::{Stretch, Unheld};
 use tokio::time::sleep;
 use wire::AuditEntry;

@@ -1,16 +1,16 @@
 //! Which leaves a sink gets.
 
-use audit::{Leaf, Outcome};
-use decision::Error;
-use domain::SinkFilter;
-use terms::limits::SINK_TEXT_MAX;
-use terms::text::is_plain_line;
+use merkle_log::{Leaf, Outcome};
+use model::SinkFilter;
+use model_types::limits::SINK_TEXT_MAX;
+use model_types::text::is_plain_line;
+use pipeline::Error;
 use wire::Patch;
 
 pub(super) fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
     let has = |words: &[String], word: &str| words.is_empty() || words.iter().any(|it| it == word);
     // A leaf of many keys has no names. One too many is the lesser harm.
-    let is_wanted = |key: &audit::KeyUse| {
+    let is_wanted = |key: &merkle_log::KeyUse| {
         key.name.is_empty()
             || has(&filter.keys, &key.name)
             || key.id.is_some_and(|id| has(&filter.keys, &hex::encode(id)))
@@ -124,7 +124,7 @@ mod tests {
             ..SinkFilter::default()
         };
         let selects = |name: &str| {
-            passes(&filter, &Leaf { who: audit::Who::Named(name.into()), ..Leaf::default() })
+            passes(&filter, &Leaf { who: merkle_log::Who::Named(name.into()), ..Leaf::default() })
         };
         assert_eq!(wanted.map(selects), [true; 4]);
         assert!(selects(&format!("token:{id}")) && selects(&format!("machine:{id}")));

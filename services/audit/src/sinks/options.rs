@@ -1,10 +1,10 @@
 //! From the options that a caller gives to the destination of a sink, and from that to its outlet.
 
-use decision::Error;
-use domain::{Destination, Sink};
+use model::{Destination, Sink};
+use model_types::Revision;
+use model_types::limits::{KEEP_MAX, ROTATE_BYTES_MIN, SINK_TEXT_MAX};
 use outbound::{LogFile, Outlet, Remote, Unfit, Url};
-use terms::Revision;
-use terms::limits::{KEEP_MAX, ROTATE_BYTES_MIN, SINK_TEXT_MAX};
+use pipeline::Error;
 use wire::{Patch, SinkKind, SinkOptions, SinkOptionsPatch, SinkTransport, SyslogFraming};
 
 use crate::ledger::Options;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use decision::Error;
-use domain::{MoveSinks, Sender, Sink, SinkMove, view};
-use terms::limits::SINKS_MAX;
-use terms::{NodeId, Revision};
+use model::{MoveSinks, Sender, Sink, SinkMove, view};
+use model_types::limits::SINKS_MAX;
+use model_types::{NodeId, Revision};
+use pipeline::Error;
 
 use super::delivery::deliver;
 use crate::ledger::{Ledger, lock, soon};

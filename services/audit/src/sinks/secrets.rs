@@ -4,9 +4,9 @@
 //! HMAC key.
 
 use crypto::SecretBytes;
-use decision::Error;
-use domain::{Destination, Sink};
+use model::{Destination, Sink};
 use outbound::SinkSecrets;
+use pipeline::Error;
 use wire::{Patch, SecretText, SinkKind, SinkOptionsPatch};
 
 use super::options::{check_length, header_name, invalid};

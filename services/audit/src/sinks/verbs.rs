@@ -1,11 +1,11 @@
 //! What operators can do with sinks.
 
-use decision::{
+use model::{DeleteSink, PutSink, Reject, Sink, SinkFilter, view};
+use model_types::Revision;
+use pipeline::{
     ChangeCluster, Changed, Error, Invocation, Page, Permit, ReadSinks, Seen, Sight, TRIES,
 };
-use domain::{DeleteSink, PutSink, Reject, Sink, SinkFilter, view};
-use peers::BoxFuture;
-use terms::Revision;
+use transport::BoxFuture;
 use wire::{CreateSink, SinkKind, SinkOptionsPatch, SinkTransport, UpdateSink};
 
 use super::{filter, options};

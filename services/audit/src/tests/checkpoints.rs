@@ -1,11 +1,11 @@
 //! Signed checkpoints, and the proofs and tiles that belong to them.
 
-use audit::proof::{is_consistent, is_included};
-use audit::{Checkpoint, Hash, Tile, leaf_hash};
 use crypto::note::Verifier;
-use domain::AuditSettingsPatch;
+use merkle_log::proof::{is_consistent, is_included};
+use merkle_log::{Checkpoint, Hash, Tile, leaf_hash};
+use model::AuditSettingsPatch;
+use model_types::Span;
 use service_fixture::Outcome;
-use terms::Span;
 
 use super::Fixture;
 use crate::checkpoints::Sealing;

@@ -1,9 +1,9 @@
 //! Pruning by age, for lack of space, and on request.
 
-use decision::{About, Consent, Error};
-use domain::AuditSettingsPatch;
+use model::AuditSettingsPatch;
+use model_types::{Action, Retention, Span};
+use pipeline::{About, Consent, Error};
 use service_fixture::Outcome;
-use terms::{Action, Retention, Span};
 use trust::Loosening;
 
 use super::{Fixture, SEGMENT_LEAVES};
@@ -129,6 +129,10 @@ fn pruned_leaves_are_not_served_and_their_files_stay_until_a_member_cosigns() {
     fixture.apply_retention();
     let entry = node.block_on(reader.entry(20)).unwrap();
     let proof = node.block_on(reader.inclusion(20, false)).unwrap().unwrap();
-    let tree = audit::Checkpoint::parse(&proof.note).unwrap().tree();
-    assert!(audit::proof::is_included((20, audit::leaf_hash(&entry.bytes.0)), tree, &proof.hashes));
+    let tree = merkle_log::Checkpoint::parse(&proof.note).unwrap().tree();
+    assert!(merkle_log::proof::is_included(
+        (20, merkle_log::leaf_hash(&entry.bytes.0)),
+        tree,
+        &proof.hashes
+    ));
 }

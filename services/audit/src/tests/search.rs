@@ -1,9 +1,9 @@
 //! Searches return what a scan of the whole log would, although they skip segments by their summaries.
 
-use decision::Place;
+use model_types::TokenRole::{Auditor, User};
+use model_types::{Action, Namespace, Span};
+use pipeline::Place;
 use service_fixture::{Outcome, Random, for_each_seed, new_key, wait_until};
-use terms::TokenRole::{Auditor, User};
-use terms::{Action, Namespace, Span};
 use wire::AuditEntry;
 
 use super::Fixture;

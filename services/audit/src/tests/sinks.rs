@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use decision::{About, Error};
-use domain::{Sender, SinkMove, view};
+use model::{Sender, SinkMove, view};
+use model_types::{Action, NodeId, Retention, Span};
+use pipeline::{About, Error};
 use serde_json::{Value, json};
 use service_fixture::Outcome;
-use terms::{Action, NodeId, Retention, Span};
 
 use super::{Fixture, SEGMENT_LEAVES};
 use crate::sinks::Delivering;
@@ -36,7 +36,7 @@ impl Fixture {
         updated.map(|updated| updated.value)
     }
 
-    fn stored_sink(&self) -> domain::Sink {
+    fn stored_sink(&self) -> model::Sink {
         self.ledger.read(|view| view::sink(view, "s")).unwrap().unwrap()
     }
 

@@ -7,9 +7,9 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use model_types::{ClusterId, NodeId};
 use raft_store::backup::publish;
 use raft_store::{AuditFiles, DiskSpace, FreeSpace};
-use terms::{ClusterId, NodeId};
 
 use super::folder::{Folder, Hashed};
 

@@ -7,10 +7,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use decision::Seams;
+use model_types::{Lineage, NodeId, Time};
+use pipeline::Seams;
 use raft_store::backup::{Files, Stream, Writer, publish};
 use sha2::{Digest, Sha256};
-use terms::{Lineage, NodeId, Time};
 
 use crate::protocol::Verified;
 

@@ -17,11 +17,11 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use crypto::backup::{Encrypting, Recipient};
-use decision::{Error, Lane};
+use model_types::{NodeId, Time};
+use pipeline::{Error, Lane};
 use raft_store::archive;
 use raft_store::backup::RealFiles;
 use serde::{Deserialize, Serialize};
-use terms::{NodeId, Time};
 use tokio::time::Instant;
 
 use super::folder::{Folder, Hashed};
@@ -198,7 +198,7 @@ impl ScheduledBackups {
         let (lane, condition) = (self.0.lane.clone(), self.0.condition.clone());
         let path = schedule.folder.clone();
         let log =
-            lane.replica().read(|view| domain::view::audit_log(view))?.filter(|_| schedule.audit);
+            lane.replica().read(|view| model::view::audit_log(view))?.filter(|_| schedule.audit);
         let written = tokio::task::spawn_blocking(move || {
             let (lineage, node, index) = (lane.lineage(), lane.node_id(), export.index());
             let folder = Folder { files: &RealFiles, path: &schedule.folder, lineage };

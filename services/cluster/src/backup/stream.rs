@@ -11,13 +11,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crypto::backup::{Encrypting, Recipient};
-use decision::{Error, Invocation, Lane, MakeBackup};
-use peers::Bytes;
+use model_types::limits::BACKUP_RECIPIENTS_MAX;
+use pipeline::{Error, Invocation, Lane, MakeBackup};
 use raft_store::SnapshotError;
-use terms::limits::BACKUP_RECIPIENTS_MAX;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::time::Instant;
+use transport::Bytes;
 
 use crate::condition::Condition;
 use crate::messenger::Messenger;

@@ -7,15 +7,15 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use crypto::SecretBytes;
-use decision::{NoEntropy, Seams};
-use domain::{Authority, CreateKey, KekEpoch, Traits};
 use hsm::Slot;
+use model::{Authority, CreateKey, KekEpoch, Traits};
+use model_types::{Algorithm, KeyId, KeyName, Lineage, Namespace, Purpose, Time, Version};
+use pipeline::{NoEntropy, Seams};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
     KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, SubjectPublicKeyInfo,
 };
 use rustls_pki_types::PrivatePkcs8KeyDer;
-use terms::{Algorithm, KeyId, KeyName, Lineage, Namespace, Purpose, Time, Version};
 use thiserror::Error;
 use wrapping::Bound;
 use zeroize::Zeroizing;
@@ -49,7 +49,7 @@ pub enum NoAuthority {
     #[error(transparent)]
     Random(#[from] NoEntropy),
     #[error(transparent)]
-    Wrapping(#[from] decision::Error),
+    Wrapping(#[from] pipeline::Error),
 }
 
 /// A CA with a name of its own, so that nobody takes one for another. Its key's name in `_system` too.
@@ -91,7 +91,7 @@ impl Made {
         lineage: Lineage,
         epoch: &KekEpoch,
         key: KeyId,
-    ) -> Result<(Authority, CreateKey), decision::Error> {
+    ) -> Result<(Authority, CreateKey), pipeline::Error> {
         let bound = Bound {
             lineage,
             key,

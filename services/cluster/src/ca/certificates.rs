@@ -9,10 +9,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use decision::{Error, Lane};
-use domain::{CertificateNames, view};
+use model::{CertificateNames, view};
+use model_types::{Namespace, NodeId, Time};
+use pipeline::{Error, Lane};
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
-use terms::{Namespace, NodeId, Time};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use wrapping::{Bound, Unwrapper};
@@ -238,8 +238,8 @@ fn life(chain_pem: &str) -> Option<(u64, u64)> {
 
 #[cfg(test)]
 mod tests {
-    use decision::Seams;
-    use terms::Span;
+    use model_types::Span;
+    use pipeline::Seams;
 
     use super::*;
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use domain::{CertificateNames, Member};
-use terms::host::canonical;
+use model::{CertificateNames, Member};
+use model_types::host::canonical;
 
 const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "::1"];
 

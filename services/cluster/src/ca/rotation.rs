@@ -6,10 +6,10 @@
 
 use std::time::Duration;
 
-use decision::{ChangeCluster, Changed, Error, Invocation, Lane, ReadCluster, Seen, TRIES};
-use domain::{AdvanceAuthority, DropFormerAuthority, Reject, RotateAuthority, view};
+use model::{AdvanceAuthority, DropFormerAuthority, Reject, RotateAuthority, view};
+use model_types::{KeyId, Span, Time};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, Lane, ReadCluster, Seen, TRIES};
 use serde::{Deserialize, Serialize};
-use terms::{KeyId, Span, Time};
 use tokio::time::Instant;
 use wrapping::Unwrapper;
 
@@ -58,7 +58,7 @@ impl Authorities {
             let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
             let made = make_another(self.lane.seams())
                 .map_err(|error| Error::Internal(error.to_string()))?;
-            let epoch = self.lane.replica().read(|view| decision::active_epoch(view))?;
+            let epoch = self.lane.replica().read(|view| pipeline::active_epoch(view))?;
             let id = KeyId(self.lane.seams().id()?);
             let (authority, key) =
                 made.wrapped(self.unwrapper.slot(), self.lane.lineage(), &epoch, id).await?;
@@ -97,7 +97,7 @@ impl Authorities {
         let due = self.lane.replica().read(|view| {
             let next = view::next_authority(view)?.map(|next| next.issues_from);
             let former = view::former_authority(view)?.map(|former| former.until);
-            Ok::<_, domain::Broken>(next.into_iter().chain(former).min())
+            Ok::<_, model::Broken>(next.into_iter().chain(former).min())
         });
         due.ok().flatten().is_some_and(|due| due <= self.lane.now())
     }

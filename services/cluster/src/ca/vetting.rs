@@ -5,12 +5,12 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use decision::{Error, Lane};
-use domain::{BeginCertificateNames, CertificateNames, Member, SAFEGUARDS_FORMAT, view};
-use peers::BoxFuture;
-use terms::NodeId;
-use terms::host::canonical;
+use model::{BeginCertificateNames, CertificateNames, Member, SAFEGUARDS_FORMAT, view};
+use model_types::NodeId;
+use model_types::host::canonical;
+use pipeline::{Error, Lane};
 use tokio::time::{Instant, sleep, timeout};
+use transport::BoxFuture;
 
 use super::names::{self, is_allowed, is_host_of, wanted};
 use crate::installation::Unattended;

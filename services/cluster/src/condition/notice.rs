@@ -3,7 +3,7 @@
 use std::sync::Mutex;
 use std::time::Duration;
 
-use terms::{NodeId, Time};
+use model_types::{NodeId, Time};
 use tokio::time::Instant;
 
 use crate::lock::lock;

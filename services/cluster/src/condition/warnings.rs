@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::{Arc, Mutex};
 
-use meters::Label;
+use telemetry::Label;
 
 use crate::lock::lock;
 use crate::metrics::WARNINGS;
@@ -119,9 +119,9 @@ mod tests {
         warnings.tell(Setting::BackupFolder, Err("it is not there"));
         warnings.tell(Setting::BackupFolder, Err("it is a file"));
         assert_eq!(warnings.lines(), ["`backup.folder`: it is a file"]);
-        assert!(meters::text().contains("strongroom_warnings{setting=\"backup.folder\"} 1"));
+        assert!(telemetry::text().contains("strongroom_warnings{setting=\"backup.folder\"} 1"));
         warnings.tell(Setting::BackupFolder, Ok::<_, &str>(()));
         assert!(warnings.lines().is_empty());
-        assert!(meters::text().contains("strongroom_warnings{setting=\"backup.folder\"} 0"));
+        assert!(telemetry::text().contains("strongroom_warnings{setting=\"backup.folder\"} 0"));
     }
 }

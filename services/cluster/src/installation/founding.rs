@@ -8,10 +8,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use peers::Peers;
-use terms::Lineage;
+use model_types::Lineage;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
+use transport::Peers;
 use zeroize::Zeroizing;
 
 use super::greeting::greet;

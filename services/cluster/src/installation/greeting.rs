@@ -6,10 +6,10 @@
 
 use std::sync::Arc;
 
-use decision::NoEntropy;
-use peers::{BoxFuture, Bytes, CallError, Caller, Incoming, Lane, Peers, Refusal, Service};
+use pipeline::NoEntropy;
 use thiserror::Error;
 use tokio::time::Instant;
+use transport::{BoxFuture, Bytes, CallError, Caller, Incoming, Lane, Peers, Refusal, Service};
 
 use super::shared::Installation;
 use super::unattended::Unattended;
@@ -157,7 +157,7 @@ pub(crate) fn greeted(
     let installation = unattended
         .installation()
         .ok_or_else(|| Refusal::Denied("its cluster admits nobody by itself".into()))?;
-    let unavailable = |error: decision::Error| Refusal::Unavailable(error.to_string());
+    let unavailable = |error: pipeline::Error| Refusal::Unavailable(error.to_string());
     let admits = unattended.admits().map_err(unavailable)?;
     let removed_you = unattended.was_removed(asker).map_err(unavailable)?;
     let own = unattended.own_identity();

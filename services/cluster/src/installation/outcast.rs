@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use decision::Error;
-use domain::{Standing, view};
 use futures_util::future::join_all;
-use peers::{Bytes, CallError, Lane, NotSent, Peers};
-use terms::NodeId;
+use model::{Standing, view};
+use model_types::NodeId;
+use pipeline::Error;
 use tokio::time::Instant;
+use transport::{Bytes, CallError, Lane, NotSent, Peers};
 use wrapping::Unwrapper;
 
 use super::greeting::greet;
@@ -29,7 +29,7 @@ const SHUT_OUT: &str = "this node was removed, and nobody lets it in again witho
 
 #[derive(Clone, Debug)]
 pub struct Outcasts {
-    lane: decision::Lane,
+    lane: pipeline::Lane,
     unwrapper: Unwrapper,
     peers: Peers,
     roster: Arc<Roster>,
@@ -48,7 +48,7 @@ pub enum Outcast {
 
 impl Outcasts {
     pub(crate) fn new(
-        lane: decision::Lane,
+        lane: pipeline::Lane,
         unwrapper: Unwrapper,
         peers: Peers,
         roster: Arc<Roster>,

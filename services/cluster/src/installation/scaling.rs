@@ -7,10 +7,10 @@
 
 use std::time::Duration;
 
-use decision::{Error, Lane};
-use domain::{Member, SetStanding, Standing, view};
 use futures_util::future::join_all;
-use terms::{NodeId, TokenId};
+use model::{Member, SetStanding, Standing, view};
+use model_types::{NodeId, TokenId};
+use pipeline::{Error, Lane};
 use tokio::time::Instant;
 use trust::{GrantStatement, Signature, Voucher};
 

@@ -8,9 +8,9 @@ use crypto::installation::join_token;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crypto::installation::{SharedSecret, UNTIL_REVOKED_MS};
-use decision::{NoEntropy, Seams};
-use domain::{Change, CreateJoinToken, GrantJoins};
-use terms::{Lineage, MemberRole, Span, Time, TokenId};
+use model::{Change, CreateJoinToken, GrantJoins};
+use model_types::{Lineage, MemberRole, Span, Time, TokenId};
+use pipeline::{NoEntropy, Seams};
 use thiserror::Error;
 use tokio::sync::watch;
 use trust::{

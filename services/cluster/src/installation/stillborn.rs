@@ -6,8 +6,8 @@
 
 use std::collections::BTreeSet;
 
-use domain::{Broken, Records, view};
-use terms::{Namespace, NodeId};
+use model::{Broken, Records, view};
+use model_types::{Namespace, NodeId};
 
 /// Whether nobody has anything in this state, and no person made it.
 pub(crate) fn is_untouched(records: &impl Records) -> Result<bool, Broken> {

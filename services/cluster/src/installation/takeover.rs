@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crypto::sign::{GRANT, OPERATORS};
-use decision::{Error, Lane, Minted, mint};
-use domain::{ClaimFirstToken, ReplaceFirstToken, RotateOperators, view};
-use terms::{ClusterId, Lineage, NodeId};
+use model::{ClaimFirstToken, ReplaceFirstToken, RotateOperators, view};
+use model_types::{ClusterId, Lineage, NodeId};
+use pipeline::{Error, Lane, Minted, mint};
 use tokio::time::Instant;
 use trust::{
     AdmissionGrant, KitStatement, Operators, OperatorsLink, OperatorsStatement, Pinned, Signature,

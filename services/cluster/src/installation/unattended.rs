@@ -4,12 +4,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use crypto::installation::UNTIL_REVOKED_MS;
-use decision::{Error, Lane};
-use domain::{Member, Reject, RevokeJoinToken, Standing, view};
-use peers::Peers;
+use model::{Member, Reject, RevokeJoinToken, Standing, view};
+use model_types::{Lineage, Time, TokenId};
+use pipeline::{Error, Lane};
 use serde::{Deserialize, Serialize};
-use terms::{Lineage, Time, TokenId};
 use tokio::time::Instant;
+use transport::Peers;
 use trust::{GrantStatement, Statement};
 
 use super::shared::{Installation, installation_token};

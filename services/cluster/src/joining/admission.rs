@@ -6,12 +6,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use decision::{Error, Lane};
-use domain::{
+use model::{
     AdmitGranted, Application, ApplyToJoin, Asks, Change, ENROLMENT_FORMAT, Join, JoinStatus,
     KekEpoch, Member, Reject, RequestJoin, Standing, view,
 };
-use terms::{NodeId, NodeName};
+use model_types::{NodeId, NodeName};
+use pipeline::{Error, Lane};
 use tokio::time::Instant;
 use trust::{AdmissionGrant, Signature, Statement, Voucher};
 

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use decision::{ChangeCluster, Changed, Error, Invocation, Lane, ReadCluster, Seen};
-use domain::{ApproveJoin, Enrolment, Join, Member, view};
-use terms::NodeId;
+use model::{ApproveJoin, Enrolment, Join, Member, view};
+use model_types::NodeId;
+use pipeline::{ChangeCluster, Changed, Error, Invocation, Lane, ReadCluster, Seen};
 use trust::signature::MEMBER;
 
 use super::places::Places;

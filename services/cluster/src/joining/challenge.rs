@@ -10,10 +10,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use crypto::{Sealed, SecretBytes};
-use decision::{Error, Lane};
 use hsm::{HsmError, KekId, Slot};
+use model_types::Lineage;
+use pipeline::{Error, Lane};
 use serde::Serialize;
-use terms::Lineage;
 use tokio::time::Instant;
 use wrapping::unserved;
 

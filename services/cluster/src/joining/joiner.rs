@@ -6,12 +6,12 @@
 use std::time::Duration;
 
 use crypto::sign::GRANTED_MEMBER;
-use domain::{ENROLMENT_FORMAT, FORMAT_OLDEST, Member};
 use hsm::{HsmError, NodeKeys, Slot};
-use peers::{Bytes, CallError, Introduction, Peers, Refusal};
-use terms::{ClusterId, NodeId};
+use model::{ENROLMENT_FORMAT, FORMAT_OLDEST, Member};
+use model_types::{ClusterId, NodeId};
 use thiserror::Error;
 use tokio::time::Instant;
+use transport::{Bytes, CallError, Introduction, Peers, Refusal};
 use trust::{Pinned, Statement, fingerprint};
 use zeroize::Zeroizing;
 
@@ -65,7 +65,7 @@ pub enum JoinError {
     #[error("the slot: {0}")]
     Slot(#[from] HsmError),
     #[error("the peers' wire: {0}")]
-    Peers(#[from] peers::SetupError),
+    Peers(#[from] transport::SetupError),
     #[error("the cluster refuses: {0}")]
     Refused(String),
     #[error("not admitted in time: {0}")]
@@ -83,7 +83,7 @@ pub async fn join(
 ) -> Result<Admitted, JoinError> {
     let ticket = Ticket::parse(token).ok_or(JoinError::Token)?;
     let keys = slot.node_keys(&me.name).await?;
-    let peers = stranger(slot, &keys, peers::Options::default())?;
+    let peers = stranger(slot, &keys, transport::Options::default())?;
     let asking = Asking { slot, ticket, token, keys, me };
     let mut told = None;
     let mut why = "no address was given".to_owned();
@@ -123,8 +123,8 @@ pub async fn join(
 pub fn stranger(
     slot: &Slot,
     keys: &NodeKeys,
-    options: peers::Options,
-) -> Result<Peers, peers::SetupError> {
+    options: transport::Options,
+) -> Result<Peers, transport::SetupError> {
     let identity = SlotIdentity::new(slot.clone(), keys.identity_spki.clone());
     Peers::new(std::sync::Arc::new(identity), std::sync::Arc::new(Nobody), options)
 }
@@ -167,7 +167,7 @@ impl Asking<'_> {
         let who = tell(&server, &JoinRequest::Who, deadline).await?;
         let JoinAnswer::Presence { operators, member } = who else { return Err(Doubt::Unexpected) };
         let current = self.format(&server, deadline).await?;
-        if let Err(newer) = domain::readable(current, self.me.format_max) {
+        if let Err(newer) = model::readable(current, self.me.format_max) {
             return Ok(Heard::Refused(newer.to_string()));
         }
         let links = if current < ENROLMENT_FORMAT {
@@ -301,19 +301,19 @@ async fn tell(
 #[derive(Debug)]
 struct Nobody;
 
-impl peers::Roster for Nobody {
-    fn node(&self, _: &[u8]) -> Option<peers::NodeId> {
+impl transport::Roster for Nobody {
+    fn node(&self, _: &[u8]) -> Option<transport::NodeId> {
         None
     }
 
-    fn spki(&self, _: peers::NodeId) -> Option<Vec<u8>> {
+    fn spki(&self, _: transport::NodeId) -> Option<Vec<u8>> {
         None
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use terms::TokenId;
+    use model_types::TokenId;
 
     use super::super::ticket::token_tail;
     use super::*;
@@ -327,7 +327,7 @@ mod tests {
             api_address: String::new(),
             peer_address: String::new(),
             zone: None,
-            format_max: domain::FORMAT,
+            format_max: model::FORMAT,
             replace: false,
         };
         let mine = statement(2);

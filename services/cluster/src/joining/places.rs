@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use decision::{Error, Lane};
-use domain::{Standing, view};
-use terms::NodeId;
+use model::{Standing, view};
+use model_types::NodeId;
+use pipeline::{Error, Lane};
 
 use crate::members::loses;
 use crate::messenger::Messenger;

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use decision::{Error, Lane};
-use domain::{Member, view};
-use peers::{Caller, Refusal};
-use terms::NodeId;
+use model::{Member, view};
+use model_types::NodeId;
+use pipeline::{Error, Lane};
+use transport::{Caller, Refusal};
 use trust::{OperatorsLink, Statement};
 
 use super::admission::Admissions;

@@ -1,8 +1,8 @@
 //! A join token as the node that got it reads it.
 
 use crypto::sign::OperatorKey;
-use domain::{Member, Standing};
-use terms::{Lineage, TokenId};
+use model::{Member, Standing};
+use model_types::{Lineage, TokenId};
 use thiserror::Error;
 use trust::{Operators, OperatorsLink, OperatorsStatement, Pinned, Refused};
 use zeroize::Zeroizing;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use crypto::sign::GRANT;
-use decision::{ChangeCluster, Changed, Error, Invocation, Lane, Minted, ReadCluster, Seen, mint};
-use domain::{CreateJoinToken, GrantJoins, JoinToken, RevokeJoinToken, view};
+use model::{CreateJoinToken, GrantJoins, JoinToken, RevokeJoinToken, view};
+use model_types::limits::JOIN_TOKEN_USES_MAX;
+use model_types::{MemberRole, Span, TokenId};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, Lane, Minted, ReadCluster, Seen, mint};
 use serde::{Deserialize, Serialize};
-use terms::limits::JOIN_TOKEN_USES_MAX;
-use terms::{MemberRole, Span, TokenId};
 use trust::AdmissionGrant;
 use zeroize::Zeroizing;
 

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use domain::Kit;
 use hsm::HsmError;
+use model::Kit;
+use model_types::KitId;
 use serde::{Deserialize, Serialize};
-use terms::KitId;
 use thiserror::Error;
 use trust::{KitStatement, Pinned, Refused};
 
@@ -99,7 +99,7 @@ pub(crate) fn kit_summaries(
 #[cfg(test)]
 mod tests {
     use crypto::kit::KitPrivate;
-    use terms::Time;
+    use model_types::Time;
     use trust::Signature;
 
     use super::*;

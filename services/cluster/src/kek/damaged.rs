@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
-use terms::{KeyId, Version};
+use model_types::{KeyId, Version};
 
 use crate::lock::lock;
 

@@ -1,8 +1,8 @@
 //! After the loss of a slot: a version that it can not open for every key that it could.
 
-use decision::{Error, active_epoch};
-use domain::{RotateExposed, view};
-use terms::NodeId;
+use model::{RotateExposed, view};
+use model_types::NodeId;
+use pipeline::{Error, active_epoch};
 use tokio::time::Instant;
 
 use super::renewal::{Renewal, next_keys};

@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::{
+use model::{
     Cluster, EpochState, Exposure, KEK_POLICY_FORMAT, KekEpoch, KekPolicy, Member, Standing,
     Succession, Wraps,
 };
-use terms::{Epoch, KekId, KitId, NodeId, Span, Time};
+use model_types::{Epoch, KekId, KitId, NodeId, Span, Time};
 use trust::{KitStatement, Statement};
 
 use crate::lag::is_caught_up;

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use decision::{Error, Lane};
-use domain::{KekEpoch, NewEpoch, ProposeEpoch, ProposeEscrowedEpoch};
-use terms::{Epoch, KekId, KitId, NodeId};
+use model::{KekEpoch, NewEpoch, ProposeEpoch, ProposeEscrowedEpoch};
+use model_types::{Epoch, KekId, KitId, NodeId};
+use pipeline::{Error, Lane};
 use tokio::time::Instant;
 use wrapping::{Unwrapper, unserved};
 

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use decision::{Error, Lane, NodeInfo};
-use domain::{
+use model::{
     Cluster, EpochState, Exposure, KekEpoch, KekPolicy, Kit, Member, Standing, Succession, Wraps,
     view,
 };
-use terms::{Epoch, KekId, KitId, Time};
+use model_types::{Epoch, KekId, KitId, Time};
+use pipeline::{Error, Lane, NodeInfo};
 use tokio::time::Instant;
 use wrapping::Unwrapper;
 

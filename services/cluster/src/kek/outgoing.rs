@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::{Broken, EpochState, KekEpoch, Member, Records, Standing, view};
+use model::{Broken, EpochState, KekEpoch, Member, Records, Standing, view};
+use model_types::{Epoch, KeyId, NodeId, Revision, Time, Version};
 use serde::{Deserialize, Serialize};
-use terms::{Epoch, KeyId, NodeId, Revision, Time, Version};
 
 use super::facts::{Facts, Under};
 use crate::metrics::{
@@ -127,7 +127,7 @@ pub(crate) fn publish(facts: &Facts, exposed: u64) {
 
 #[cfg(test)]
 mod tests {
-    use terms::KekId;
+    use model_types::KekId;
 
     use super::*;
     use crate::signed::{member, statement};

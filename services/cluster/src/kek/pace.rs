@@ -4,8 +4,8 @@
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use decision::{Error, Lane};
-use domain::view;
+use model::view;
+use pipeline::{Error, Lane};
 use tokio::time::Instant;
 
 use crate::lock::lock;

@@ -5,11 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Display;
 use std::time::Duration;
 
-use decision::{Error, Lane, NodeInfo};
-use domain::{KekEpoch, RetireEpoch, Standing, SwitchFormat};
-use peers::Peers;
-use terms::{Epoch, NodeId};
+use model::{KekEpoch, RetireEpoch, Standing, SwitchFormat};
+use model_types::{Epoch, NodeId};
+use pipeline::{Error, Lane, NodeInfo};
 use tokio::time::Instant;
+use transport::Peers;
 use wrapping::{Unwrapper, unserved};
 
 use super::facts::Facts;

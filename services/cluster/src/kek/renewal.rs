@@ -4,9 +4,9 @@
 //! of the cluster itself are left as they are: what they signed would be void. So are those whose
 //! callers a new version would break: see [`Key::is_left_to_owner`].
 
-use decision::{Error, Lane};
-use domain::{Asks, Change, KekEpoch, Key, NextVersion, ReceiptOf, Records, Reject, view};
-use terms::{Family, KeyId, Namespace};
+use model::{Asks, Change, KekEpoch, Key, NextVersion, ReceiptOf, Records, Reject, view};
+use model_types::{Family, KeyId, Namespace};
+use pipeline::{Error, Lane};
 use tokio::time::Instant;
 use wrapping::{Bound, Unwrapper};
 

@@ -5,9 +5,9 @@
 
 use std::time::Duration;
 
-use decision::{Error, Lane};
-use domain::{KekEpoch, Reject, Rewrap, RewrappedVersion, Wrapped, view};
-use terms::{Epoch, KeyId, Version};
+use model::{KekEpoch, Reject, Rewrap, RewrappedVersion, Wrapped, view};
+use model_types::{Epoch, KeyId, Version};
+use pipeline::{Error, Lane};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use wrapping::{Bound, Unwrapper};
@@ -78,7 +78,7 @@ impl Rewrapper {
     ) -> Result<Page, Error> {
         let damaged = self.damaged.all();
         self.lane.replica().read(|view| {
-            let active = decision::active_epoch(view)?;
+            let active = pipeline::active_epoch(view)?;
             let listed = view::under(view, from.epoch, after, limit)?;
             let last = listed.last().copied();
             let mut found = Vec::with_capacity(listed.len());

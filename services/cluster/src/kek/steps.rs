@@ -8,8 +8,8 @@
 #[cfg(test)]
 mod tests;
 
-use domain::{EpochState, Standing};
-use terms::{Epoch, MemberRole, NodeId};
+use model::{EpochState, Standing};
+use model_types::{Epoch, MemberRole, NodeId};
 
 use super::facts::Facts;
 

@@ -4,8 +4,8 @@
 //! The plan itself is made offline, where no cluster runs. What is left to do stands in the state, so
 //! whoever leads goes on with it.
 
-use decision::{Error, active_epoch};
-use domain::{RotateSucceeded, Succession, view};
+use model::{RotateSucceeded, Succession, view};
+use pipeline::{Error, active_epoch};
 use tokio::time::Instant;
 
 use super::renewal::{Renewal, next_keys};

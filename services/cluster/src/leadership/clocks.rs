@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use terms::{NodeId, Time};
+use model_types::{NodeId, Time};
 
 use crate::lock::lock;
 

@@ -7,7 +7,7 @@
 
 use std::time::Duration;
 
-use decision::Lane;
+use pipeline::Lane;
 use tokio::time::Instant;
 use wrapping::Unwrapper;
 

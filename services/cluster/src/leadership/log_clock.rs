@@ -9,9 +9,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use decision::{Error, Kept, Lane};
-use domain::{AcknowledgeEpoch, Reject, Standing, Tick, view};
-use terms::{KeyId, MemberRole, NodeId, Time, Version};
+use model::{AcknowledgeEpoch, Reject, Standing, Tick, view};
+use model_types::{KeyId, MemberRole, NodeId, Time, Version};
+use pipeline::{Error, Kept, Lane};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -102,7 +102,7 @@ impl LogClock {
     /// Too few clocks answer. Any command moves the log's time by up to a minute, so one that changes
     /// nothing else keeps it from falling so far behind that no command is taken any more.
     async fn nudge(&self, until: Instant) -> Result<Kept, Error> {
-        let epoch = self.lane.replica().read(|view| decision::active_epoch(view))?.epoch;
+        let epoch = self.lane.replica().read(|view| pipeline::active_epoch(view))?.epoch;
         let change = AcknowledgeEpoch { epoch, node: self.lane.node_id() };
         match self.lane.propose_as_cluster(change, until).await? {
             Ok(_) => Ok(Kept::Up),

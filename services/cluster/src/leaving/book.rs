@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use terms::NodeId;
+use model_types::NodeId;
 use tokio::time::Instant;
 
 use crate::protocol::{Intent, Leave};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use terms::{MemberRole, NodeId};
+use model_types::{MemberRole, NodeId};
 
 use super::book::Book;
 use crate::protocol::{Intent, Leave, Phase, Waits};

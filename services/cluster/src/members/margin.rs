@@ -1,7 +1,7 @@
 //! What a removal would cost: the quorum, or the margin up to which losses are survived.
 
-use domain::{Survives, Voter, survives};
-use terms::NodeId;
+use model::{Survives, Voter, survives};
+use model_types::NodeId;
 
 /// Why a removal would hurt.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]

@@ -1,7 +1,7 @@
 //! What a member says of its scheduled backups.
 
+use model_types::Time;
 use serde::{Deserialize, Serialize};
-use terms::Time;
 
 /// A backup that was read back as it was written.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]

@@ -1,7 +1,7 @@
 //! A member's identity key says which key in its memory stands for it while its slot is away.
 
+use model_types::{Lineage, NodeId, Time};
 use serde::{Deserialize, Serialize};
-use terms::{Lineage, NodeId, Time};
 
 /// Nothing else that an identity key signs begins so.
 const DOMAIN: &[u8] = b"strongroom delegated key\0";

@@ -3,10 +3,10 @@
 //! These have a first byte of their own on the forward lane: a program that does not know it refuses
 //! before anything is done, and [`Message`](super::Message) keeps its shape.
 
-use decision::Error;
+use model_types::{NodeId, TokenId};
+use pipeline::Error;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use terms::{NodeId, TokenId};
 use trust::{AdmissionGrant, OperatorsLink};
 
 use super::leaving::LeavingErrand;

@@ -1,7 +1,7 @@
 //! How the expected members of an installation tell one another how far they are.
 
+use model_types::Lineage;
 use serde::{Deserialize, Serialize};
-use terms::Lineage;
 
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Greeting {

@@ -1,8 +1,8 @@
 //! What a node that wants to join and a member say to each other.
 
-use domain::Member;
+use model::Member;
+use model_types::{ClusterId, NodeId};
 use serde::{Deserialize, Serialize};
-use terms::{ClusterId, NodeId};
 use trust::{AdmissionGrant, Operators, OperatorsLink, Statement};
 
 use super::challenge::Challenge;

@@ -1,7 +1,7 @@
 //! What members say to one another when one is told to end.
 
+use model_types::NodeId;
 use serde::{Deserialize, Serialize};
-use terms::NodeId;
 
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) enum LeavingErrand {

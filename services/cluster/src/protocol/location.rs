@@ -1,7 +1,7 @@
 //! Where a member is, told by the member itself.
 
+use model_types::NodeId;
 use serde::{Deserialize, Serialize};
-use terms::NodeId;
 
 /// Drawn by each process anew.
 pub(crate) type ProcessId = [u8; 16];

@@ -3,9 +3,9 @@
 //! A member speaks for itself only: whatever a message is about is the node that sent it. What
 //! changes the state goes to the leader, which proposes it.
 
-use decision::Error;
+use model_types::{Epoch, NodeId, Time};
+use pipeline::Error;
 use serde::{Deserialize, Serialize};
-use terms::{Epoch, NodeId, Time};
 
 use super::backup::BackupStatus;
 use super::node::{NodeRecovery, NodeStatus};

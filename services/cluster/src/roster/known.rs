@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use domain::{Broken, Member, Records, Standing, view};
-use terms::{NodeId, Revision};
+use model::{Broken, Member, Records, Standing, view};
+use model_types::{NodeId, Revision};
 use trust::{OperatorsLink, Pinned, Statement};
 
 /// A member that is believed.

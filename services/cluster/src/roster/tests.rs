@@ -113,11 +113,11 @@ fn before_there_is_a_replica_the_seeds_answer() {
     let one = member(&statement(1), &[&keys[0]]);
     let two = member(&statement(2), &[&keys[0]]);
     let roster = Roster::new(NodeId(3), pinned, vec![one]);
-    assert_eq!(peers::Roster::node(&roster, &[2, 1]), Some(1));
-    assert_eq!(peers::Roster::spki(&roster, 1), Some(vec![2, 1]));
+    assert_eq!(transport::Roster::node(&roster, &[2, 1]), Some(1));
+    assert_eq!(transport::Roster::spki(&roster, 1), Some(vec![2, 1]));
     let address = raft_store::Addresses::peer_address(&roster, NodeId(1));
     assert_eq!(address.as_deref(), Some("127.0.0.1:2001"));
-    assert_eq!(peers::Roster::node(&roster, &[2, 2]), None);
+    assert_eq!(transport::Roster::node(&roster, &[2, 2]), None);
     roster.introduce(&[two]);
-    assert_eq!(peers::Roster::node(&roster, &[2, 2]), Some(2));
+    assert_eq!(transport::Roster::node(&roster, &[2, 2]), Some(2));
 }

@@ -104,7 +104,7 @@ async fn a_member_gets_no_certificate_for_the_names_of_others() {
     // It says that it is where the other one is, and its own loops do not correct that.
     cluster.nodes[&member.0].stop.send_replace(true);
     let peer_address = cluster.nodes[&member.0].lane.node().peer_address.clone();
-    let moved = domain::MoveMember {
+    let moved = model::MoveMember {
         node: member,
         api_address: format!("{others}:8443"),
         peer_address,

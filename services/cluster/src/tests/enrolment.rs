@@ -2,7 +2,7 @@
 //! and that are let in by a grant.
 
 use crypto::sign::{GRANT, GRANTED_MEMBER};
-use terms::{Time, TokenId};
+use model_types::{Time, TokenId};
 use trust::GrantStatement;
 
 use super::*;
@@ -317,8 +317,9 @@ async fn a_removed_member_is_refused_by_every_other_at_once() {
     }
     cluster.until("it has a delegate", |_| removed.roster.delegates().signed().is_some()).await;
     let delegate = removed.roster.delegates().signed().unwrap();
-    let whose =
-        |other: &u64| peers::Roster::node(&*cluster.nodes[other].roster, &delegate.delegation.key);
+    let whose = |other: &u64| {
+        transport::Roster::node(&*cluster.nodes[other].roster, &delegate.delegation.key)
+    };
     for other in &others {
         cluster.nodes[other].roster.believe(&delegate, removed.lane.now()).unwrap();
         assert_eq!(whose(other), Some(*gone));

@@ -1,7 +1,7 @@
 //! Tokens whose time is over.
 
-use domain::{Broken, CreateToken, view};
-use terms::TokenId;
+use model::{Broken, CreateToken, view};
+use model_types::TokenId;
 
 use super::*;
 use crate::expired::Expired;

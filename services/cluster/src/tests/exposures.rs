@@ -1,8 +1,8 @@
 //! Slots in other hands, and KEKs that are replaced because they are used up.
 
-use decision::Page;
-use domain::{KekPolicyPatch, SettingsPatch};
-use terms::Epoch;
+use model::{KekPolicyPatch, SettingsPatch};
+use model_types::Epoch;
+use pipeline::Page;
 
 use super::*;
 use crate::ClusterSettingsPatch;

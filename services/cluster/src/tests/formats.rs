@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use domain::DropKit;
+use model::DropKit;
 use tokio::task::JoinHandle;
 
 use super::*;
@@ -135,7 +135,7 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     // Mixed: two could, one can not, and all take part.
     let load = cluster.load(&[2, 3]);
     load.more(20).await;
-    let kit = DropKit { id: terms::KitId([1; 16]) };
+    let kit = DropKit { id: model_types::KitId([1; 16]) };
     let until = Instant::now() + PATIENCE;
     let early = cluster.leader().lane.change_cluster(kit, until).await.unwrap_err();
     assert!(early.to_string().contains("needs format 2"), "{early}");
@@ -147,10 +147,10 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
 
     let load = cluster.load(&[2, 3]);
     load.more(10).await;
-    cluster.restart(1, domain::FORMAT).await;
+    cluster.restart(1, model::FORMAT).await;
     cluster
         .until("all stand at the newer format", |cluster| {
-            [1, 2, 3].iter().all(|node| cluster.format(*node) == domain::FORMAT)
+            [1, 2, 3].iter().all(|node| cluster.format(*node) == model::FORMAT)
         })
         .await;
     load.more(20).await;
@@ -165,7 +165,7 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     let text = cluster.join_token().await;
     let refused = join(&slot, &text, &addresses, &old, Instant::now() + PATIENCE, |_| ()).await;
     let Err(JoinError::Refused(why)) = refused else { panic!("{refused:?}") };
-    let newest = domain::FORMAT;
+    let newest = model::FORMAT;
     let expected = format!("format {newest} is in force, this node reads up to format 1");
     assert!(why.starts_with(&expected), "{why}");
     slot.close().await;
@@ -191,6 +191,6 @@ async fn listener() -> TcpListener {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_cluster_stands_at_the_newest_format() {
     let cluster = Cluster::of_one().await;
-    assert_eq!(cluster.format(1), domain::FORMAT);
+    assert_eq!(cluster.format(1), model::FORMAT);
     cluster.stop().await;
 }

@@ -1,8 +1,8 @@
 //! Recovery kits: every epoch is wrapped to them, and they bring it back.
 
 use crypto::kit::KitPrivate;
-use domain::{Kit, PinKit};
-use terms::{KitId, Time};
+use model::{Kit, PinKit};
+use model_types::{KitId, Time};
 use trust::KitStatement;
 use trust::signature::MEMBER;
 use wrapping::Bound;

@@ -44,7 +44,7 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
     assert!(used.is_err());
     cluster
         .keys()
-        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), domain::Step::Disable)
+        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
         .await
         .unwrap();
 
@@ -59,7 +59,7 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
         .await;
     cluster
         .keys()
-        .step_key(&cluster.on_key(Action::EnableKey, "k"), &named("k"), domain::Step::Enable)
+        .step_key(&cluster.on_key(Action::EnableKey, "k"), &named("k"), model::Step::Enable)
         .await
         .unwrap();
     cluster.decrypts("k", &ciphertext).await.unwrap();
@@ -95,7 +95,7 @@ async fn members_without_slots_reach_each_other_and_one_takes_care() {
         .await;
     cluster
         .keys()
-        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), domain::Step::Disable)
+        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
         .await
         .unwrap();
     cluster.stop().await;

@@ -80,9 +80,9 @@ impl Cluster {
     /// Until some leader has disabled the key, or enabled it again.
     async fn revoke(&self, disable: bool, bound: Duration) -> Result<Duration, Error> {
         let (action, step) = if disable {
-            (Action::DisableKey, domain::Step::Disable)
+            (Action::DisableKey, model::Step::Disable)
         } else {
-            (Action::EnableKey, domain::Step::Enable)
+            (Action::EnableKey, model::Step::Enable)
         };
         let began = Instant::now();
         loop {

@@ -156,7 +156,7 @@ async fn who_ran_before_does_not_come_back_with_an_empty_directory() {
     let (id, ticket) = cluster.tickets.iter().find(follows).unwrap();
     let node = &cluster.nodes[id];
     let NodeInfo { name, api_address, peer_address, .. } = node.lane.node().clone();
-    let format_max = domain::FORMAT;
+    let format_max = model::FORMAT;
     let me = Newcomer { name, api_address, peer_address, zone: None, format_max, replace: false };
     let addresses = [cluster.leader().lane.node().peer_address.clone()];
     let deadline = Instant::now() + PATIENCE;
@@ -164,7 +164,7 @@ async fn who_ran_before_does_not_come_back_with_an_empty_directory() {
     let Err(JoinError::Refused(why)) = again else { panic!("{again:?}") };
     assert!(why.contains("used up"), "{why}");
     // Told again under its key, a removal is remembered; under none, there is nothing to remove.
-    let idempotency = Some(decision::IdempotencyKey { key: "k".into(), fingerprint: [1; 32] });
+    let idempotency = Some(pipeline::IdempotencyKey { key: "k".into(), fingerprint: [1; 32] });
     let once = Invocation { idempotency, ..cluster.invocation(Action::RemoveNode) };
     let again = Invocation { operation: OperationId([7; 16]), ..once.clone() };
     for (invocation, replayed) in [(&once, false), (&again, true)] {

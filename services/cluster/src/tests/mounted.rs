@@ -50,7 +50,7 @@ impl Unheard {
     }
 }
 
-impl peers::Service for Mounted {
+impl transport::Service for Mounted {
     fn call(
         &self,
         from: Caller,
@@ -75,7 +75,7 @@ impl peers::Service for Mounted {
 
     fn receive(
         &self,
-        from: peers::NodeId,
+        from: transport::NodeId,
         header: Bytes,
         body: Incoming,
     ) -> BoxFuture<'_, Result<Bytes, Refusal>> {

@@ -1,6 +1,6 @@
 //! Where the members of a cluster reach one another.
 
-use peers::testing::MemoryNetwork;
+use transport::testing::MemoryNetwork;
 
 use super::*;
 
@@ -11,7 +11,7 @@ pub(super) enum Network {
 
 impl Network {
     pub(super) fn peers(&self, identity: SlotIdentity, roster: Arc<Roster>) -> Peers {
-        let (identity, options) = (Arc::new(identity), peers::Options::default());
+        let (identity, options) = (Arc::new(identity), transport::Options::default());
         match self {
             Self::Loopback(_) => Peers::new(identity, roster, options),
             Self::Memory(network) => network.peers(identity, roster, options),
@@ -23,7 +23,7 @@ impl Network {
         self,
         address: String,
         peers: Peers,
-        service: Arc<dyn peers::Service>,
+        service: Arc<dyn transport::Service>,
         stop: CancellationToken,
     ) {
         match self {

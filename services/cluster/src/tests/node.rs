@@ -4,7 +4,7 @@ use super::*;
 
 pub(super) struct Node {
     pub(super) services: ClusterServices,
-    pub(super) lane: decision::Lane,
+    pub(super) lane: pipeline::Lane,
     pub(super) unwrapper: Unwrapper,
     pub(super) peers: Peers,
     pub(super) roster: Arc<Roster>,
@@ -21,9 +21,9 @@ pub(super) struct Node {
 pub(super) struct Stopped {
     pub(super) me: Newcomer,
     pub(super) id: NodeId,
-    pub(super) cluster: terms::ClusterId,
+    pub(super) cluster: model_types::ClusterId,
     pub(super) pinned: trust::Pinned,
-    pub(super) members: Vec<domain::Member>,
+    pub(super) members: Vec<model::Member>,
 }
 
 impl Stopped {
@@ -73,7 +73,7 @@ pub(super) fn newcomer(name: &str, listener: &TcpListener) -> Newcomer {
         api_address: format!("https://{name}.test:8443"),
         peer_address: listener.local_addr().unwrap().to_string(),
         zone: None,
-        format_max: domain::FORMAT,
+        format_max: model::FORMAT,
         replace: false,
     }
 }
@@ -84,7 +84,7 @@ pub(super) async fn assemble(
     slot: Slot,
     me: &Newcomer,
     id: NodeId,
-    cluster: terms::ClusterId,
+    cluster: model_types::ClusterId,
     roster: Roster,
     network: Network,
 ) -> Result<Node, OpenError> {
@@ -112,7 +112,7 @@ pub(super) async fn assemble(
         Replica::create(config, peers.clone(), roster.clone()).await.unwrap()
     };
     let info = NodeInfo {
-        audit: Some(decision::AuditShape::default()),
+        audit: Some(pipeline::AuditShape::default()),
         id,
         name: me.name.clone(),
         api_address: me.api_address.clone(),
@@ -123,7 +123,7 @@ pub(super) async fn assemble(
     };
     let (clock, is_deaf) = (Arc::<Moved>::default(), Arc::<AtomicBool>::default());
     let seams = Seams::new(clock.clone(), clock.clone());
-    let lane = decision::Lane::new(replica.clone(), info, roster.lineage(), seams);
+    let lane = pipeline::Lane::new(replica.clone(), info, roster.lineage(), seams);
     let unwrapper = Unwrapper::new(slot.clone());
     let cache = CacheOptions { keys: 100, ..CacheOptions::default() };
     let keys = Keys::new(lane.clone(), unwrapper.clone(), cache);
@@ -210,7 +210,7 @@ impl Node {
 
     pub(super) fn to_start_again(&self) -> Stopped {
         let NodeInfo { id, name, api_address, peer_address, .. } = self.lane.node().clone();
-        let format_max = domain::FORMAT;
+        let format_max = model::FORMAT;
         let me =
             Newcomer { name, api_address, peer_address, zone: None, format_max, replace: false };
         let pinned = self.roster.pinned().as_ref().clone();

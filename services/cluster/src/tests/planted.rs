@@ -61,12 +61,12 @@ async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
     for (name, node, slot, me, listener) in planted {
         let spki = slot.node_keys(&me.name).await.unwrap().identity_spki;
         let identity = Arc::new(SlotIdentity::new(slot.clone(), spki.clone()));
-        let peers = Peers::new(identity, trusting.clone(), peers::Options::default()).unwrap();
+        let peers = Peers::new(identity, trusting.clone(), transport::Options::default()).unwrap();
         for (id, one) in &cluster.nodes {
             let roster = &one.roster;
             assert!(roster.peer(node).is_none(), "{name}: node {id} would call it");
             assert!(
-                peers::Roster::node(&**roster, &spki).is_none(),
+                transport::Roster::node(&**roster, &spki).is_none(),
                 "{name}: node {id} takes it in"
             );
             let status = one.replica().status();
@@ -82,7 +82,7 @@ async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
                 let called = peers.call(*id, address, lane, Bytes::from_static(b"x"), deadline);
                 let refused = called.await.unwrap_err();
                 let expected =
-                    peers::CallError::NotSent(peers::NotSent::NotAdmitted(address.clone()));
+                    transport::CallError::NotSent(transport::NotSent::NotAdmitted(address.clone()));
                 assert_eq!(format!("{refused:?}"), format!("{expected:?}"), "{name}: node {id}");
             }
         }
@@ -107,7 +107,7 @@ impl Cluster {
     async fn plant(&self, slot: &Slot, me: &Newcomer, forgery: Forgery) -> NodeId {
         let until = Instant::now() + PATIENCE;
         let text = self.join_token().await;
-        let id = text.split('.').nth(1).and_then(terms::TokenId::parse).unwrap();
+        let id = text.split('.').nth(1).and_then(model_types::TokenId::parse).unwrap();
         let keys = slot.node_keys(&me.name).await.unwrap();
         let asks = RequestJoin {
             token: id,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use terms::NodeId;
+use model_types::NodeId;
 use tokio::time::Instant;
 
 /// After a start, caches may still resolve this node's name to its previous address.

@@ -1,10 +1,10 @@
 //! Secrets that a key agrees on, encapsulates, decapsulates or derives.
 
 use crypto::key::Key;
-use decision::Error;
+use model_types::limits::{AAD_MAX, DERIVED_BITS_MAX};
+use model_types::{KeyUse, Version};
+use pipeline::Error;
 use serde::{Deserialize, Serialize};
-use terms::limits::{AAD_MAX, DERIVED_BITS_MAX};
-use terms::{KeyUse, Version};
 
 use super::check;
 use super::find::{Choice, Usable};
@@ -50,7 +50,7 @@ impl Job for AgreeItem {
         0
     }
 
-    fn check(&self, _: &domain::Key) -> Result<(), Error> {
+    fn check(&self, _: &model::Key) -> Result<(), Error> {
         Ok(())
     }
 
@@ -74,7 +74,7 @@ impl Job for EncapsulateItem {
         0
     }
 
-    fn check(&self, _: &domain::Key) -> Result<(), Error> {
+    fn check(&self, _: &model::Key) -> Result<(), Error> {
         Ok(())
     }
 
@@ -98,7 +98,7 @@ impl Job for DecapsulateItem {
         0
     }
 
-    fn check(&self, _: &domain::Key) -> Result<(), Error> {
+    fn check(&self, _: &model::Key) -> Result<(), Error> {
         Ok(())
     }
 
@@ -120,7 +120,7 @@ impl Job for DeriveItem {
         self.bits.min(DERIVED_BITS_MAX) as usize / 8
     }
 
-    fn check(&self, _: &domain::Key) -> Result<(), Error> {
+    fn check(&self, _: &model::Key) -> Result<(), Error> {
         let bits = self.bits;
         if !(1..=DERIVED_BITS_MAX).contains(&bits) || !bits.is_multiple_of(8) {
             let why = format!(

@@ -11,15 +11,15 @@ use std::sync::Arc;
 
 use crypto::key::Key as Material;
 use crypto::{Header, SecretBytes, Suite};
-use decision::{
+use model::{KekEpoch, Key, KeyVersion, RestoreKey, Usage, view};
+use model_types::limits::{KEY_BACKUP_MAX, KEY_BACKUP_VERSIONS_MAX, REASON_MAX};
+use model_types::text::is_plain_line;
+use model_types::{KeyName, Label, Operation, Right, Scope, Version};
+use pipeline::{
     Asking, ChangeKeys, Changed, Context, Error, ExportKeys, Held, Invocation, Permit, ReadKeys,
     Seen, Sight, TRIES, active_epoch,
 };
-use domain::{KekEpoch, Key, KeyVersion, RestoreKey, Usage, view};
 use serde::{Deserialize, Serialize};
-use terms::limits::{KEY_BACKUP_MAX, KEY_BACKUP_VERSIONS_MAX, REASON_MAX};
-use terms::text::is_plain_line;
-use terms::{KeyName, Label, Operation, Right, Scope, Version};
 use wrapping::{Bound, internal};
 use zeroize::Zeroizing;
 
@@ -183,7 +183,7 @@ impl Keys {
             read.ok_or(Error::Cryptographic)?;
         self.check_draft(key.algorithm)?;
         self.lane.replica().read(|view| {
-            check::rotation(view, key.rotation.map(|it| it.period), &domain::LifePatch::default())
+            check::rotation(view, key.rotation.map(|it| it.period), &model::LifePatch::default())
         })?;
         let mut versions = Vec::with_capacity(all.len());
         for ((mut held, usage, _), material) in all.into_iter().zip(materials) {

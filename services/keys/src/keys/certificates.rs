@@ -2,11 +2,11 @@
 
 use crypto::key::Key;
 use crypto::x509::{self, Chain, Subject, X509Error};
-use decision::{ChangeKeys, Changed, Error, Invocation, Page, ReadKeys, Seen, Sight};
-use domain::{StoreChain, view};
+use model::{StoreChain, view};
+use model_types::limits::TRIED_VERSIONS_MAX;
+use model_types::{KeyName, KeyUse, Span, Time, Version};
+use pipeline::{ChangeKeys, Changed, Error, Invocation, Page, ReadKeys, Seen, Sight};
 use serde::{Deserialize, Serialize};
-use terms::limits::TRIED_VERSIONS_MAX;
-use terms::{KeyName, KeyUse, Span, Time, Version};
 
 use super::find::{Choice, Usable, version_of};
 use super::perform::{Job, Output, Performed};
@@ -67,7 +67,7 @@ impl Job for CsrItem {
         self.subject.len()
     }
 
-    fn check(&self, _: &domain::Key) -> Result<(), Error> {
+    fn check(&self, _: &model::Key) -> Result<(), Error> {
         self.subject().map(drop)
     }
 
@@ -92,7 +92,7 @@ impl Job for SelfSigned<'_> {
         self.0.names.bytes()
     }
 
-    fn check(&self, key: &domain::Key) -> Result<(), Error> {
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
         if !(Span(1_000)..=TTL_MAX).contains(&self.0.ttl) {
             return Err(Error::Invalid("`ttl` is from 1s to 100 years".into()));
         }
@@ -160,7 +160,7 @@ impl Keys {
 }
 
 /// The version whose public key the first certificate has.
-fn certified(sight: &Sight<'_>, key: &domain::Key, chain: &Chain) -> Result<Version, Error> {
+fn certified(sight: &Sight<'_>, key: &model::Key, chain: &Chain) -> Result<Version, Error> {
     super::public::check_public(key)?;
     for version in (1..=key.latest().0).rev().take(TRIED_VERSIONS_MAX as usize).map(Version) {
         if let Some(wrapped) = version_of(sight, key, version)?.wrapped

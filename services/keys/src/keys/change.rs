@@ -1,16 +1,16 @@
 //! Changes that need no slot: a revocation never does.
 
-use decision::{ChangeKeys, Changed, Error, Invocation, Sight, TRIES};
-use domain::{
+use model::{
     AcceptExposure, AmendKey, Asks, CancelKeyDestruction, CancelVersionDestruction, Change,
     DisableKey, DisableVersion, EnableKey, EnableVersion, KeyChange, KeyPatch, LifePatch, Receipt,
     Reject, ScheduleKeyDestruction, ScheduleVersionDestruction, SetPrimary, Step, TakeStep, Target,
     UpdateKey, view,
 };
+use model_types::limits::REASON_MAX;
+use model_types::text::is_plain_line;
+use model_types::{KeyName, Operation, Revision, Span, Time, Version};
+use pipeline::{ChangeKeys, Changed, Error, Invocation, Sight, TRIES};
 use serde::{Deserialize, Serialize};
-use terms::limits::REASON_MAX;
-use terms::text::is_plain_line;
-use terms::{KeyName, Operation, Revision, Span, Time, Version};
 
 use super::{Keys, SeenKey, SeenVersion, check, named};
 
@@ -208,7 +208,7 @@ fn check_unused(sight: &Sight<'_>, name: &KeyName, version: Option<Version>) -> 
     }
 }
 
-pub(super) fn read<T: domain::ReceiptOf>(done: Changed<Receipt>) -> Result<Changed<T>, Error> {
+pub(super) fn read<T: model::ReceiptOf>(done: Changed<Receipt>) -> Result<Changed<T>, Error> {
     done.try_map(|receipt| {
         T::read(receipt).map_err(|_| Error::Internal("the receipt is of another change".into()))
     })

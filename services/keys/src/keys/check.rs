@@ -1,11 +1,11 @@
 //! What is refused before anything is done.
 
 use crypto::CryptoError;
-use decision::Error;
-use domain::{Key, LifePatch, Records, view};
-use terms::limits::{BATCH_MAX, DESCRIPTION_MAX};
-use terms::text::is_plain;
-use terms::{Algorithm, Label, Purpose, Scheme, Span};
+use model::{Key, LifePatch, Records, view};
+use model_types::limits::{BATCH_MAX, DESCRIPTION_MAX};
+use model_types::text::is_plain;
+use model_types::{Algorithm, Label, Purpose, Scheme, Span};
+use pipeline::Error;
 
 pub(super) fn description(description: &str) -> Result<(), Error> {
     length("description", description.len(), DESCRIPTION_MAX)?;

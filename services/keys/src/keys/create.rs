@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use decision::{ChangeKeys, Changed, Error, Invocation, Sight, TRIES, active_epoch};
-use domain::{CreateKey, CreateKeyWith, LifePatch, Reject, Traits, Wrapped};
+use model::{CreateKey, CreateKeyWith, LifePatch, Reject, Traits, Wrapped};
+use model_types::{Algorithm, KeyId, KeyName, Label, Namespace, Purpose, Span, Version};
+use pipeline::{ChangeKeys, Changed, Error, Invocation, Sight, TRIES, active_epoch};
 use serde::{Deserialize, Serialize};
-use terms::{Algorithm, KeyId, KeyName, Label, Namespace, Purpose, Span, Version};
 use wrapping::Bound;
 
 use super::{Keys, SeenKey, check};
@@ -87,7 +87,7 @@ impl Keys {
         namespace: &Namespace,
         id: KeyId,
         new: &NewKey,
-        epoch: &domain::KekEpoch,
+        epoch: &model::KekEpoch,
         has_material: bool,
     ) -> Result<CreateKey, Error> {
         let NewKey { algorithm, purpose, traits, rotation_period, deletion_protection, .. } = *new;

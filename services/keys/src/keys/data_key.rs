@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use crypto::SecretBytes;
 use crypto::key::Key;
-use decision::{Asking, DrawRandom, Error, Held, Invocation, Permit, Sight, UseKeys};
-use terms::limits::RANDOM_MAX;
-use terms::{Algorithm, HashAlgorithm, KeyFormat, KeyName, KeyUse, Right};
+use model_types::limits::RANDOM_MAX;
+use model_types::{Algorithm, HashAlgorithm, KeyFormat, KeyName, KeyUse, Right};
+use pipeline::{Asking, DrawRandom, Error, Held, Invocation, Permit, Sight, UseKeys};
 use tokio::sync::OnceCell;
 use wrapping::internal;
 
@@ -37,7 +37,7 @@ impl Job for DataKey<'_> {
         self.aad
     }
 
-    fn check(&self, _: &domain::Key) -> Result<(), Error> {
+    fn check(&self, _: &model::Key) -> Result<(), Error> {
         Ok(())
     }
 

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use crypto::key::Key;
 use crypto::{Header, Suite};
-use decision::{Asking, Error, Invocation, Permit, Sight, UseKeys};
-use domain::view;
+use model::view;
+use model_types::limits::AAD_MAX;
+use model_types::{KeyId, KeyName, KeyUse, Scheme, Version};
+use pipeline::{Asking, Error, Invocation, Permit, Sight, UseKeys};
 use serde::{Deserialize, Serialize};
-use terms::limits::AAD_MAX;
-use terms::{KeyId, KeyName, KeyUse, Scheme, Version};
 
 use super::encrypt::suite;
 use super::find::{Choice, Finder, Found, Usable, check_key, right_of};
@@ -59,7 +59,7 @@ impl DecryptItem {
         &self,
         finder: &Finder<'_>,
         invocation: &Invocation,
-        key: Option<&Arc<domain::Key>>,
+        key: Option<&Arc<model::Key>>,
     ) -> Result<Found, Error> {
         check::length("aad", self.aad.len(), AAD_MAX)?;
         let asked = (right_of(invocation)?, &self.aad[..]);
@@ -99,7 +99,7 @@ impl DecryptItem {
     }
 }
 
-fn decrypts(key: &domain::Key) -> bool {
+fn decrypts(key: &model::Key) -> bool {
     KeyUse::Decrypt.fits(key.algorithm, key.purpose)
 }
 
@@ -122,7 +122,7 @@ impl Job for DecryptItem {
         &self.aad
     }
 
-    fn check(&self, key: &domain::Key) -> Result<(), Error> {
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
         check::encryption_scheme(key, self.scheme, &self.aad).map(drop)
     }
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use decision::{Error, active_epoch};
-use domain::{Key, KeyState, RotateKey, STAGING_FORMAT, SetPrimary, StageVersion, Target, view};
-use terms::{KeyId, Span, Time, Version};
+use model::{Key, KeyState, RotateKey, STAGING_FORMAT, SetPrimary, StageVersion, Target, view};
+use model_types::{KeyId, Span, Time, Version};
+use pipeline::{Error, active_epoch};
 use tokio::time::Instant;
 
 use super::Keys;
@@ -52,7 +52,7 @@ impl Keys {
     /// The clock, but no further ahead of the log than a change may be.
     fn committable_time(&self) -> Time {
         let log_time = self.lane.replica().read(|view| view::now(view)).unwrap_or_default();
-        self.lane.now().min(log_time.plus(domain::MAX_JUMP))
+        self.lane.now().min(log_time.plus(model::MAX_JUMP))
     }
 
     /// Publishes the next version of the keys in a JWKS that rotate soon.

@@ -2,10 +2,10 @@
 
 use crypto::key::Key;
 use crypto::{Header, SecretBytes, Suite};
-use decision::Error;
+use model_types::limits::{AAD_MAX, PLAINTEXT_MAX};
+use model_types::{KeyUse, Scheme, Version};
+use pipeline::Error;
 use serde::{Deserialize, Serialize};
-use terms::limits::{AAD_MAX, PLAINTEXT_MAX};
-use terms::{KeyUse, Scheme, Version};
 
 use super::check;
 use super::find::{Choice, Usable};
@@ -40,7 +40,7 @@ impl Job for EncryptItem {
         &self.aad
     }
 
-    fn check(&self, key: &domain::Key) -> Result<(), Error> {
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
         if self.plaintext.len() > PLAINTEXT_MAX {
             let got = self.plaintext.len();
             return Err(Error::Invalid(format!(
@@ -86,6 +86,6 @@ pub(super) fn encrypt_under(
     ciphertext.map_err(check::failed)
 }
 
-pub(super) fn suite(key: &domain::Key) -> Option<Suite> {
+pub(super) fn suite(key: &model::Key) -> Option<Suite> {
     key.algorithm.material().suite.and_then(Suite::of_number)
 }

@@ -2,10 +2,10 @@
 
 use std::sync::Arc;
 
-use decision::{Asking, Error, ExportKeys, Held, Invocation, Permit, Sight};
-use domain::Key;
+use model::Key;
+use model_types::{Export, KeyFormat, KeyName, KeyUse, Right, Scheme, Version};
+use pipeline::{Asking, Error, ExportKeys, Held, Invocation, Permit, Sight};
 use serde::{Deserialize, Serialize};
-use terms::{Export, KeyFormat, KeyName, KeyUse, Right, Scheme, Version};
 
 use super::find::{Choice, Finder, Found};
 use super::perform::{Job, Output, Performed};

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crypto::key::PublicKey;
-use decision::{Error, Invocation, Sight};
-use domain::{Key, KeyState, KeyVersion, Wrapped};
-use terms::limits::TRIED_VERSIONS_MAX;
-use terms::{KeyId, KeyUse, Operation, Right, Rule, State, Time, Version};
+use model::{Key, KeyState, KeyVersion, Wrapped};
+use model_types::limits::TRIED_VERSIONS_MAX;
+use model_types::{KeyId, KeyUse, Operation, Right, Rule, State, Time, Version};
+use pipeline::{Error, Invocation, Sight};
 
 /// A version that may be used, as one view showed it.
 #[derive(Clone, Debug)]

@@ -1,10 +1,10 @@
 //! Bring your own key: material is sealed to a key of the cluster that is good for one import.
 
 use crypto::key::Key as Material;
-use decision::{ChangeKeys, Changed, Error, Invocation, Sight, TRIES, active_epoch};
-use domain::{BeginImport, ImportMaterial, Imported, KekEpoch, Key, Wrapped, view};
+use model::{BeginImport, ImportMaterial, Imported, KekEpoch, Key, Wrapped, view};
+use model_types::{Algorithm, KeyId, KeyName, Namespace, Purpose, Scheme, Time, Version};
+use pipeline::{ChangeKeys, Changed, Error, Invocation, Sight, TRIES, active_epoch};
 use serde::{Deserialize, Serialize};
-use terms::{Algorithm, KeyId, KeyName, Namespace, Purpose, Scheme, Time, Version};
 use wrapping::Bound;
 
 use super::change::{again, target};

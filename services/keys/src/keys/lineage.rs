@@ -3,9 +3,9 @@
 
 use crypto::SecretBytes;
 use crypto::key::Key;
-use decision::{Error, active_epoch};
-use domain::{LIFE_FORMAT, Reject, view};
-use terms::{Algorithm, KeyId, KeyName, Namespace, Purpose};
+use model::{LIFE_FORMAT, Reject, view};
+use model_types::{Algorithm, KeyId, KeyName, Namespace, Purpose};
+use pipeline::{Error, active_epoch};
 use tokio::time::Instant;
 use wrapping::{Bound, internal};
 
@@ -67,7 +67,7 @@ impl Keys {
     }
 
     /// A key of the cluster itself.
-    pub(super) async fn open_own(&self, key: &domain::Key) -> Result<Key, Error> {
+    pub(super) async fn open_own(&self, key: &model::Key) -> Result<Key, Error> {
         self.unwrapper.check()?;
         let held = self.lane.replica().read(|view| view::version(view, key.id, key.primary))?;
         let wrapped = held.and_then(|held| held.wrapped).ok_or(Error::Cryptographic)?;

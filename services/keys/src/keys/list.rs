@@ -1,8 +1,8 @@
 //! Lists of keys: from the state, which is ordered by name, and where that is too slow from the index.
 
-use decision::{Error, Invocation, Page, ReadKeys, Seen, Sight};
-use domain::{Records, view};
-use terms::{KeyOrder, Namespace, Time};
+use model::{Records, view};
+use model_types::{KeyOrder, Namespace, Time};
+use pipeline::{Error, Invocation, Page, ReadKeys, Seen, Sight};
 
 use super::read::foreign_token;
 use super::{Keys, SeenKey};

@@ -1,10 +1,10 @@
 //! Makes and verifies message authentication codes.
 
 use crypto::key::Key;
-use decision::Error;
+use model_types::limits::PLAINTEXT_MAX;
+use model_types::{KeyUse, Version};
+use pipeline::Error;
 use serde::{Deserialize, Serialize};
-use terms::limits::PLAINTEXT_MAX;
-use terms::{KeyUse, Version};
 
 use super::check;
 use super::find::{Choice, Usable};
@@ -39,7 +39,7 @@ impl Job for MacItem {
         self.message.len()
     }
 
-    fn check(&self, _: &domain::Key) -> Result<(), Error> {
+    fn check(&self, _: &model::Key) -> Result<(), Error> {
         check::length("message", self.message.len(), PLAINTEXT_MAX)
     }
 
@@ -61,7 +61,7 @@ impl Job for VerifyMacItem {
         self.message.len()
     }
 
-    fn check(&self, _: &domain::Key) -> Result<(), Error> {
+    fn check(&self, _: &model::Key) -> Result<(), Error> {
         check::length("message", self.message.len(), PLAINTEXT_MAX)
     }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use crypto::SecretBytes;
 use crypto::key::Key;
-use decision::{Asking, Error, Held, Invocation, Permit, Sight, UseKeys};
-use terms::{KeyName, KeyUse, Operation, Scheme, Version};
+use model_types::{KeyName, KeyUse, Operation, Scheme, Version};
+use pipeline::{Asking, Error, Held, Invocation, Permit, Sight, UseKeys};
 
 use super::find::{Choice, Finder, Found, Usable, check_key, right_of};
 use super::unwrapped::Uses;
@@ -25,7 +25,7 @@ pub trait Job: Sync {
     }
 
     /// All that can be refused without the material, so that a dry run finds it too.
-    fn check(&self, key: &domain::Key) -> Result<(), Error>;
+    fn check(&self, key: &model::Key) -> Result<(), Error>;
 
     /// [`Error::Cryptographic`] and an output that is not valid have the next version tried.
     fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error>;
@@ -110,11 +110,11 @@ impl Keys {
 /// For a dry run. A real use is held against the limits when its record is applied.
 fn check_limits(
     sight: &Sight<'_>,
-    key: &domain::Key,
+    key: &model::Key,
     uses: usize,
     bytes: usize,
 ) -> Result<(), Error> {
-    let left = domain::view::key_usage(sight, key.id)?.left_of(key.life.limits);
+    let left = model::view::key_usage(sight, key.id)?.left_of(key.life.limits);
     let passes = |left: Option<u64>, asked: usize| left.is_some_and(|left| asked as u64 > left);
     if passes(left.uses, uses) || passes(left.bytes, bytes) {
         Err(Error::LimitReached)

@@ -1,10 +1,12 @@
 //! Public keys. They stand in the state in the clear, so no slot is asked.
 
-use decision::{Error, Invocation, ReadKeys, Seen, Sight};
-use domain::{Key, KeyVersion, view};
+use model::{Key, KeyVersion, view};
+use model_types::limits::PUBLISHED_VERSIONS_MAX;
+use model_types::{
+    Algorithm, KeyName, Namespace, Operation, Purpose, Scheme, State, Time, Version,
+};
+use pipeline::{Error, Invocation, ReadKeys, Seen, Sight};
 use serde::{Deserialize, Serialize};
-use terms::limits::PUBLISHED_VERSIONS_MAX;
-use terms::{Algorithm, KeyName, Namespace, Operation, Purpose, Scheme, State, Time, Version};
 
 use super::find::{state_at, version_of};
 use super::{Keys, named};

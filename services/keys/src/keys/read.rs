@@ -1,9 +1,9 @@
 //! Keys and versions as they are, without their bytes.
 
-use decision::{Changed, Error, Invocation, Page, ReadKeys, Seen, Sight};
-use domain::{Key, KeyVersion, Records, Transition, Usage, view};
+use model::{Key, KeyVersion, Records, Transition, Usage, view};
+use model_types::{KeyId, KeyName, Time, Version};
+use pipeline::{Changed, Error, Invocation, Page, ReadKeys, Seen, Sight};
 use serde::{Deserialize, Serialize};
-use terms::{KeyId, KeyName, Time, Version};
 
 use super::{Keys, named};
 
@@ -16,7 +16,7 @@ pub struct SeenKey {
     /// Of the primary version.
     pub material_expires_at: Option<Time>,
     /// Of a destroyed key that is shown. Another service knows it.
-    pub remains: Option<domain::Remains>,
+    pub remains: Option<model::Remains>,
 }
 
 #[derive(Clone, Debug, Deserialize, Serialize)]

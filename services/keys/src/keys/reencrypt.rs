@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use decision::{Asking, Error, Held, Invocation, Permit, Sight, UseKeys};
-use domain::Key;
+use model::Key;
+use model_types::limits::AAD_MAX;
+use model_types::{KeyName, KeyUse, Right};
+use pipeline::{Asking, Error, Held, Invocation, Permit, Sight, UseKeys};
 use serde::{Deserialize, Serialize};
-use terms::limits::AAD_MAX;
-use terms::{KeyName, KeyUse, Right};
 
 use super::decrypt::DecryptItem;
 use super::encrypt::encrypt_under;

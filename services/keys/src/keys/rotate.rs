@@ -1,8 +1,8 @@
 //! A new version of a key, which becomes primary at once or is staged.
 
-use decision::{ChangeKeys, Changed, Error, Invocation, Sight, TRIES, active_epoch};
-use domain::{KekEpoch, Key, KeyChange, RotateKey, StageVersion, Wrapped};
-use terms::KeyName;
+use model::{KekEpoch, Key, KeyChange, RotateKey, StageVersion, Wrapped};
+use model_types::KeyName;
+use pipeline::{ChangeKeys, Changed, Error, Invocation, Sight, TRIES, active_epoch};
 use wrapping::Bound;
 
 use super::change::{Any, again, read, target};

@@ -2,10 +2,10 @@
 
 use crypto::key::Key;
 use crypto::key::Signed;
-use decision::Error;
+use model_types::limits::{CONTEXT_MAX, PLAINTEXT_MAX};
+use model_types::{Encoding, KeyUse, Scheme, Version};
+use pipeline::Error;
 use serde::{Deserialize, Serialize};
-use terms::limits::{CONTEXT_MAX, PLAINTEXT_MAX};
-use terms::{Encoding, KeyUse, Scheme, Version};
 
 use super::check;
 use super::find::{Choice, Usable};
@@ -46,7 +46,7 @@ impl SignItem {
         }
     }
 
-    fn form(&self, key: &domain::Key) -> Result<(Scheme, Encoding), Error> {
+    fn form(&self, key: &model::Key) -> Result<(Scheme, Encoding), Error> {
         // A JWS must use the algorithm that the key's JWK announces.
         let announced = || key.jws_scheme().filter(|_| self.encoding == Some(Encoding::Jws));
         let scheme = self.scheme.or_else(announced);
@@ -69,7 +69,7 @@ impl Job for SignItem {
         bytes.len()
     }
 
-    fn check(&self, key: &domain::Key) -> Result<(), Error> {
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
         let (scheme, _) = self.form(key)?;
         match (&self.what, scheme.digest()) {
             (Signable::Message(message), _) => {
@@ -115,7 +115,7 @@ impl Job for VerifyItem {
         self.signed.bytes()
     }
 
-    fn check(&self, key: &domain::Key) -> Result<(), Error> {
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
         self.signed.check(key)
     }
 

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use crypto::SecretBytes;
 use crypto::key::Key;
-use decision::{Error, Invocation, Permit, Unwraps};
-use domain::{Wrapped, view};
-use terms::{KeyId, Protection, Version};
+use model::{Wrapped, view};
+use model_types::{KeyId, Protection, Version};
+use pipeline::{Error, Invocation, Permit, Unwraps};
 use tokio::time::Instant;
 use wrapping::Bound;
 

@@ -2,10 +2,10 @@
 
 use crypto::SecretBytes;
 use crypto::key::Key;
-use decision::Error;
+use model_types::limits::KEY_MATERIAL_MAX;
+use model_types::{Family, KeyUse, Scheme, Version};
+use pipeline::Error;
 use serde::{Deserialize, Serialize};
-use terms::limits::KEY_MATERIAL_MAX;
-use terms::{Family, KeyUse, Scheme, Version};
 
 use super::check;
 use super::find::{Choice, Usable};
@@ -28,7 +28,7 @@ pub struct UnwrapItem {
     pub accept_compromised: bool,
 }
 
-pub(super) fn scheme_of(key: &domain::Key, asked: Option<Scheme>) -> Result<Scheme, Error> {
+pub(super) fn scheme_of(key: &model::Key, asked: Option<Scheme>) -> Result<Scheme, Error> {
     check::one_of("scheme", key, key.algorithm.wrapping_schemes(), asked)
 }
 
@@ -45,7 +45,7 @@ impl Job for WrapItem {
         self.material.len()
     }
 
-    fn check(&self, key: &domain::Key) -> Result<(), Error> {
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
         if self.material.is_empty() {
             return Err(Error::Invalid("`key_material` is empty".into()));
         }
@@ -72,7 +72,7 @@ impl Job for UnwrapItem {
         self.wrapped.len()
     }
 
-    fn check(&self, key: &domain::Key) -> Result<(), Error> {
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
         check::length("wrapped", self.wrapped.len(), 2 * KEY_MATERIAL_MAX)?;
         scheme_of(key, self.scheme).map(drop)
     }

@@ -2,10 +2,10 @@
 
 use std::sync::Mutex;
 
-use domain::{Edit, LifePatch};
-use edge::NewKey;
+use gateway::NewKey;
+use model::{Edit, LifePatch};
+use model_types::{Operation, Span, State, Time};
 use service_fixture::{Outcome, new_key};
-use terms::{Operation, Span, State, Time};
 
 use crate::support::{HOUR, KeyRequests, start_node};
 

@@ -1,11 +1,11 @@
 //! How key material enters and leaves the cluster: import, export and key backups.
 
 use crypto::seal::seal;
-use decision::{Error, Place};
-use edge::{ExportItem, ImportItem, NewKey, Recipient, Secret, SeenKey, Used, asks};
+use gateway::{ExportItem, ImportItem, NewKey, Recipient, Secret, SeenKey, Used, asks};
+use model_types::TokenRole::{Admin, User};
+use model_types::{Algorithm, Export, Operation, Origin, Purpose, Scheme, Span, State, Version};
+use pipeline::{Error, Place};
 use service_fixture::{Caller, Outcome, TestNode, key_name, new_key, plaintext_of};
-use terms::TokenRole::{Admin, User};
-use terms::{Algorithm, Export, Operation, Origin, Purpose, Scheme, Span, State, Version};
 
 use crate::support::{DAY, HOUR, KeyRequests, start_node};
 

@@ -1,10 +1,10 @@
 //! Usage counters, and the limits that depend on them.
 
-use decision::Error;
-use domain::{Edit, LifePatch};
-use edge::{EncryptItem, asks};
+use gateway::{EncryptItem, asks};
+use model::{Edit, LifePatch};
+use model_types::{Operation, Span};
+use pipeline::Error;
 use service_fixture::{Outcome, encrypt_item, for_each_seed, key_name, secret};
-use terms::{Operation, Span};
 
 use crate::support::{HOUR, KeyRequests, start_node};
 

@@ -2,10 +2,10 @@
 
 use std::cmp::Reverse;
 
-use decision::Page;
-use edge::{KeyFilter, NewKey, asks};
+use gateway::{KeyFilter, NewKey, asks};
+use model_types::{Algorithm, KeyOrder, Operation, Span, State};
+use pipeline::Page;
 use service_fixture::{Caller, first_page, for_each_seed, key_name};
-use terms::{Algorithm, KeyOrder, Operation, Span, State};
 
 use crate::support::{KeyRequests, start_node};
 

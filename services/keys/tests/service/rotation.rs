@@ -1,9 +1,9 @@
 //! Rotation on request and on schedule, and what older versions may still do.
 
-use domain::{Edit, LifePatch};
-use edge::{DecryptItem, NewKey, ReencryptItem, asks};
+use gateway::{DecryptItem, NewKey, ReencryptItem, asks};
+use model::{Edit, LifePatch};
+use model_types::{Operation, Span, State, Version};
 use service_fixture::{Caller, Outcome, for_each_seed, key_name, new_key, single, wait_until};
-use terms::{Operation, Span, State, Version};
 
 use crate::support::{DAY, HOUR, KeyRequests, start_node};
 
@@ -45,7 +45,7 @@ fn the_primary_version_encrypts_and_every_allowed_version_decrypts() {
             let expected = |index: usize| {
                 if versions[index].1 { Ok(number(index)) } else { Err("wrong_state") }
             };
-            let version_of = |result: Result<edge::Used, _>| {
+            let version_of = |result: Result<gateway::Used, _>| {
                 let code = result.code();
                 result.map(|used| used.version).map_err(|_| code)
             };

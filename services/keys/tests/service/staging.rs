@@ -1,9 +1,9 @@
 //! Versions that are published before they sign, and signing with a chosen version.
 
-use domain::{Edit, LifePatch};
-use edge::{NewKey, SignItem, asks};
+use gateway::{NewKey, SignItem, asks};
+use model::{Edit, LifePatch};
+use model_types::{Algorithm, Label, Operation, Purpose, Span, State, Version};
 use service_fixture::{Caller, Outcome, key_name, new_key, wait_until};
-use terms::{Algorithm, Label, Operation, Purpose, Span, State, Version};
 
 use crate::support::{DAY, HOUR, KeyRequests, start_node};
 use crate::uses::sign_item;

@@ -1,13 +1,13 @@
-//! Requests in every state get the result that the table in `terms::lifecycle` specifies.
+//! Requests in every state get the result that the table in `model_types::lifecycle` specifies.
 
-use domain::{Edit, KeyPatch, KeySettingsPatch, LifePatch};
-use edge::{ClusterSettingsPatch, NewKey, asks};
-use service_fixture::{Caller, Outcome, TestNode, for_each_seed, key_name, new_key};
-use terms::Operation::{
+use gateway::{ClusterSettingsPatch, NewKey, asks};
+use model::{Edit, KeyPatch, KeySettingsPatch, LifePatch};
+use model_types::Operation::{
     self, Activate, CancelDestruction, Compromise, Deactivate, Disable, Enable, Process, Protect,
     Rotate, ScheduleDestruction, ShowPublicKey, Suspend,
 };
-use terms::{Algorithm, Origin, Purpose, Rule, Span, State};
+use model_types::{Algorithm, Origin, Purpose, Rule, Span, State};
+use service_fixture::{Caller, Outcome, TestNode, for_each_seed, key_name, new_key};
 
 use crate::support::{DAY, KeyRequests, start_node};
 use crate::uses::{process, protect};
@@ -33,7 +33,7 @@ fn expected(states: &[State], operation: Operation, accepts_compromised: bool) -
     if states.iter().all(allows) { "ok" } else { "wrong_state" }
 }
 
-fn check_uses(root: &Caller<'_>, key: &domain::Key, protected: &edge::Used, states: &[State]) {
+fn check_uses(root: &Caller<'_>, key: &model::Key, protected: &gateway::Used, states: &[State]) {
     let case = format!("{} in {states:?}", key.name);
     assert_eq!(protect(root, key).code(), expected(states, Protect, false), "{case}");
     for accepts in [false, true] {
@@ -91,7 +91,7 @@ fn every_algorithm_and_purpose_follows_the_table_in_every_state() {
             node.advance(DAY);
             check_uses(&root, &key, &protected, &[State::Destroyed]);
             let purpose = if purpose == Purpose::Mac { Purpose::SignVerify } else { Purpose::Mac };
-            protect(&root, &domain::Key { purpose, ..key }).assert_code("unsupported_for_key");
+            protect(&root, &model::Key { purpose, ..key }).assert_code("unsupported_for_key");
         }
     }
 }

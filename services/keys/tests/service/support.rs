@@ -1,10 +1,10 @@
 //! Shorthands for the requests of the key service.
 
-use decision::Error;
-use domain::{KeyPatch, LifePatch};
-use edge::{NewKey, Report, SeenKey, asks};
+use gateway::{NewKey, Report, SeenKey, asks};
+use model::{KeyPatch, LifePatch};
+use model_types::{Operation, Span, State, Version};
+use pipeline::Error;
 use service_fixture::{Caller, TestNode, first_page, key_name, new_key};
-use terms::{Operation, Span, State, Version};
 
 pub(crate) const HOUR: Span = Span::from_hours(1);
 /// Also the default of the setting `min_destruction_after`.

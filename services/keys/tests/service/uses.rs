@@ -1,16 +1,16 @@
 //! One protecting use for each purpose, and the request that processes its result.
 
 use crypto::key::Key;
-use decision::Error;
-use edge::{
+use gateway::{
     AgreeItem, DecapsulateItem, DecryptItem, DeriveItem, MacItem, SignItem, Signable, UnwrapItem,
     Used, VerifyItem, VerifyMacItem, WrapItem, asks,
 };
+use model_types::Purpose;
+use pipeline::Error;
 use service_fixture::{Caller, PLAINTEXT, plaintext_of, secret, single};
-use terms::Purpose;
 
 /// Uses the primary version of the key for its purpose.
-pub(crate) fn protect(caller: &Caller<'_>, key: &domain::Key) -> Result<Used, Error> {
+pub(crate) fn protect(caller: &Caller<'_>, key: &model::Key) -> Result<Used, Error> {
     let name = key.name.clone();
     match key.purpose {
         Purpose::EncryptDecrypt | Purpose::SignAndEncrypt => caller.encrypt(name.as_str()),
@@ -39,7 +39,7 @@ pub(crate) fn protect(caller: &Caller<'_>, key: &domain::Key) -> Result<Used, Er
 /// Processes a result of [`protect`] and checks the output. Returns `None` if the purpose has no such use.
 pub(crate) fn process(
     caller: &Caller<'_>,
-    key: &domain::Key,
+    key: &model::Key,
     protected: &Used,
     accept_compromised: bool,
 ) -> Option<Result<Used, Error>> {

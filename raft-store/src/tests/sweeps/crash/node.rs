@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use model_types::NodeId;
 use openraft::EntryPayload;
 use openraft::storage::{RaftLogStorageExt, RaftStateMachine};
-use terms::NodeId;
 
 use super::super::simulated_disk::{REPLICA, SimulatedDisk};
 use crate::config::Config;
@@ -48,7 +48,7 @@ pub(super) fn entry(index: u64, term: u64, number: u64) -> Entry {
             [],
         )),
         1 => EntryPayload::Normal(Proposal(initialise().to_bytes())),
-        2 => EntryPayload::Normal(Proposal(switch_format(domain::AUDIT_FORMAT).to_bytes())),
+        2 => EntryPayload::Normal(Proposal(switch_format(model::AUDIT_FORMAT).to_bytes())),
         AUDIT_BEGINS => EntryPayload::Normal(Proposal(begin_audit(4).to_bytes())),
         number => EntryPayload::Normal(Proposal(create_key(number).to_bytes())),
     };

@@ -5,8 +5,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use domain::Records;
-use terms::NodeId;
+use model::Records;
+use model_types::NodeId;
 use tokio::time::Instant;
 use wal::fault::Random;
 
@@ -111,7 +111,7 @@ impl Scene {
             config.election_max = Duration::from_secs(4);
         };
         let replicas = cluster.form().await;
-        for command in [switch_format(domain::AUDIT_FORMAT), begin_audit(8)] {
+        for command in [switch_format(model::AUDIT_FORMAT), begin_audit(8)] {
             replicas[0].propose(command, soon()).await.expect("it is committed");
         }
         let (mut next, keys) = (1, size("SWEEP_KEYS", 300));
@@ -345,7 +345,7 @@ pub(super) fn leave_behind(whole: &Path, older: &Path) {
     fs::write(whole.join("snapshots/aside-0.tmp"), [7; 100]).expect("it is written");
 }
 
-pub(super) fn records(replica: &Replica) -> Vec<domain::Record> {
+pub(super) fn records(replica: &Replica) -> Vec<model::Record> {
     replica.read(|view| view.scan(&[], None, usize::MAX).expect("it reads"))
 }
 

@@ -1,7 +1,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use domain::{Cluster, Exposure, KekEpoch, KekPolicy, Succession, Wraps};
-use terms::{ClusterId, KekId, Revision, Span, Time};
+use model::{Cluster, Exposure, KekEpoch, KekPolicy, Succession, Wraps};
+use model_types::{ClusterId, KekId, Revision, Span, Time};
 use trust::Operators;
 
 use super::super::facts::{Raft, Under};
@@ -42,7 +42,7 @@ fn at_rest() -> Facts {
         cluster: Cluster {
             id: ClusterId([1; 16]),
             lineage: LINEAGE,
-            format: domain::FORMAT,
+            format: model::FORMAT,
             operators: Operators { keys: vec![], threshold: 1 },
             next_node: NodeId(4),
             active_epoch: Epoch(2),
@@ -78,7 +78,7 @@ fn at_rest() -> Facts {
 fn succeeded(latest: u32, finished: bool) -> Succession {
     let finished_at = finished.then_some(Time(2));
     Succession {
-        cause: domain::Cause::Restored,
+        cause: model::Cause::Restored,
         from: ClusterId([9; 16]),
         term: 1,
         index: 1,
@@ -86,7 +86,7 @@ fn succeeded(latest: u32, finished: bool) -> Succession {
         reason: String::new(),
         node: ONE,
         latest_epoch: Epoch(latest),
-        rotation: domain::Progress { finished_at, ..domain::Progress::default() },
+        rotation: model::Progress { finished_at, ..model::Progress::default() },
     }
 }
 
@@ -100,7 +100,7 @@ fn lost(facts: &mut Facts, node: u64, latest: u32, finished: bool) {
         name: String::new(),
         at: Time(1),
         epochs: (1..=latest).map(Epoch).collect(),
-        rotation: domain::Progress { finished_at, ..domain::Progress::default() },
+        rotation: model::Progress { finished_at, ..model::Progress::default() },
     });
 }
 
