@@ -1,5 +1,8 @@
-//! `bugs`: tests the tests. A copy of the source gets the bugs of `xtask/bugs.toml`, each behind a switch, so
-//! that one build does for all. A bug is found if its test passes without it and fails with it.
+//! `cargo xtask bugs`: checks that the tests detect known bugs.
+//!
+//! It injects the bugs of `xtask/bugs.toml` into a copy of the source, each behind a switch, so
+//! that one build is enough. A bug counts as detected if its test passes without it and fails with
+//! it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -27,7 +30,7 @@ struct Bug {
     sizes: BTreeMap<String, String>,
 }
 
-/// Tries these bugs, or all.
+/// Runs the tests of the named bugs, or of all bugs if `names` is empty.
 pub(crate) fn find(names: &[String]) -> Outcome {
     let bugs = bugs()?;
     if let Some(unknown) = names.iter().find(|name| !bugs.contains_key(*name)) {
@@ -36,7 +39,7 @@ pub(crate) fn find(names: &[String]) -> Outcome {
     tools::system_packages(&tools::TEST_PACKAGES)?;
     let (source, readers) = (copy(&bugs)?, tools::audit_readers()?);
     let (server, tests) = build(&source, &bugs)?;
-    // Where the test failed, if it did.
+    // Runs the bug's test. Returns the location of the panic if the test fails.
     let run = |bug: &Bug, switch: &str| -> Outcome<Option<String>> {
         let folder = source.join(bug.package.as_deref().unwrap_or(STORIES));
         let mut test = program(&tests[&folder], &["--exact", &bug.test]);
@@ -66,7 +69,7 @@ fn bugs() -> Outcome<BTreeMap<String, Bug>> {
         .map_err(|error| Failure(format!("xtask/bugs.toml: {error}")))
 }
 
-/// A file of the checkout with its bugs.
+/// Returns the contents of `file` with its bugs injected.
 fn spoiled(file: &str, bugs: &BTreeMap<String, Bug>) -> Outcome<Vec<u8>> {
     let mut bytes = fs::read(root().join(file))?;
     for (name, Bug { find, put, .. }) in bugs.iter().filter(|(_, bug)| bug.file == file) {
@@ -82,7 +85,8 @@ fn spoiled(file: &str, bugs: &BTreeMap<String, Bug>) -> Outcome<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Leaves unchanged files alone, so that cargo does not build them again.
+/// Copies the source and injects the bugs. Unchanged files keep their timestamps, so cargo does not
+/// rebuild them.
 fn copy(bugs: &BTreeMap<String, Bug>) -> Outcome<PathBuf> {
     let source = tools::cache()?.join("bugs");
     let files = read(&mut program("git", &["ls-files", "-co", "--exclude-standard"]))?;
@@ -96,8 +100,11 @@ fn copy(bugs: &BTreeMap<String, Bug>) -> Outcome<PathBuf> {
     Ok(source.canonicalize()?)
 }
 
-/// The server, and the tests by the folder of their package. The dependencies are those of this checkout.
-/// Without overflow checks our own crates get other file names, so cargo never takes them for the checkout's.
+/// Builds the copy. Returns the server and each package's test binary, keyed by the package's
+/// folder.
+///
+/// The build reuses this checkout's compiled dependencies. Turning overflow checks off gives our
+/// own crates different file names, so cargo never confuses them with the checkout's.
 fn build(
     source: &Path,
     bugs: &BTreeMap<String, Bug>,
@@ -106,7 +113,10 @@ fn build(
     let mut build = cargo(&["build", "--profile", "test", "--locked", "--tests"]);
     build.args(["--package=strongroom", "--bin=strongroom", "--features=strongroom/test-features"]);
     let packages = bugs.values().map(|bug| bug.package.as_deref().unwrap_or(STORIES));
-    build.args(packages.map(|package| format!("--package={package}")));
+    // A package id in URL form selects a package by its folder.
+    build.args(
+        packages.map(|folder| format!("--package=path+file://{}", source.join(folder).display())),
+    );
     build.arg("--message-format=json-render-diagnostics").current_dir(source);
     build.env("CARGO_TARGET_DIR", &target).env("CARGO_PROFILE_TEST_OVERFLOW_CHECKS", "false");
     run_quietly_seeing(&mut build, |line| {

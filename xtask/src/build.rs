@@ -4,23 +4,25 @@ use std::path::PathBuf;
 
 use crate::shell::{Failure, Outcome, cargo, read, run};
 
-/// Builds the binary `strongroom` and says where it is.
+/// Builds the `strongroom` binary and returns its path.
 pub(crate) fn build_server(profile: &str) -> Outcome<PathBuf> {
     let mut build = cargo(&["build", "--workspace", "--bin", "strongroom", "--profile", profile]);
-    // With the tests, so that libraries have the features of `cargo test --workspace` and are built once.
-    // Those only add modules for tests. Proofs run the program as it is shipped.
+    // Building the tests too gives the libraries the features of `cargo test --workspace`, so they
+    // are compiled only once. Release builds leave those features out.
     run(build.args((profile == "test").then_some("--tests")))?;
     let folder = if profile == "test" { "debug" } else { profile };
     Ok(target_directory()?.join(folder).join("strongroom"))
 }
 
-/// `cargo run` would choose other features than the server has, and build all dependencies again.
+/// Builds a benchmark. `cargo run` would select different features from the server's and rebuild
+/// all dependencies.
 pub(crate) fn build_bench(name: &str) -> Outcome<PathBuf> {
     run(&mut cargo(&["build", "--workspace", "--bin", name, "--release"]))?;
     Ok(target_directory()?.join("release").join(name))
 }
 
-/// The build without an audit log. It does not stay where a release would be looked for.
+/// Builds the server without its audit log, for benchmarks. The binary is renamed so that it cannot
+/// be mistaken for a release.
 pub(crate) fn build_unaudited() -> Outcome<PathBuf> {
     let mut build = cargo(&["build", "--workspace", "--bin", "strongroom", "--release"]);
     run(build
@@ -35,11 +37,15 @@ pub(crate) fn build_unaudited() -> Outcome<PathBuf> {
     Ok(aside)
 }
 
+/// The output of `cargo metadata` for the workspace's own crates.
+pub(crate) fn metadata() -> Outcome<serde_json::Value> {
+    let metadata = read(&mut cargo(&["metadata", "--no-deps", "--format-version", "1"]))?;
+    serde_json::from_str(&metadata).map_err(|error| Failure(error.to_string()))
+}
+
 /// Where cargo builds this checkout.
 pub(crate) fn target_directory() -> Outcome<PathBuf> {
-    let metadata = read(&mut cargo(&["metadata", "--no-deps", "--format-version", "1"]))?;
-    let metadata: serde_json::Value =
-        serde_json::from_str(&metadata).map_err(|error| Failure(error.to_string()))?;
+    let metadata = metadata()?;
     let target = metadata["target_directory"]
         .as_str()
         .ok_or_else(|| Failure("cargo metadata names no target directory".into()))?;
@@ -52,7 +58,8 @@ mod tests {
 
     use super::*;
 
-    /// Otherwise `cargo xtask test` compiles again what `cargo dev` has built.
+    /// If the features differ, `cargo xtask test` recompiles the dependencies that `cargo dev` has
+    /// built.
     #[test]
     fn cargo_dev_builds_every_crate_with_the_features_of_the_tests() {
         let crates = |selection: &[&str]| -> BTreeSet<String> {

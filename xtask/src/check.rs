@@ -3,13 +3,13 @@
 use std::time::Instant;
 
 use crate::shell::{Failure, Outcome, cargo, program, root, run};
-use crate::{house, tools};
+use crate::{architecture, tools};
 
 type Step = (&'static str, fn() -> Outcome);
 
 const CHECKS: [Step; 8] = [
     ("fmt", || run(&mut cargo(&["fmt", "--all", "--check"]))),
-    ("house", house::check),
+    ("architecture", architecture::check),
     ("clippy", || {
         run(&mut cargo(&["clippy", "--workspace", "--all-targets", "--", "-D", "warnings"]))
     }),
@@ -45,8 +45,7 @@ const CHECKS: [Step; 8] = [
     }),
 ];
 
-const FIXES: [Step; 3] = [
-    ("house", house::fix),
+const FIXES: [Step; 2] = [
     ("clippy", || {
         let fix = ["clippy", "--fix", "--workspace", "--all-targets", "--allow-dirty"];
         run(&mut cargo(&fix))

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use crate::shell::{Failure, Outcome, is_root, program, read, run};
 use crate::tools;
 
-/// Debian's packages, each with a program of it.
+/// The Debian packages to install, each with a program that shows whether it is installed.
 const PACKAGES: [(&str, &str); 6] = [
     ("docker.io", "dockerd"),
     ("docker-compose", "docker-compose"),
@@ -30,13 +30,13 @@ const RELEASE: &str = "bookworm";
 const START_MAX: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(50);
 
-/// Dropping it ends everything that runs in it.
+/// A private Docker engine. Dropping it stops the engine and all its containers.
 #[derive(Debug)]
 pub(crate) struct Engine {
     /// `unshare`, whose child is the first process in the engine's namespaces.
     unshare: Child,
-    /// Its connection to the package registries. It needs no route or firewall rule on this
-    /// machine.
+    /// The `slirp4netns` process through which containers reach the package registries. It needs no
+    /// route or firewall rule on the host.
     uplink: Option<Child>,
     name: String,
     folder: PathBuf,
@@ -84,7 +84,7 @@ impl Engine {
         Ok(engine)
     }
 
-    /// The variables by which the tests find it.
+    /// The environment variables that point the tests to this engine.
     pub(crate) fn environment(&self) -> [(&'static str, String); 2] {
         [
             ("DOCKER_HOST", format!("unix://{}", self.folder.join(SOCKET).display())),
@@ -92,8 +92,8 @@ impl Engine {
         ]
     }
 
-    /// A process on this machine makes the connections out of the engine's network. Services on
-    /// this machine can not be reached from there.
+    /// Gives the engine's network outbound access through `slirp4netns`. The host's loopback
+    /// services stay unreachable.
     fn connect(&mut self) -> Outcome {
         let process = self.unshare.id().to_string();
         let own = fs::read_link("/proc/self/ns/net")?;
@@ -125,7 +125,7 @@ impl Engine {
                 let lines: Vec<_> = log.lines().collect();
                 let end = lines[lines.len().saturating_sub(20)..].join("\n");
                 return Err(Failure(format!(
-                    "the Docker engine did not get as far as {what}:\n{end}"
+                    "the Docker engine did not start (waiting for {what}):\n{end}"
                 )));
             }
             std::thread::sleep(POLL);
@@ -142,7 +142,8 @@ impl Engine {
 
 impl Drop for Engine {
     fn drop(&mut self) {
-        // The engine ends its containers, and the kernel ends what is left in its namespaces.
+        // On SIGTERM the engine stops its containers. The kernel then kills any process left in its
+        // PID namespace.
         if let Some(first) = child_of(self.unshare.id()) {
             let _ = read(&mut program("kill", &["-TERM", &first.to_string()]));
         } else {
@@ -154,16 +155,17 @@ impl Drop for Engine {
             let _ = uplink.wait();
         }
         if let Err(Failure(why)) = remove(&self.name) {
-            eprintln!("{} is left: {why}", self.folder.display());
+            eprintln!("could not remove {}: {why}", self.folder.display());
         }
     }
 }
 
-/// Followed by the process id, so that the files of dead processes can be recognised.
+/// The prefix of an engine's folder name. The process id follows, so that stale folders can be
+/// recognized.
 const PREFIX: &str = "strongroom-engine-";
 const SOCKET: &str = "docker.sock";
 
-/// Removes what killed processes have left.
+/// Removes the engine folders of earlier runs that were killed.
 fn sweep() -> Outcome {
     for entry in fs::read_dir(std::env::temp_dir())?.flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
@@ -180,7 +182,7 @@ fn remove(name: &str) -> Outcome {
     let root = Path::new("/sys/fs/cgroup");
     let hierarchies = fs::read_dir(root).into_iter().flatten().flatten().map(|entry| entry.path());
     for hierarchy in hierarchies.chain([root.to_path_buf()]) {
-        // They have no processes any more. Builds leave a group of their own.
+        // The control groups are empty by now. Image builds leave an extra one, `buildkit`.
         let _ = fs::remove_dir(hierarchy.join(name).join("buildkit"));
         let _ = fs::remove_dir(hierarchy.join(name));
     }

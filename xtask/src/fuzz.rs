@@ -1,6 +1,6 @@
-//! `fuzz`: runs libFuzzer on the targets of the crate `fuzz`, one on each processor.
+//! `cargo xtask fuzz`: runs libFuzzer on the targets of the `fuzz` crate, one target per core.
 //!
-//! What it finds is kept beside the build, and the next run goes on from there.
+//! The corpus is kept in the target directory, and the next run continues from it.
 
 use std::fs::{self, File};
 use std::path::Path;
@@ -10,7 +10,7 @@ use std::thread;
 use crate::build::target_directory;
 use crate::shell::{Failure, Outcome, cargo, program, root, run};
 
-/// An input that takes longer is a finding.
+/// The fuzzer reports an input that takes longer than this as a hang.
 const INPUT_SECONDS_MAX: u32 = 10;
 
 pub(crate) fn fuzz(names: &[String], seconds: u32) -> Outcome {
@@ -50,7 +50,7 @@ fn run_one(built: &Path, target: &str, seconds: u32) -> Outcome {
     fs::create_dir_all(&corpus)?;
     println!("{target}: {seconds} s, see {}", log.display());
     let mut engine = program(built.join("debug/examples/engine"), &[]);
-    // It adds to the first of the two folders.
+    // libFuzzer writes new inputs to the first folder and only reads the seeds.
     engine
         .arg(corpus)
         .arg(root().join("chaos-tests/fuzz/seeds").join(target))
@@ -67,7 +67,7 @@ fn run_one(built: &Path, target: &str, seconds: u32) -> Outcome {
     Ok(())
 }
 
-/// From libFuzzer's last line of status.
+/// Parses the number of inputs run and of edges covered from libFuzzer's final status line.
 fn totals(log: &str) -> Option<(u64, u64)> {
     let (inputs, rest) = log.lines().find_map(|line| line.split_once("\tDONE"))?;
     let edges = rest.split_whitespace().skip_while(|word| *word != "cov:").nth(1)?;

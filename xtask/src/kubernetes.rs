@@ -16,17 +16,18 @@ const CONDA_PACKAGES: [&str; 6] = [
     "curl=8.11.1",
 ];
 
-/// Each with a program of it. They are only unpacked, so that they start no service and replace no Docker.
+/// Debian packages, each with the path of a program that it contains. They are only unpacked, so
+/// they neither start services nor replace an installed Docker.
 const DEBIAN_PACKAGES: [(&str, &str); 3] = [
     ("containerd", "usr/bin/containerd"),
     ("runc", "usr/sbin/runc"),
     ("containernetworking-plugins", "usr/lib/cni/host-local"),
 ];
 
-/// Returns the variable that lists the programs' folders.
+/// Installs Kubernetes. Returns an environment variable that lists the folders of its programs.
 pub(crate) fn install() -> Outcome<(&'static str, OsString)> {
     let home = tools::cache()?.join("tools/kubernetes");
-    // Written last, so that an interrupted installation is repeated.
+    // This marker file is written last, so that an interrupted installation is repeated.
     let (installed, wanted) = (home.join("installed"), CONDA_PACKAGES.join(" "));
     if fs::read_to_string(&installed).ok().as_ref() != Some(&wanted) {
         if !on_path("micromamba") {

@@ -1,20 +1,19 @@
-//! The project's own commands: `cargo xtask check`, `fix`, `test`, `prove`, `fuzz`, `bugs`.
+//! The project's own commands: `cargo xtask check`, `fix`, `test`, `measure`, `fuzz`, `bugs`.
 //!
-//! `check` changes nothing and is what CI runs; `fix` changes things. Every program that is needed
-//! and missing is installed into a cache folder (or by the system's packages), saying so; nothing
-//! is installed that the step at hand does not need.
+//! Each command installs the programs that it needs and no others, into a cache folder or as
+//! system packages, and prints what it installs.
 
 #![forbid(unsafe_code)]
 
+mod architecture;
 mod bugs;
 mod build;
 mod check;
 mod engine;
 mod fuzz;
-mod house;
 mod kubernetes;
+mod measure;
 mod openapi;
-mod prove;
 mod released;
 mod shell;
 mod test;
@@ -33,38 +32,39 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Format, house rules, clippy, licences, bans, sources, docs, packaging, monitoring, Python; changes nothing
+    /// Runs all static checks without changing any file
     Check {
-        /// Only these steps: fmt, house, clippy, deny, doc, packaging, monitoring, python
+        /// Only these steps: fmt, architecture, clippy, deny, doc, packaging, monitoring, python
         steps: Vec<String>,
     },
-    /// Shortens the lists of house.toml, applies what clippy can apply, formats
+    /// Applies clippy's suggestions and formats the code
     Fix {
-        /// Only these steps: house, clippy, fmt
+        /// Only these steps: clippy, fmt
         steps: Vec<String>,
     },
     /// Installs what the tests need, builds the server, and runs the tests
     Test(test::Options),
     /// Puts the bugs of xtask/bugs.toml into a copy of the source; a test must find each
     Bugs {
-        /// Only these
+        /// Only the bugs with these names
         names: Vec<String>,
     },
-    /// Fuzzes the parsers of outside bytes
+    /// Fuzzes the parsers of untrusted input
     Fuzz {
         /// Only these folders of chaos-tests/fuzz/seeds
         targets: Vec<String>,
-        /// For each target
+        /// How long to fuzz each target
         #[arg(long, env = "FUZZ_SECONDS", default_value_t = 60, value_parser = clap::value_parser!(u32).range(1..))]
         seconds: u32,
     },
-    /// Runs a proof at full size and records its figures in docs/proofs.md
-    Prove {
-        /// Shows the proofs that there are
+    /// Runs a test or benchmark at full size and reports its figures
+    #[command(alias = "prove")]
+    Measure {
+        /// Lists the available measurements
         #[arg(long)]
         list: bool,
         name: Option<String>,
-        /// Sizes other than the full ones, as NAME=VALUE
+        /// Overrides of the sizes in xtask/measurements.toml, as NAME=VALUE
         sizes: Vec<String>,
     },
 }
@@ -76,8 +76,10 @@ fn main() -> ExitCode {
         Command::Test(options) => test::test(&options),
         Command::Bugs { names } => bugs::find(&names),
         Command::Fuzz { targets, seconds } => fuzz::fuzz(&targets, seconds),
-        Command::Prove { list: false, name: Some(name), sizes } => prove::prove(&name, &sizes),
-        Command::Prove { .. } => prove::list(),
+        Command::Measure { list: false, name: Some(name), sizes } => {
+            measure::measure(&name, &sizes)
+        }
+        Command::Measure { .. } => measure::list(),
     };
     match outcome {
         Ok(()) => ExitCode::SUCCESS,

@@ -1,7 +1,7 @@
-//! The tools that test the `OpenAPI` document: generators of clients, each pinned, and schemathesis.
+//! Installs the tools that test the OpenAPI document: pinned client generators and schemathesis.
 //!
-//! They come from the registries of their languages into the cache folder. What they need besides is on the path:
-//! Node.js with npm, Java with Maven, and Go.
+//! They go into the cache folder. Node.js with npm, Java with Maven, and Go must already be on the
+//! path.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ use crate::tools::{cache, node_modules, venv_of};
 
 const GENERATOR_VERSION: &str = "7.27.0";
 
-/// By the variables that name them to the tests.
+/// Installs the tools. Returns the environment variables that point the tests to them.
 pub(crate) fn tools() -> Outcome<[(&'static str, PathBuf); 3]> {
     let missing: Vec<_> =
         ["node", "npm", "java", "mvn", "go"].into_iter().filter(|name| !on_path(name)).collect();

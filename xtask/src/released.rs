@@ -18,7 +18,8 @@ use crate::tools;
 pub(crate) const V0_1: &str = "cfb7c3656e6853090def4e033eb532323dc3cd21";
 pub(crate) const V0_2: &str = "0935000c35435b00f6e6d61259efb976588c1f80";
 
-/// Returns the variable that names the program to the tests, and the program.
+/// Builds the release unless it is cached. Returns the environment variable that points the tests
+/// to its binary.
 pub(crate) fn build(commit: &str) -> Outcome<(String, PathBuf)> {
     let short = &commit[..7];
     let variable = format!("STRONGROOM_RELEASE_{short}");
@@ -40,12 +41,12 @@ pub(crate) fn build(commit: &str) -> Outcome<(String, PathBuf)> {
         fs::remove_dir_all(&source)?;
     }
     fs::create_dir_all(&source)?;
-    // The path that cargo will report.
+    // Cargo reports canonical paths, which `compile` compares with this one.
     let source = source.canonicalize()?;
     let archive = source.with_extension("tar");
     let mut export = program("git", &["archive", "--format=tar", "--output"]);
     run(export.arg(&archive).arg(commit))?;
-    // With the present time instead of the commit's, because cargo compares times.
+    // `--touch` gives the files the current time, because cargo detects changes by timestamp.
     run(program("tar", &["--extract", "--touch", "--file"]).arg(&archive).arg("-C").arg(&source))?;
     fs::remove_file(archive)?;
     compile(&source, &kept)?;
@@ -66,7 +67,8 @@ fn compile(source: &Path, kept: &Path) -> Outcome {
     let mut command = cargo(&arguments);
     command.arg("--message-format=json-render-diagnostics").current_dir(source);
     command.env("CARGO_TARGET_DIR", target_directory()?);
-    // As in our build. Without it, everything that depends on tokio would be compiled again.
+    // Our own build enables this feature. Without it, everything that depends on tokio would be
+    // recompiled.
     command.args(["--features", "tokio/test-util"]);
     command.env("CARGO_INCREMENTAL", "0").env("CARGO_PROFILE_DEV_OVERFLOW_CHECKS", "false");
     run_quietly_seeing(&mut command, |line| {
@@ -80,7 +82,7 @@ fn compile(source: &Path, kept: &Path) -> Outcome {
     println!("{version}");
     fs::rename(fresh, kept)?;
 
-    // Cargo links the program a second time beside the libraries.
+    // Remove the second hard link to the binary, which cargo keeps in `deps`.
     let program = fs::metadata(built)?.ino();
     let beside = built.parent().expect("it is in a folder").join("deps");
     for entry in fs::read_dir(beside)? {
@@ -95,7 +97,8 @@ fn compile(source: &Path, kept: &Path) -> Outcome {
     Ok(())
 }
 
-/// A compiled dependency is reused only under the same profile.
+/// Copies our dev profile into the release's manifest: cargo reuses compiled dependencies only
+/// under the same profile.
 fn take_our_profile(manifest: &Path) -> Outcome {
     let table = |path: &Path| {
         let parsed = toml::from_str::<toml::Table>(&fs::read_to_string(path)?);

@@ -31,7 +31,7 @@ pub(crate) fn root() -> PathBuf {
     here.parent().expect("xtask is a folder of the checkout").to_owned()
 }
 
-/// The cargo that runs us, in the root of the checkout.
+/// A command for the cargo that started xtask, run in the root of the checkout.
 pub(crate) fn cargo(arguments: &[&str]) -> Command {
     let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     command.args(arguments).current_dir(root());
@@ -44,7 +44,7 @@ pub(crate) fn program(name: impl AsRef<std::ffi::OsStr>, arguments: &[&str]) -> 
     command
 }
 
-/// Runs to the end with our own output; anything but success is a failure.
+/// Runs a command with inherited output. Fails if its exit status is not zero.
 pub(crate) fn run(command: &mut Command) -> Outcome {
     announce(command);
     let status =
@@ -56,7 +56,7 @@ pub(crate) fn run(command: &mut Command) -> Outcome {
     }
 }
 
-/// Runs to the end, showing each line of standard output and giving it to `see` as well.
+/// Runs a command, printing each line of its standard output and also passing it to the callback.
 pub(crate) fn run_seeing(command: &mut Command, mut see: impl FnMut(&str)) -> Outcome {
     run_quietly_seeing(command, |line| {
         println!("{line}");
@@ -64,7 +64,7 @@ pub(crate) fn run_seeing(command: &mut Command, mut see: impl FnMut(&str)) -> Ou
     })
 }
 
-/// Runs to the end, giving each line of standard output to `see` alone.
+/// Runs a command and passes each line of its standard output to the callback without printing it.
 pub(crate) fn run_quietly_seeing(command: &mut Command, mut see: impl FnMut(&str)) -> Outcome {
     announce(command);
     let mut child = command

@@ -1,7 +1,6 @@
 //! Finds or installs programs that are not part of the Rust toolchain.
 //!
-//! They are pinned to a version and kept in a cache folder, but for a few packages of the system, which
-//! the tests find where every user has them.
+//! Most are pinned to a version and kept in a cache folder. A few are installed as system packages.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,12 +9,13 @@ use crate::shell::{Failure, Outcome, cargo, is_root, on_path, program, read, roo
 
 const CARGO_DENY_VERSION: &str = "0.19.0";
 const CARGO_NEXTEST_VERSION: &str = "0.9.132";
-/// As xtask/kryoptic/Cargo.toml pins it.
+/// Must match the version in `xtask/kryoptic/Cargo.toml`.
 const KRYOPTIC_VERSION: &str = "1.5.4";
 /// Needed by bindgen, which generates the bindings of OpenSSL.
 const LIBCLANG: &str = "libclang==18.1.1";
 
-/// The system packages that the tests need, each with a program of it. `age` is a second reader of backups.
+/// The system packages that the tests need, each with a program that shows whether it is installed.
+/// `age` checks that our backups are standard age files.
 pub(crate) const TEST_PACKAGES: [(&str, &str); 7] = [
     ("softhsm2", "softhsm2-util"),
     ("age", "age"),
@@ -62,9 +62,9 @@ fn cargo_tool(name: &str, version: &str) -> Outcome<PathBuf> {
         }
     }
     let mut install = cargo(&["install", "--locked", name, "--version", &format!("={version}")]);
-    // Optimizing it takes longer than it would ever save.
+    // An optimized build of the tool would take longer than it ever saves.
     install.arg("--debug").env("CARGO_PROFILE_DEV_DEBUG", "0");
-    // It uses a temporary build folder, because it shares nothing with ours.
+    // Build in a temporary folder: the tool shares no dependencies with our target directory.
     run(install.arg("--root").arg(&home).env_remove("CARGO_TARGET_DIR"))?;
     Ok(tool)
 }
@@ -75,8 +75,8 @@ pub(crate) fn conda_environment(home: &Path, packages: &[&str]) -> Outcome {
     run(program("micromamba", &create).arg("--prefix").arg(home).args(packages))
 }
 
-/// Kryoptic, the second software token that the tests know, as a PKCS#11 module; built from source the
-/// first time, with OpenSSL, which takes some ten minutes.
+/// Returns the PKCS#11 module of Kryoptic, a software HSM. The first call builds it and OpenSSL
+/// from source, which takes about ten minutes.
 pub(crate) fn kryoptic() -> Outcome<PathBuf> {
     let home = cache()?.join("tools").join(format!("kryoptic-{KRYOPTIC_VERSION}"));
     let module = home.join("libstrongroom_kryoptic.so");
@@ -107,7 +107,8 @@ pub(crate) fn python() -> Outcome<PathBuf> {
     venv_of("venv", &["helm/requirements.txt", "chaos-tests/tours/python/requirements.txt"])
 }
 
-/// Other people's verifiers, witness and parsers for the audit log, as the variables that name them to tests.
+/// Installs third-party verifiers, a witness and parsers for the audit log. Returns the environment
+/// variables that point the tests to them.
 pub(crate) fn audit_readers() -> Outcome<[(&'static str, PathBuf); 2]> {
     let python = venv_with(
         "venv-tlog",
@@ -131,7 +132,8 @@ pub(crate) fn client_python() -> Outcome<PathBuf> {
     )
 }
 
-/// The Python of a virtual environment in the cache that holds exactly what these files name.
+/// Returns the Python interpreter of a cached virtual environment with exactly these requirements
+/// files installed.
 pub(crate) fn venv_of(name: &str, requirements: &[&str]) -> Outcome<PathBuf> {
     venv_with(name, requirements, &[])
 }
@@ -159,7 +161,7 @@ fn venv_with(name: &str, requirements: &[&str], options: &[&str]) -> Outcome<Pat
     Ok(home.join("bin/python"))
 }
 
-/// A virtual environment with these packages; gives its Python.
+/// Creates a virtual environment with these packages and returns its Python interpreter.
 fn make_venv(home: &Path, packages: &[&str]) -> Outcome<PathBuf> {
     let mut make = program("python3", &["-m", "venv", "--clear"]);
     run(make.arg(home)).map_err(|Failure(why)| {
@@ -171,7 +173,8 @@ fn make_venv(home: &Path, packages: &[&str]) -> Outcome<PathBuf> {
     Ok(python)
 }
 
-/// Third-party identity providers, as the variable that names them to tests.
+/// Installs third-party identity providers. Returns the environment variable that points the tests
+/// to them.
 pub(crate) fn identity_providers() -> Outcome<(&'static str, PathBuf)> {
     if !on_path("node") || !on_path("npm") {
         return Err(Failure("it needs Node.js and npm (Debian and Ubuntu: nodejs npm)".into()));
@@ -183,7 +186,7 @@ pub(crate) fn identity_providers() -> Outcome<(&'static str, PathBuf)> {
 pub(crate) fn node_modules(name: &str, scripts: &str) -> Outcome<PathBuf> {
     let (home, source) = (cache()?.join("tools").join(name), root().join(scripts));
     let wanted = fs::read_to_string(source.join("package-lock.json"))?;
-    // Written last, so that an interrupted installation is made again.
+    // This marker file is written last, so that an interrupted installation is repeated.
     let installed = home.join("installed");
     if fs::read_to_string(&installed).ok().as_deref() != Some(&wanted) {
         println!("Installing the packages of {scripts} into {}", home.display());
@@ -197,7 +200,7 @@ pub(crate) fn node_modules(name: &str, scripts: &str) -> Outcome<PathBuf> {
     Ok(home.join("node_modules"))
 }
 
-/// etcd, which a proof compares with.
+/// Returns the path of etcd, which a benchmark uses as its baseline.
 pub(crate) fn etcd() -> Outcome<PathBuf> {
     unpacked("etcd-server", "etcd")
 }
@@ -207,8 +210,8 @@ pub(crate) fn promtool() -> Outcome<PathBuf> {
     unpacked("prometheus", "promtool")
 }
 
-/// A program as the system's packages have it. Where it is not installed its package is only unpacked, so
-/// that no service is started on this machine.
+/// Finds a program on the path, or unpacks its Debian package. Installing the package would start a
+/// service.
 fn unpacked(package: &str, name: &str) -> Outcome<PathBuf> {
     if on_path(name) {
         return Ok(name.into());
@@ -216,7 +219,7 @@ fn unpacked(package: &str, name: &str) -> Outcome<PathBuf> {
     unpack(package, &format!("usr/bin/{name}"))
 }
 
-/// Unpacks a package of the system into the cache, and returns the path of this file of it.
+/// Unpacks a Debian package into the cache and returns the path of `file` in it.
 pub(crate) fn unpack(package: &str, file: &str) -> Outcome<PathBuf> {
     let name = file.rsplit('/').next().unwrap_or(file);
     let home = cache()?.join(name);

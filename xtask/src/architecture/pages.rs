@@ -1,11 +1,11 @@
-//! What the pages for contributors name in the sources exists.
+//! Checks that the files and symbols mentioned in the contributors' pages exist.
 //!
 //! A page names a path in backticks, from the root or short (`authorize.rs`), and a symbol as
 //! `path:symbol`, as `` `symbol` in `path` `` or as `` `symbol` (`path`) ``.
 
+use super::Sources;
 use super::definitions::definitions;
 use super::finding::Finding;
-use super::sources::Sources;
 
 pub(super) const PAGES: [&str; 3] =
     ["ARCHITECTURE.md", "CONTRIBUTING.md", "docs/internals/design.md"];
@@ -44,7 +44,7 @@ fn mentions(text: &str) -> Vec<Mention<'_>> {
     let mut line = 1;
     let mut before = "";
     let mut symbol = None;
-    // Outside and inside of backticks in turn; a fence of three is an empty span and a drawing.
+    // Splitting at backticks alternates between prose and code. A fenced block counts as code.
     for (at, part) in text.split('`').enumerate() {
         if at % 2 == 0 {
             before = part;
@@ -63,7 +63,7 @@ fn mentions(text: &str) -> Vec<Mention<'_>> {
     mentions
 }
 
-/// Whether it is a path of the checkout: not one of a route, a data directory or a crate.
+/// Whether a code span looks like a path in the checkout, as opposed to a route or a crate name.
 fn is_path(part: &str) -> bool {
     let is_plain = part.chars().all(|it| it.is_ascii_alphanumeric() || "._-/".contains(it));
     let is_file = [".rs", ".toml", ".md", ".py"].iter().any(|kind| part.ends_with(kind));
@@ -74,29 +74,29 @@ fn is_symbol(part: &str) -> bool {
     !part.is_empty() && part.chars().all(|it| it.is_ascii_alphanumeric() || "_:".contains(it))
 }
 
-/// The whole path, or its end; of a folder any file is enough.
+/// Whether `path` names `file` or a folder that contains it. Leading folders may be left out.
 fn is_named(file: &str, path: &str) -> bool {
     let (file, path) = (format!("/{file}/"), format!("/{}/", path.trim_end_matches('/')));
     file.contains(&path)
 }
 
-/// A function, type, constant, module, variant or field; for `Type::function` its last part.
+/// Whether the Rust source defines `symbol`. For `Type::function`, the type only has to be mentioned.
 fn defines(text: &str, symbol: &str) -> bool {
     let (owner, name) = symbol.rsplit_once("::").unwrap_or(("", symbol));
     let items = syn::parse_file(text).map_or_else(|_| Vec::new(), |file| file.items);
-    text.contains(owner) && definitions(&items).iter().any(|(defined, _)| defined == name)
+    text.contains(owner) && definitions(&items).iter().any(|defined| defined == name)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::house::sources::invented;
 
     #[test]
     fn paths_and_the_symbols_beside_them_are_looked_up() {
-        let sources = invented(&[(
-            "services/keys/src/cluster/steps.rs",
-            "pub struct Facts { pub epoch: u64 } impl Facts { fn of() {} } fn next_steps() {}",
+        let sources = Sources::from([(
+            "services/keys/src/cluster/steps.rs".into(),
+            "pub struct Facts { pub epoch: u64 } impl Facts { fn of() {} } fn next_steps() {}"
+                .into(),
         )]);
         let files: Vec<_> = sources.keys().cloned().collect();
         let page =

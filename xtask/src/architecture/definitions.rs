@@ -1,11 +1,10 @@
-//! The names that code gives to things: items, methods, variants and fields.
+//! Lists the names that a Rust file defines: items, methods, variants and fields.
 
 use proc_macro2::Ident;
 use syn::visit::{self, Visit};
 use syn::{Field, Item, Signature, Variant};
 
-/// Each name with its line.
-pub(super) fn definitions(items: &[Item]) -> Vec<(String, usize)> {
+pub(super) fn definitions(items: &[Item]) -> Vec<String> {
     let mut reader = Reader::default();
     for item in items {
         reader.visit_item(item);
@@ -13,9 +12,8 @@ pub(super) fn definitions(items: &[Item]) -> Vec<(String, usize)> {
     reader.names
 }
 
-/// The name of an item itself.
 #[expect(clippy::wildcard_enum_match_arm, reason = "other items define no name")]
-pub(super) fn defined(item: &Item) -> Option<&Ident> {
+fn defined(item: &Item) -> Option<&Ident> {
     match item {
         Item::Const(item) => Some(&item.ident),
         Item::Enum(item) => Some(&item.ident),
@@ -32,12 +30,12 @@ pub(super) fn defined(item: &Item) -> Option<&Ident> {
 
 #[derive(Default)]
 struct Reader {
-    names: Vec<(String, usize)>,
+    names: Vec<String>,
 }
 
 impl Reader {
     fn add(&mut self, name: &Ident) {
-        self.names.push((name.to_string(), name.span().start().line));
+        self.names.push(name.to_string());
     }
 }
 
@@ -46,7 +44,7 @@ impl<'ast> Visit<'ast> for Reader {
         if let Item::Mod(module) = item {
             self.add(&module.ident);
         } else if let Some(name) = defined(item).filter(|_| !matches!(item, Item::Fn(_))) {
-            // That of a function is in its signature, as that of a method.
+            // `visit_signature` records the names of functions and methods.
             self.add(name);
         }
         visit::visit_item(self, item);

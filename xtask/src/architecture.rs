@@ -1,0 +1,41 @@
+//! `cargo xtask check architecture`: rules of ARCHITECTURE.md that the compiler and clippy cannot check.
+
+mod definitions;
+mod dependencies;
+mod finding;
+mod pages;
+mod string_errors;
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+
+use crate::shell::{Failure, Outcome, program, read, root};
+
+/// The text of each Rust file, keyed by its path relative to the root of the checkout.
+type Sources = BTreeMap<String, String>;
+
+pub(crate) fn check() -> Outcome {
+    let list = ["ls-files", "--cached", "--others", "--exclude-standard"];
+    let mut files: Vec<_> = read(&mut program("git", &list))?.lines().map(str::to_owned).collect();
+    files.retain(|file| root().join(file).is_file());
+
+    let mut findings = dependencies::findings(&dependencies::of_workspace()?);
+    let mut sources = Sources::new();
+    for file in files.iter().filter(|file| Path::new(file).extension() == Some("rs".as_ref())) {
+        let text = fs::read_to_string(root().join(file))?;
+        findings.extend(string_errors::findings(file, &text));
+        sources.insert(file.clone(), text);
+    }
+    for page in pages::PAGES {
+        let text = fs::read_to_string(root().join(page))?;
+        findings.extend(pages::findings(page, &text, &files, &sources));
+    }
+    for finding in &findings {
+        println!("{finding}");
+    }
+    match findings.len() {
+        0 => Ok(()),
+        count => Err(Failure(format!("{count} findings"))),
+    }
+}

@@ -1,0 +1,263 @@
+//! `cargo xtask measure`: runs a test or benchmark at full size on a release build.
+//!
+//! Each entry of `xtask/measurements.toml` has a cargo command and its sizes, or lists other entries.
+//! The command reports a figure by printing `FIGURE name = value`; a run without figures fails. The
+//! report goes to `target/measurements`, from where you can update `docs/reference/results.md`.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::fs;
+use std::time::{Duration, Instant};
+
+use serde::Deserialize;
+use toml::Spanned;
+
+use crate::build::{build_bench, build_server, build_unaudited, target_directory};
+use crate::engine::Engine;
+use crate::shell::{Failure, Outcome, cargo, program, read, root, run_seeing};
+use crate::test::Counts;
+use crate::{openapi, released, tools};
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Measurement {
+    /// What the run shows, in one line.
+    description: String,
+    /// The cargo command, without `cargo`.
+    #[serde(default)]
+    cargo: Vec<String>,
+    /// Other entries to run instead of a command. Each writes its own report.
+    #[serde(default)]
+    parts: Vec<String>,
+    /// Environment variables that set the size of the run.
+    #[serde(default)]
+    sizes: BTreeMap<String, String>,
+    /// Extra programs to install or build first.
+    #[serde(default)]
+    needs: Vec<Need>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Need {
+    /// The etcd server, passed as `ETCD_BIN`.
+    Etcd,
+    /// The Kryoptic software HSM, passed as `KRYOPTIC_MODULE`.
+    Kryoptic,
+    /// The programs of all releases.
+    Released,
+    /// A Docker engine, as for the tests.
+    Engine,
+    /// OpenAPI client generators and schemathesis.
+    Openapi,
+    /// Verifiers, a witness and receivers for the audit log.
+    AuditReaders,
+    /// Third-party identity providers, which need Node.js.
+    IdentityProviders,
+    /// The build without an audit log, passed as `STRONGROOM_UNAUDITED`.
+    Unaudited,
+}
+
+pub(crate) fn list() -> Outcome {
+    for (name, Measurement { description, sizes, parts, .. }) in measurements()? {
+        println!("{name}: {description}");
+        if !parts.is_empty() {
+            println!("    {}", parts.join(", "));
+        }
+        for (size, value) in sizes {
+            println!("    {size}={value}");
+        }
+    }
+    Ok(())
+}
+
+pub(crate) fn measure(name: &str, overrides: &[String]) -> Outcome {
+    let mut measurements = measurements()?;
+    let found = measurements.iter_mut().find(|(known, _)| known == name);
+    let (_, measurement) = found.ok_or_else(|| {
+        Failure(format!("no measurement {name}; `cargo xtask measure --list` shows them all"))
+    })?;
+    for size in overrides {
+        let (size, value) = size
+            .split_once('=')
+            .ok_or_else(|| Failure(format!("expected NAME=VALUE, got {size}")))?;
+        if measurement.sizes.insert(size.to_owned(), value.to_owned()).is_none() {
+            return Err(Failure(format!("{name} has no size {size}")));
+        }
+    }
+    // Read before the run, because the sources may change meanwhile.
+    let commit = commit()?;
+    let (figures, took) = if measurement.parts.is_empty() {
+        run_command(name, measurement)?
+    } else {
+        run_parts(&measurement.parts)?
+    };
+
+    let command = format!("cargo xtask measure {name} {}", overrides.join(" "));
+    let mut report = format!(
+        "# {name}\n\n{}\n\n- command: `{}`\n- commit: {commit}\n- machine: {}\n- took: {took:.0?}\n\n\
+         | figure | value |\n|---|---|\n",
+        measurement.description,
+        command.trim_end(),
+        machine()?,
+    );
+    for (figure, value) in figures {
+        let _ = writeln!(report, "| {figure} | {value} |");
+    }
+    let folder = target_directory()?.join("measurements");
+    fs::create_dir_all(&folder)?;
+    let path = folder.join(format!("{name}.md"));
+    fs::write(&path, &report)?;
+    println!("{report}\nSaved as {}", path.display());
+    Ok(())
+}
+
+/// The figures that a run reported, and how long it took.
+type RunResult = (Vec<(String, String)>, Duration);
+
+/// Runs every part, even if an earlier one fails.
+fn run_parts(parts: &[String]) -> Outcome<RunResult> {
+    let (start, mut figures, mut failures) = (Instant::now(), Vec::new(), Vec::new());
+    for part in parts {
+        match measure(part, &[]) {
+            Ok(()) => figures.push((format!("[{part}]({part}.md)"), "passed".to_owned())),
+            Err(Failure(why)) => failures.push(format!("{part}: {why}")),
+        }
+    }
+    if failures.is_empty() {
+        Ok((figures, start.elapsed()))
+    } else {
+        Err(Failure(failures.join("\n")))
+    }
+}
+
+fn run_command(name: &str, measurement: &Measurement) -> Outcome<RunResult> {
+    tools::system_packages(&tools::TEST_PACKAGES)?;
+
+    let mut figures = Vec::new();
+    let mut counts = Counts::default();
+    let mut command = match measurement.cargo.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        ["run", "--release", "-p", "benches", "--bin", bench] => program(build_bench(bench)?, &[]),
+        ref words => cargo(words),
+    };
+    command.envs(&measurement.sizes);
+    if measurement.cargo.iter().any(|word| word.starts_with("e2e::")) {
+        // Two clusters on one machine would distort each other's figures.
+        command.env("RUST_TEST_THREADS", "1");
+    }
+    command.env("STRONGROOM_PYTHON", tools::python()?);
+    command.env("STRONGROOM_CLIENT_PYTHON", tools::client_python()?);
+    let mut engine = None;
+    for need in &measurement.needs {
+        match need {
+            Need::Etcd => command.env("ETCD_BIN", tools::etcd()?),
+            Need::Kryoptic => command.env("KRYOPTIC_MODULE", tools::kryoptic()?),
+            Need::Released => {
+                command.envs([released::build(released::V0_1)?, released::build(released::V0_2)?])
+            }
+            Need::Engine => command.envs(engine.insert(Engine::start()?).environment()),
+            Need::Openapi => command.envs(openapi::tools()?),
+            Need::AuditReaders => command.envs(tools::audit_readers()?),
+            Need::IdentityProviders => command.envs([tools::identity_providers()?]),
+            Need::Unaudited => command.env("STRONGROOM_UNAUDITED", build_unaudited()?),
+        };
+    }
+    // Build the server last, because the builds above write to the same path. xtask commands build
+    // their own.
+    if measurement.cargo[0] != "xtask" {
+        command.env("STRONGROOM_BIN", build_server("release")?);
+    }
+    let start = Instant::now();
+    run_seeing(&mut command, |line| {
+        counts.add(line);
+        figures.extend(figure(line));
+    })?;
+    if figures.is_empty() {
+        return Err(Failure(format!("{name} reported no figure ({counts:?})")));
+    }
+    Ok((figures, start.elapsed()))
+}
+
+/// All measurements by name, in the order of the file.
+fn measurements() -> Outcome<Vec<(String, Measurement)>> {
+    let text = fs::read_to_string(root().join("xtask/measurements.toml"))?;
+    let measurements: BTreeMap<String, Spanned<Measurement>> = toml::from_str(&text)
+        .map_err(|error| Failure(format!("xtask/measurements.toml: {error}")))?;
+    let mut measurements: Vec<_> = measurements.into_iter().collect();
+    measurements.sort_by_key(|(_, measurement)| measurement.span().start);
+    Ok(measurements
+        .into_iter()
+        .map(|(name, measurement)| (name, measurement.into_inner()))
+        .collect())
+}
+
+/// Parses `FIGURE name = value` anywhere in the line, because libtest may print before it.
+fn figure(line: &str) -> Option<(String, String)> {
+    let (_, figure) = line.split_once("FIGURE ")?;
+    let (name, value) = figure.split_once(" = ")?;
+    Some((name.trim().to_owned(), value.trim().to_owned()))
+}
+
+fn commit() -> Outcome<String> {
+    let commit = read(&mut program("git", &["rev-parse", "--short=12", "HEAD"]))?;
+    let status = ["status", "--porcelain"];
+    let dirty = !read(&mut program("git", &status))?.is_empty();
+    Ok(if dirty { commit + "+dirty" } else { commit })
+}
+
+fn machine() -> Outcome<String> {
+    let kernel = read(&mut program("uname", &["-srm"]))?;
+    let cores = std::thread::available_parallelism().map_or(1, usize::from);
+    let processor = fs::read_to_string("/proc/cpuinfo").unwrap_or_default();
+    let processor = processor
+        .lines()
+        .find_map(|line| line.strip_prefix("model name")?.split_once(": "))
+        .map_or("unknown processor", |(_, model)| model);
+    Ok(format!("{cores} cores, {processor}, {kernel}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_figure_is_found_behind_what_the_test_runner_wrote() {
+        let expected = Some(("failover median".to_owned(), "612 ms".to_owned()));
+        assert_eq!(figure("FIGURE failover median = 612 ms"), expected);
+        assert_eq!(figure("test path ... FIGURE failover median = 612 ms"), expected);
+        assert_eq!(figure("FIGURE without a value"), None);
+    }
+
+    #[test]
+    fn every_part_is_a_measurement_with_a_command() {
+        let measurements = measurements().expect("xtask/measurements.toml is part of the checkout");
+        for part in measurements.iter().flat_map(|(_, measurement)| &measurement.parts) {
+            let is_it = |(name, measurement): &(String, Measurement)| {
+                name == part && measurement.parts.is_empty()
+            };
+            assert!(measurements.iter().any(is_it), "{part}");
+        }
+    }
+
+    /// A filter that matches no test passes, so a stale test name would go unnoticed.
+    #[test]
+    fn every_named_e2e_test_exists() {
+        for (name, measurement) in
+            measurements().expect("xtask/measurements.toml is part of the checkout")
+        {
+            // The server is always a release build. A test that measures no time need not be one.
+            let has_command = measurement
+                .cargo
+                .iter()
+                .any(|word| ["--release", "test", "xtask"].contains(&&**word));
+            assert_eq!(has_command, measurement.parts.is_empty(), "{name}");
+            for path in measurement.cargo.iter().filter_map(|word| word.strip_prefix("e2e::")) {
+                let (module, test) = path.rsplit_once("::").expect("e2e::module::test");
+                let module = module.replace("::", "/");
+                let file = root().join(format!("chaos-tests/tests/e2e/{module}.rs"));
+                let text = fs::read_to_string(file).expect("the module is a file");
+                assert!(text.contains(&format!("fn {test}()")), "{name}: no test {path}");
+            }
+        }
+    }
+}
