@@ -1,7 +1,7 @@
 //! The binary `strongroom`: a server, and the commands that talk to one.
 
 #![forbid(unsafe_code)]
-// They panic when nobody reads: `| head` is no failure.
+// The print macros panic on a closed pipe, but `strongroom ... | head` must not fail.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
 mod admin;
@@ -9,6 +9,7 @@ mod commands;
 mod config;
 mod data_dir;
 mod environment;
+mod help;
 mod logging;
 mod metrics;
 mod secret_file;
@@ -25,8 +26,8 @@ use rustix::process::{DumpableBehavior, set_dumpable_behavior};
 
 use commands::Command;
 
-/// A change is hundreds of small allocations on each replica, many of them freed by another thread:
-/// glibc's allocator took a sixth of a node's processor time (benches/src/bin/create-rate.rs).
+/// Each write makes hundreds of small allocations on every replica, and other threads free many of
+/// them. With glibc's allocator that costs about a sixth of a node's CPU time.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -41,7 +42,7 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
-    // Commands hold tokens, operators' keys and those of recovery kits. `server` says where this fails.
+    // Commands hold tokens and private keys, so disable core dumps. `server` warns if this fails.
     let _ = set_dumpable_behavior(DumpableBehavior::NotDumpable);
     if cfg!(debug_assertions)
         && let Ok(Ok(divisor)) = std::env::var(LongWait::DIVISOR_VARIABLE).map(|it| it.parse())
@@ -52,10 +53,11 @@ fn main() -> ExitCode {
         Arguments::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut program()))
     });
     let written = match parsed {
-        Err(error) if !error.use_stderr() => return commands::usage(&error),
         Err(error) => {
-            let plainer = cli::with_plain_usage(program()).try_get_matches().err();
-            return commands::usage(&plainer.unwrap_or(error));
+            // Parse again with the full help layout, which is too costly to build for every command.
+            let program = help::with_command_groups(program());
+            let program = if error.use_stderr() { cli::with_plain_usage(program) } else { program };
+            return commands::usage(&program.try_get_matches().err().unwrap_or(error));
         }
         Ok(Arguments {
             command: Command::Cluster(cli::Command::Completions { shell }), ..
@@ -77,13 +79,13 @@ fn program() -> clap::Command {
 mod tests {
     use super::*;
 
-    /// What clap finds wrong with the arguments, it finds when a command is run: run them all.
+    /// Clap normally validates a command's definition only when that command runs.
     #[test]
     fn the_arguments_of_every_command_fit_together() {
         program().debug_assert();
     }
 
-    /// Every command with its words, `strongroom` first.
+    /// Lists every command with its full name, such as `strongroom key create`.
     fn commands(command: &clap::Command, before: &str) -> Vec<(String, clap::Command)> {
         let path = format!("{before}{}", command.get_name());
         let inner = command.get_subcommands();
@@ -91,7 +93,7 @@ mod tests {
         [(path.clone(), command.clone())].into_iter().chain(inner.collect::<Vec<_>>()).collect()
     }
 
-    /// Clap would give both the value of either.
+    /// Clap shares one value between arguments with the same id, even if their flags differ.
     #[test]
     fn no_argument_has_the_id_of_a_global_one_under_another_flag() {
         let global = <cli::Global as clap::Args>::augment_args(clap::Command::new("global"));
@@ -140,8 +142,8 @@ mod tests {
     fn a_usage_shows_what_is_missing_and_not_what_is_given() {
         let typed = ["strongroom", "--addr", "n1:8443", "key", "create"];
         let error = cli::with_plain_usage(program()).try_get_matches_from(typed).unwrap_err();
-        let said = error.to_string();
-        assert!(said.contains("Usage: strongroom key create [OPTIONS] <NAME>"), "{said}");
+        let message = error.to_string();
+        assert!(message.contains("Usage: strongroom key create [OPTIONS] <NAME>"), "{message}");
     }
 
     #[test]
