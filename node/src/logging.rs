@@ -1,7 +1,7 @@
-//! Logs, to stderr or to a file, and never in the way of the service.
+//! Logging to stderr or a file.
 //!
-//! A thread writes them. Where nobody reads stderr any more, or the disk is full, lines are dropped and the
-//! node goes on.
+//! A separate thread writes the lines. If stderr is blocked or the disk is full, lines are dropped,
+//! so logging never stalls the node.
 
 use std::fmt::Write as _;
 use std::fs::{File, OpenOptions};
@@ -21,18 +21,18 @@ use tracing_subscriber::{EnvFilter, Layer, Registry, fmt, reload};
 
 use crate::config::{Log, LogFormat};
 
-/// Lines that may wait to be written.
-const WAITING_MAX: usize = 10_000;
+/// The most lines that can be queued for the writer thread.
+const QUEUED_LINES_MAX: usize = 10_000;
 
-/// For a reader of stderr to take what a node says last.
-const LAST_WORDS: Duration = Duration::from_secs(1);
+/// How long an exiting node waits for its final output to be written.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 static LOGGING: OnceLock<Logging> = OnceLock::new();
 
-/// One for the process, as `tracing` has it.
+/// The logging state. It is global because the `tracing` subscriber is.
 struct Logging {
     level: reload::Handle<EnvFilter, Registry>,
-    /// As it was last set.
+    /// The level as the user last set it.
     chosen: Mutex<String>,
     file: Option<LogFile>,
     writer: Mutex<Option<WorkerGuard>>,
@@ -43,7 +43,7 @@ pub(crate) enum LoggingError {
     #[error("log.file {}: {source}", path.display())]
     File { path: PathBuf, source: io::Error },
     #[error(
-        "a level is error, warn, info, debug, trace, or a filter such as `info,raft_store=debug`"
+        "the level must be error, warn, info, debug, trace, or a filter such as `info,raft_store=debug`"
     )]
     Level,
 }
@@ -55,11 +55,11 @@ pub(crate) fn start(log: &Log) -> Result<(), LoggingError> {
         Some(file) => Box::new(file.clone()),
         None => Box::new(io::stderr()),
     };
-    let buffer = NonBlockingBuilder::default().lossy(true).buffered_lines_limit(WAITING_MAX);
+    let buffer = NonBlockingBuilder::default().lossy(true).buffered_lines_limit(QUEUED_LINES_MAX);
     let (writer, guard) = buffer.thread_name("log").finish(output);
     if let Some(word) = misspelt(&log.level) {
         say(format_args!(
-            "warning: log.level: {word:?} is no level, and only what it names is logged"
+            "warning: log.level: {word:?} is not a level, so only a module of that name is logged"
         ));
     }
     let (filter, level) = reload::Layer::new(filter(&log.level)?);
@@ -75,15 +75,15 @@ pub(crate) fn start(log: &Log) -> Result<(), LoggingError> {
     Ok(())
 }
 
-/// Writes what waits, if somebody takes it. Nothing is logged after it.
+/// Flushes the queued lines, with a timeout. Nothing is logged afterwards.
 pub(crate) fn end() {
     if let Some(logging) = LOGGING.get() {
         let writer = logging.writer.lock().unwrap_or_else(PoisonError::into_inner).take();
-        briefly(move || drop(writer));
+        run_with_timeout(move || drop(writer));
     }
 }
 
-/// The level in force.
+/// The current log level or filter.
 pub(crate) fn level() -> String {
     let chosen = LOGGING.get().map(|logging| logging.chosen.lock());
     chosen.map(|it| it.unwrap_or_else(PoisonError::into_inner).clone()).unwrap_or_default()
@@ -101,39 +101,39 @@ pub(crate) fn set_level(level: &str) -> Result<(), LoggingError> {
     Ok(())
 }
 
-/// Goes on in a new file where the old one was moved away.
+/// Reopens the log file after log rotation.
 pub(crate) fn reopen() -> Result<(), LoggingError> {
     LOGGING.get().and_then(|logging| logging.file.as_ref()).map_or(Ok(()), LogFile::reopen)
 }
 
-/// Says something on stderr, if anybody listens.
+/// Prints a line to stderr and ignores write errors.
 pub(crate) fn say(what: impl std::fmt::Display) {
     let _ = writeln!(io::stderr(), "{what}");
 }
 
-/// Says why a node ends, or does not go on. It does, even where stderr is a full pipe that nobody empties.
+/// Prints why the node stops. Returns after a timeout if stderr is a full pipe.
 pub(crate) fn say_last(what: impl std::fmt::Display) {
     let what = what.to_string();
-    briefly(move || say(what));
+    run_with_timeout(move || say(what));
 }
 
-/// Does what may wait for ever, and waits no longer than [`LAST_WORDS`] for it.
-fn briefly(work: impl FnOnce() + Send + 'static) {
+/// Runs work that may block forever, and waits at most [`FLUSH_TIMEOUT`] for it.
+fn run_with_timeout(work: impl FnOnce() + Send + 'static) {
     let (done, waiting) = mpsc::channel();
-    let worker = thread::Builder::new().name("last-words".into()).spawn(move || {
-        // The writer of the logs prints to stdout where it can not end, and panics without one.
+    let worker = thread::Builder::new().name("log-flush".into()).spawn(move || {
+        // If `tracing_appender` cannot shut down, it prints to stdout, which panics if that is closed.
         let _ = panics::contain(work);
         let _ = done.send(());
     });
     if worker.is_ok() {
-        let _ = waiting.recv_timeout(LAST_WORDS);
+        let _ = waiting.recv_timeout(FLUSH_TIMEOUT);
     }
 }
 
 fn filter(level: &str) -> Result<EnvFilter, LoggingError> {
-    // openraft tells of every missed heartbeat, cryptoki calls each mechanism that it has no name for an
-    // error; whoever wants that names it in the level.
-    let mut all = level.to_owned();
+    let mut all = level.split(',').map(with_current_crate_name).collect::<Vec<_>>().join(",");
+    // openraft logs every missed heartbeat, and cryptoki logs an error for each unknown mechanism.
+    // Both are silenced unless the filter names them.
     for (module, quiet) in [("openraft", "error"), ("cryptoki", "off")] {
         if !level.contains(module) {
             let _ = write!(all, ",{module}={quiet}");
@@ -142,13 +142,31 @@ fn filter(level: &str) -> Result<EnvFilter, LoggingError> {
     EnvFilter::try_new(all).map_err(|_| LoggingError::Level)
 }
 
-/// Why lines do not get into the file of the log.
+/// Translates a filter directive that names a crate as releases 0.1 and 0.2 did.
+fn with_current_crate_name(directive: &str) -> String {
+    let directive = directive.trim();
+    let (name, rest) = directive.split_at(directive.find([':', '=', '[']).unwrap_or(directive.len()));
+    let name = match name {
+        "access" => "access_service",
+        "cluster" => "cluster_service",
+        "custody" => "key_service",
+        "decision" => "pipeline",
+        "edge" => "gateway",
+        "ledger" => "audit_service",
+        "lobby" => "connection_limiter",
+        "peers" => "transport",
+        other => other,
+    };
+    format!("{name}{rest}")
+}
+
+/// The reason why the log file cannot be written, if there is one.
 pub(crate) fn trouble() -> Option<String> {
     LOGGING.get()?.file.as_ref()?.trouble()
 }
 
-/// A word that is neither a level nor a module with one: most likely a misspelt level, which would let
-/// nothing be logged.
+/// Finds a directive that is neither a level nor `module=level`. It is probably a misspelt level,
+/// which would silence all logging.
 fn misspelt(level: &str) -> Option<&str> {
     let mut parts = level.split(',').map(str::trim).filter(|part| !part.is_empty());
     parts.find(|part| !part.contains(['=', '[']) && part.parse::<LevelFilter>().is_err())
@@ -163,11 +181,11 @@ struct LogFile {
 
 struct OpenFile {
     file: File,
-    /// Its last line has no end.
+    /// Whether a failed write left the last line incomplete.
     is_cut: bool,
     /// Why the last line was lost.
     trouble: Option<String>,
-    /// Why no new file took the place of this one.
+    /// Why the last attempt to reopen the file failed.
     unreplaced: Option<String>,
 }
 
@@ -215,7 +233,7 @@ impl OpenFile {
 }
 
 impl Write for LogFile {
-    /// Takes a whole line.
+    /// Writes one complete log line.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
         let mut open = self.open();
         let written = open.append(line);
@@ -234,7 +252,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_file_that_was_not_opened_anew_is_trouble_until_it_is() {
+    fn a_failed_reopen_is_reported_until_one_succeeds() {
         let dir = tempfile::tempdir().unwrap();
         let mut log = LogFile::at(&dir.path().join("log")).unwrap();
         std::fs::remove_dir_all(dir.path()).unwrap();
@@ -275,6 +293,13 @@ mod tests {
         let mut full = LogFile::at(Path::new("/dev/full")).unwrap();
         assert!(full.write_all(b"x").is_err());
         assert!(full.open().trouble.as_ref().unwrap().starts_with("/dev/full: No space left"));
+    }
+
+    #[test]
+    fn filters_with_released_crate_names_still_apply() {
+        let filter = filter("warn,custody=debug,peers::pool=trace").unwrap().to_string();
+        assert!(filter.contains("key_service=debug"), "{filter}");
+        assert!(filter.contains("transport::pool=trace"), "{filter}");
     }
 
     #[test]
