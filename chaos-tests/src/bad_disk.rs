@@ -1,7 +1,7 @@
-//! A disk that fails one process on demand, by a library before the C library (`LD_PRELOAD`).
+//! Injects disk faults into one process through an `LD_PRELOAD` library.
 //!
-//! It reaches the files that are not behind a seam of ours: sled's. A fault begins and ends while
-//! the process runs. What it can not show is a loss of power: see [`crate::ext4`].
+//! This also reaches sled's files, which do not go through our file system abstraction. Faults can
+//! be switched on and off while the process runs. For power loss, see [`crate::ext4`].
 
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
@@ -12,13 +12,15 @@ use tokio::time::{Instant, sleep};
 
 use crate::tools;
 
+/// A disk fault to inject.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Fault {
     /// `fsync`, `fdatasync` and `sync_file_range` fail with EIO.
     SyncFails,
-    /// Only `fdatasync` does: sled makes the other calls, and we this one on its files.
+    /// Only `fdatasync` fails. Strongroom calls it on sled's files, whereas sled itself uses the
+    /// other sync calls.
     FdatasyncFails,
-    /// Each of the three takes 50 ms longer.
+    /// Every sync call takes 50 ms longer.
     SyncIsSlow,
     /// Writes and truncations fail with ENOSPC.
     NoSpace,
@@ -26,7 +28,7 @@ pub enum Fault {
     WriteFails,
     /// Renames onto the path fail with EIO.
     RenameFails,
-    /// Half of a write is done, and the process killed.
+    /// A torn write: the process is killed after half of the bytes are written.
     Torn,
 }
 
@@ -44,7 +46,7 @@ impl Fault {
     }
 }
 
-/// The disk of one process; it works until it is told to fail.
+/// Controls disk faults for one process. No fault is active initially.
 #[derive(Debug)]
 pub struct BadDisk {
     library: PathBuf,
@@ -64,16 +66,17 @@ impl BadDisk {
         Self { library, control }
     }
 
-    /// What the process has to be started with.
+    /// Returns the environment variables that enable fault injection in a process.
     pub fn environment(&self) -> Vec<(String, PathBuf)> {
         vec![("LD_PRELOAD".into(), self.library.clone()), ("BAD_DISK".into(), self.control.clone())]
     }
 
-    /// From now on, on files whose path matches the pattern (as of a shell; `*` crosses `/`).
+    /// Starts injecting `fault` on paths that match the glob `pattern`, in which `*` also matches
+    /// `/`.
     pub fn fail(&self, fault: Fault, pattern: &str) {
         self.heal();
         let _ = fs::remove_file(self.hits_file());
-        // The word comes last: it is what the fault begins with.
+        // Write the fault's name last, because that activates the fault.
         self.write(PATTERN_AT, pattern);
         self.write(0, fault.word());
     }

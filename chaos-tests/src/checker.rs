@@ -1,14 +1,16 @@
-//! Checks that the operations on each key are linearizable: that there is an order, with each
-//! operation between its call and its return, in which a key that obeys API.md gives every answer
-//! that was seen. It uses Wing & Gong's search with Lowe's memoization, per key.
+//! Linearizability checker. For each key, it searches for an order of operations that respects real
+//! time and in which a sequential model of the key gives every observed response. It uses Wing &
+//! Gong's search with Lowe's memoization.
 //!
-//! Three rules keep it fast. A read with an unknown outcome is dropped, because it constrains
-//! nothing. A write with an unknown outcome may be placed anywhere after its call, or nowhere. A
-//! known read that fits the present state and may come next is placed at once, without a branch,
-//! because placing it earlier changes nothing for the others. Refusals about the cluster and not
-//! the key (`no_leader`, `rate_limited`, ...) mean that nothing happened, and are dropped too.
+//! These rules keep the search fast:
 //!
-//! The search has a time limit for each key. Reaching it is a separate verdict, not a pass.
+//! - A read with an unknown outcome is dropped, because it constrains nothing.
+//! - A write with an unknown outcome may take effect at any time after its call, or never.
+//! - A read that matches the current state and may come next is linearized without branching,
+//!   because that cannot affect other operations.
+//! - Errors unrelated to the key (`no_leader`, `rate_limited`, ...) had no effect and are dropped.
+//!
+//! Each key has a time limit. Reaching it is inconclusive and does not count as a pass.
 
 mod events;
 mod model;
@@ -22,7 +24,7 @@ use self::search::Search;
 pub use self::verdict::Verdict;
 use crate::history::{History, Operation};
 
-/// The judgement of a whole history.
+/// The result of checking a history for linearizability.
 #[derive(Debug, Default)]
 pub struct Judgement {
     pub keys: usize,
@@ -33,7 +35,7 @@ pub struct Judgement {
     pub took: Duration,
 }
 
-/// Judges each key of a history, each within `limit`.
+/// Checks the history for linearizability, spending at most `limit` on each key.
 pub fn check(history: &History, limit: Duration) -> Judgement {
     let start = Instant::now();
     let mut judgement = Judgement::default();
@@ -53,7 +55,7 @@ pub fn check(history: &History, limit: Duration) -> Judgement {
     judgement
 }
 
-/// Judges the operations of one key, which does not exist at first.
+/// Checks one key's operations for linearizability, assuming that the key does not exist initially.
 pub fn check_key(operations: &[&Operation], limit: Duration) -> Verdict {
     Search::new(operations).run(limit)
 }

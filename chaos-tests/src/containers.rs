@@ -1,8 +1,8 @@
-//! Containers on a Docker engine: the images, and the cluster that the Compose file makes of them.
+//! Test harness for the Docker images and the Compose cluster.
 //!
-//! The engine belongs to the tests (`cargo xtask test --full`) and has its own network. The files that
-//! are built and run are those of the repository, unchanged. Only the base image for compiling is a
-//! stand-in, whose `cargo` returns the program under test.
+//! `cargo xtask test --full` starts a private Docker engine in its own network namespace. The
+//! repository's files are built and run unchanged. Only the Rust base image is a stub, whose
+//! `cargo` outputs the binary under test.
 
 use std::env;
 use std::fs;
@@ -27,10 +27,11 @@ const BUILD_BASE: &str = "rust:1.95-bookworm";
 const SERVE_MAX: Duration = Duration::from_mins(2);
 const POLL: Duration = Duration::from_millis(50);
 
-/// Returns `true` in the engine's network, where the test reaches the published ports and must go on. Outside,
-/// it runs the test inside and returns `false` when the test has passed there.
+/// Re-runs the calling test in the Docker engine's network namespace, where the published ports are
+/// reachable. Returns `true` in that inner run, and `false` in the outer run once the inner one has
+/// passed.
 ///
-/// `module` is `module_path!()` and `test` the function's name.
+/// `module` is `module_path!()` and `test` is the test function's name.
 #[must_use]
 pub fn enter(module: &str, test: &str) -> bool {
     let network = tool("CHAOS_ENGINE_NETWORK");
@@ -49,12 +50,13 @@ pub fn said(command: &mut Command) -> Result<String, ProgramError> {
     program::run(command.stdin(Stdio::null()))
 }
 
-/// Like [`said`], but panics on failure.
+/// Runs a program and returns its output. Panics on failure.
 pub fn run(command: &mut Command) -> String {
     said(command).unwrap_or_else(|why| panic!("{why}"))
 }
 
-/// A program of Debian's packages, even if another of the same name comes first on the path.
+/// Returns a command for `/usr/bin/<program>`, so that Debian's version is used regardless of
+/// `PATH`.
 fn debian(program: &str) -> Command {
     let path = env::var("PATH").unwrap_or_default();
     let mut command = Command::new(Path::new("/usr/bin").join(program));
@@ -84,7 +86,7 @@ impl Checkout {
         checkout
     }
 
-    /// Copies the tracked and new files of the working tree over it. Other files stay.
+    /// Copies the working tree's tracked and new files into this checkout. Other files are kept.
     pub fn update(&self) {
         let root =
             Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("a folder of the checkout");
@@ -110,7 +112,7 @@ impl Checkout {
         run(docker(&["build", "--quiet", "--tag", "strongroom:0.1.0"]).arg(context.path()));
     }
 
-    /// With a SoftHSM token for each node.
+    /// Adds the Compose override file that gives each node a SoftHSM token.
     #[must_use]
     pub fn with_softhsm(mut self) -> Self {
         self.compose_files.push("docker-compose.softhsm.yml");
@@ -121,7 +123,7 @@ impl Checkout {
         self.folder.path()
     }
 
-    /// `docker-compose`, as somebody types it in the checkout.
+    /// Returns a `docker-compose` command that runs in this checkout.
     pub fn compose(&self, arguments: &[&str]) -> Command {
         let mut command = debian("docker-compose");
         command.args(self.compose_files.iter().flat_map(|file| ["--file", file])).args(arguments);
@@ -129,7 +131,7 @@ impl Checkout {
         command
     }
 
-    /// `docker build` of a target of the Dockerfile.
+    /// Returns a `docker build` command for one Dockerfile target.
     pub fn build(&self, target: &str, tag: &str) -> Command {
         let mut command = docker(&["build", "--quiet", "--target", target, "--tag", tag, "."]);
         command.current_dir(self.path());
@@ -138,7 +140,7 @@ impl Checkout {
 
     /// Runs shell commands in the checkout, where `strongroom` is the program under test.
     pub fn type_in(&self, lines: &str) -> String {
-        // Debian's Compose is called by another name.
+        // Debian installs Compose as `docker-compose`.
         let lines = lines.replace("docker compose ", "docker-compose ");
         let programs = self.path().join("programs");
         if !programs.exists() {
@@ -154,7 +156,7 @@ impl Checkout {
         run(shell.env("COMPOSE_PROJECT_NAME", PROJECT).env("COMPOSE_FILE", files))
     }
 
-    /// Waits until the service `ready` has ended, and returns its log.
+    /// Waits for the Compose service named `ready` to exit successfully, and returns its log.
     pub fn ready(&self) -> String {
         let container = run(&mut self.compose(&["ps", "--quiet", "ready"]));
         let code = run(docker(&["wait"]).arg(container.trim()));
@@ -180,7 +182,7 @@ impl Drop for Checkout {
 const PROJECT: &str = "strongroom";
 const NODES: [&str; 3] = ["n1", "n2", "n3"];
 
-/// The nodes of a [`Checkout`] whose services run.
+/// The running node containers of a Compose cluster.
 #[derive(Debug)]
 pub struct Containers<'a> {
     checkout: &'a Checkout,
@@ -201,7 +203,7 @@ impl Called for Containers<'_> {
 }
 
 impl<'a> Containers<'a> {
-    /// With the files that the Compose file leaves for callers in this folder.
+    /// Connects using the CA certificate and token that the Compose cluster wrote to `folder`.
     pub fn of(checkout: &'a Checkout, folder: &str) -> Self {
         let folder = checkout.path().join(folder);
         let token = fs::read_to_string(folder.join("token")).expect("a token for callers");
@@ -222,7 +224,7 @@ impl<'a> Containers<'a> {
                     return node;
                 }
             }
-            assert!(Instant::now() < give_up, "nobody leads for {SERVE_MAX:?}");
+            assert!(Instant::now() < give_up, "no leader within {SERVE_MAX:?}");
             sleep(POLL).await;
         }
     }
@@ -244,7 +246,7 @@ impl<'a> Containers<'a> {
         run(&mut self.checkout.compose(&["ps", "--quiet", NODES[node]])).trim().to_owned()
     }
 
-    /// SIGKILL. Docker does not restart it.
+    /// Sends SIGKILL to the node's container. Docker does not restart it.
     pub fn kill(&self, node: usize) {
         run(docker(&["kill"]).arg(self.container(node)));
     }
@@ -253,12 +255,12 @@ impl<'a> Containers<'a> {
         run(docker(&["start"]).arg(self.container(node)));
     }
 
-    /// Disconnects it from the other nodes and from callers.
+    /// Disconnects the node's container from the other nodes and from clients.
     pub fn disconnect(&self, node: usize) {
         run(docker(&["network", "disconnect", NETWORK]).arg(self.container(node)));
     }
 
-    /// Reconnects it under the name that Compose gave it.
+    /// Reconnects the node's container under its original host name.
     pub fn connect(&self, node: usize) {
         let connect = ["network", "connect", "--alias", NODES[node], NETWORK];
         run(docker(&connect).arg(self.container(node)));
@@ -288,7 +290,8 @@ COPY toolchain /usr/local/
     NAME
 }
 
-/// The stand-in for the base that the Dockerfile compiles on.
+/// Builds a stub for the Dockerfile's Rust base image. Its `cargo` outputs the binary under test
+/// instead of compiling.
 fn base() {
     if said(&mut docker(&["image", "inspect", BUILD_BASE])).is_ok() {
         return;
@@ -304,7 +307,7 @@ fn base() {
         "Dockerfile",
         "FROM debian:bookworm-slim\nCOPY cargo /usr/local/bin/\nCOPY strongroom /\n",
     );
-    // Symbols are most of a program that was built for tests.
+    // Strip the binary, because symbols make up most of a test build's size.
     let mut strip = Command::new("strip");
     run(strip.arg("-o").arg(folder.path().join("strongroom")).arg(binary()));
     run(docker(&["build", "--quiet", "--tag", BUILD_BASE]).arg(folder.path()));

@@ -1,7 +1,7 @@
-//! A cluster of real processes, started by `strongroom dev` and signalled by process id.
+//! A test cluster of real processes, started by `strongroom dev` and controlled with signals.
 //!
-//! Everything in here panics when the cluster does not do what the harness needs. That fails the
-//! story, and the location of the panic says more than a returned error.
+//! The harness panics when the cluster misbehaves. That fails the test, and the panic's location is
+//! more useful than a returned error.
 
 pub mod released;
 
@@ -38,7 +38,7 @@ pub use self::stored::{Stored, pack};
 use crate::proxy::PeerWire;
 pub use rustix::process::Signal;
 
-/// `D/cluster.json`.
+/// The `cluster.json` file that `strongroom dev` writes to its data directory.
 #[derive(Debug, Deserialize)]
 struct Description {
     ca: PathBuf,
@@ -47,6 +47,7 @@ struct Description {
     nodes: Vec<NodeDescription>,
 }
 
+/// A running test cluster. Dropping it kills the nodes, and keeps their files if the test failed.
 #[derive(Debug)]
 pub struct DevCluster {
     pub ca: PathBuf,
@@ -91,7 +92,8 @@ impl DevCluster {
         command.args(["--nodes", &plan.nodes.to_string(), "--hsm", plan.hsm.word()]);
         command.args(["--base-port", &ports.base.to_string()]);
         command.args(["--audit-segment-leaves", &plan.segment_leaves.to_string()]);
-        // Open is left to the default, which all other stories then show.
+        // Pass `--minting` only for the non-default mode, so that all other tests exercise the
+        // default.
         if plan.minting == Minting::Within {
             command.args(["--minting", "within"]);
         }
@@ -121,7 +123,8 @@ impl DevCluster {
         cluster
     }
 
-    /// `strongroom dev` writes the file last, when the cluster is complete.
+    /// Waits for `cluster.json`, which `strongroom dev` writes once the cluster is up, and loads
+    /// it.
     async fn read_description(&mut self, path: &Path) {
         let give_up = Instant::now() + START_MAX;
         let text = loop {
@@ -135,7 +138,7 @@ impl DevCluster {
             sleep(POLL).await;
         };
         let Description { ca, token, operator_key, nodes } =
-            serde_json::from_str(&text).expect("cluster.json is as API.md says");
+            serde_json::from_str(&text).expect("cluster.json must have the documented format");
         (self.ca, self.token, self.operator_key) = (ca, token, operator_key);
         for (number, described) in nodes.into_iter().enumerate() {
             if let Some(wire) = &self.wire {
@@ -145,12 +148,13 @@ impl DevCluster {
         }
     }
 
-    /// A client that asks whichever node answers.
+    /// Returns a client that fails over between all nodes.
     pub fn client(&self) -> Client {
         self.client_with(Duration::from_secs(5))
     }
 
-    /// Make one for each caller: a client and its clones share connections.
+    /// Returns a new client with the given per-attempt timeout. Create one for each simulated
+    /// caller, because clones share connections.
     pub fn client_with(&self, attempt: Duration) -> Client {
         Client::builder(self.nodes.iter().map(|node| node.address.clone()))
             .ca_file(&self.ca)
@@ -161,12 +165,13 @@ impl DevCluster {
             .expect("the addresses are good")
     }
 
-    /// A client that asks only this node, once.
+    /// Returns a client that sends only to this node and does not retry.
     pub fn direct(&self, node: usize) -> Client {
         self.client().pinned(node)
     }
 
-    /// Lets a token export and back up keys, which no role may. It takes a cluster with open minting.
+    /// Adds a policy that lets `token` export and back up keys, which no built-in role allows. The
+    /// cluster must use `Minting::Open`.
     pub async fn permit_export(&self, token: &str) {
         let id = token.split('.').nth(1).expect("a token has an id");
         let text = format!(
@@ -252,13 +257,14 @@ impl DevCluster {
         }
     }
 
-    /// SIGKILL; returns when the signal is sent, which is when the clock of a failover starts.
+    /// Sends SIGKILL to the node without waiting for it to exit, so that failover can be timed from
+    /// this call.
     pub fn kill(&mut self, node: usize) {
         self.nodes[node].signal(Signal::KILL);
         self.nodes[node].alive = false;
     }
 
-    /// SIGTERM: it shuts down gracefully.
+    /// Sends SIGTERM, which makes the node shut down gracefully.
     pub fn terminate(&mut self, node: usize) {
         self.nodes[node].signal(Signal::TERM);
         self.nodes[node].alive = false;
@@ -268,7 +274,7 @@ impl DevCluster {
         self.nodes[node].signal(signal);
     }
 
-    /// SIGSTOP: the process is paused.
+    /// Pauses the node with SIGSTOP.
     pub fn pause(&self, node: usize) {
         self.nodes[node].signal(Signal::STOP);
     }
@@ -277,13 +283,13 @@ impl DevCluster {
         self.nodes[node].signal(Signal::CONT);
     }
 
-    /// Restarts it and waits until it serves.
+    /// Starts a stopped node and waits until it serves requests.
     pub async fn restart(&mut self, node: usize) {
         self.start_again(node).await;
         self.await_serving(node).await;
     }
 
-    /// Kills it, and restarts it with its configuration changed.
+    /// Edits the node's configuration file, then kills and restarts the node.
     pub async fn reconfigure(&mut self, node: usize, change: impl FnOnce(String) -> String) {
         let config = &self.nodes[node].config;
         fs::write(config, change(fs::read_to_string(config).expect("a configuration")))
@@ -292,12 +298,13 @@ impl DevCluster {
         self.restart(node).await;
     }
 
-    /// From now on it answers every refused credential with 401, and none with 429.
+    /// Restarts the node with login throttling off, so that bad credentials always get 401 and
+    /// never 429.
     pub async fn lift_failure_limit(&mut self, node: usize) {
         self.reconfigure(node, |config| config + "\n[access]\nfailures_max = 0\n").await;
     }
 
-    /// Restarts it as an operator would, with `strongroom server --config F`.
+    /// Starts a stopped node with `strongroom server --config`, without waiting for it to serve.
     pub async fn start_again(&mut self, node: usize) {
         self.await_end(node).await;
         let log = self.log_since_restart(node);
@@ -323,7 +330,7 @@ impl DevCluster {
         self.nodes[node].await_end().await;
     }
 
-    /// Whether its process exists, paused or not.
+    /// Whether the node's process exists, even if paused.
     pub fn runs(&mut self, node: usize) -> bool {
         self.nodes[node].runs()
     }
@@ -333,7 +340,7 @@ impl DevCluster {
         let give_up = Instant::now() + limit;
         while self.runs(node) {
             let name = &self.nodes[node].name;
-            assert!(Instant::now() < give_up, "{name} goes on for {limit:?}");
+            assert!(Instant::now() < give_up, "{name} is still running after {limit:?}");
             sleep(POLL).await;
         }
         self.nodes[node].alive = false;
@@ -347,7 +354,7 @@ impl DevCluster {
         open.filter_map(|file| fs::read_link(file.path()).ok()).any(|file| file.starts_with(path))
     }
 
-    /// The log of a node since the story restarted it.
+    /// Returns the path of the log that a node writes after the test has restarted it.
     pub fn log_since_restart(&self, node: usize) -> PathBuf {
         self.folder().join(format!("{}.restarted.log", self.nodes[node].name))
     }
@@ -364,7 +371,8 @@ impl DevCluster {
                 let _ = child.kill();
                 let _ = child.wait();
             } else if node.alive && node.is_that_process() {
-                // The check matters, because process ids are reused.
+                // Process ids are reused, hence the check above that this one still belongs to the
+                // node.
                 node.signal(Signal::KILL);
             }
             node.alive = false;
@@ -376,7 +384,7 @@ impl DevCluster {
         if matches!(self.dev.try_wait(), Ok(Some(_))) {
             return;
         }
-        // `dev` stops the nodes it started.
+        // On SIGTERM, `strongroom dev` stops the nodes that it started.
         signal(self.dev.id(), Signal::TERM);
         let give_up = std::time::Instant::now() + Duration::from_secs(15);
         while std::time::Instant::now() < give_up {

@@ -14,10 +14,11 @@ use tempfile::TempDir;
 use crate::program::{ProgramError, run};
 use crate::tools;
 
-/// Followed by the process id, so that the files of dead processes can be recognised.
+/// Prefix of the temporary directories. The process id follows it, so that leftovers of dead
+/// processes can be recognised.
 const PREFIX: &str = "strongroom-ext4-";
 
-/// One file system. When it is dropped the mount is gone, at the latest with its last user.
+/// A loop-mounted ext4 file system. Dropping it unmounts lazily.
 #[derive(Debug)]
 pub struct Ext4 {
     mounted_at: PathBuf,
@@ -29,7 +30,7 @@ fn prefix() -> String {
     format!("{PREFIX}{}-", std::process::id())
 }
 
-/// Unmounts and removes what dead processes have left.
+/// Unmounts and deletes the disk images left behind by dead test processes.
 fn sweep() {
     let dead = |path: &str| {
         let rest = &path[path.find(PREFIX)? + PREFIX.len()..];
@@ -51,7 +52,7 @@ fn sweep() {
 }
 
 impl Ext4 {
-    /// Moves what is in the directory onto a file system of its own, mounted in its place.
+    /// Mounts a new file system at `dir` and moves the directory's contents onto it.
     pub fn under(dir: &Path, mebibytes: u64) -> Self {
         assert!(rustix::process::geteuid().is_root(), "this test needs root, for loop devices");
         sweep();
@@ -65,7 +66,7 @@ impl Ext4 {
             removed.expect("it can be removed");
         }
         let made = Self::make(folder, &here, mebibytes).unwrap_or_else(|why| panic!("{why}"));
-        // The log relies on the space that it has allocated.
+        // Copy without holes, because the write-ahead log relies on its preallocated space.
         let mut copy = Command::new("cp");
         run(copy.args(["-aT", "--sparse=never"]).arg(&aside).arg(&here))
             .expect("it is copied back");
@@ -74,7 +75,7 @@ impl Ext4 {
         made
     }
 
-    /// `at` is where it is mounted; if it is relative, in its own folder.
+    /// Creates an image in `folder` and mounts it at `at`, which may be relative to `folder`.
     fn make(folder: TempDir, at: &Path, mebibytes: u64) -> Result<Self, ProgramError> {
         let mounted_at = folder.path().join(at);
         fs::create_dir_all(&mounted_at).map_err(ProgramError::io("the mount point"))?;
@@ -107,16 +108,16 @@ impl Ext4 {
         }
     }
 
-    /// Mounts it again after a power loss. No process may use it any more.
+    /// Remounts the file system after a power loss. No process may still be using it.
     pub fn power_on(&mut self) {
         self.unmount().and_then(|()| self.mount()).unwrap_or_else(|why| panic!("{why}"));
-        // The story proves something only if unsynced data was really lost.
+        // Check that the simulated power loss really discarded unsynced data.
         let kept = fs::read(self.witness()).is_ok_and(|bytes| !bytes.is_empty());
-        assert!(!kept, "what was never synced outlived the loss of power");
+        assert!(!kept, "unsynced data survived the power loss");
         let _ = fs::remove_file(self.witness());
     }
 
-    /// Fills it until this many mebibytes are free, or frees the space again.
+    /// Fills the file system until only `mebibytes` are free. `None` releases the space again.
     pub fn leave(&self, mebibytes: Option<u64>) {
         let ballast = self.mounted_at.join("ballast.log");
         let _ = fs::remove_file(&ballast);
@@ -125,7 +126,8 @@ impl Ext4 {
         let free = free.f_bavail * free.f_frsize;
         let take = free.saturating_sub(leave << 20).to_string();
         let made = run(Command::new("fallocate").args(["-l", &take]).arg(&ballast));
-        // To the last block it races with other writers, and keeps what it got.
+        // Filling the disk completely races with other writers. ENOSPC is fine, because the blocks
+        // already allocated are kept.
         if let Err(why) = made {
             assert!(leave == 0 && why.to_string().contains("No space"), "{why}");
         }
@@ -152,7 +154,7 @@ impl Ext4 {
 impl Drop for Ext4 {
     fn drop(&mut self) {
         if self.mounted {
-            // Lazily, because a failed story may have left processes that still use it.
+            // Unmount lazily, because a failed test may have left processes with open files.
             let _ = run(Command::new("umount").arg("-l").arg(&self.mounted_at));
         }
         if std::thread::panicking()

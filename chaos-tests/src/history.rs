@@ -1,7 +1,7 @@
-//! What the callers saw: each operation with when it was called, when it returned, and how.
+//! The history of client operations, each with its call time, return time and outcome.
 //!
-//! One process drives all callers and times them with one monotonic clock around the socket, so the
-//! order of two operations that do not overlap is exact.
+//! All clients run in one process and share a monotonic clock, so the order of non-overlapping
+//! operations is exact.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -12,24 +12,26 @@ use std::time::Instant;
 
 use serde::{Deserialize, Serialize};
 
-/// Nanoseconds since the recorder was made.
+/// A timestamp in nanoseconds since the test began recording operations.
 pub type Nanos = u64;
 
+/// One client request and its outcome.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Operation {
     pub client: u32,
-    /// The node that was asked; it may have forwarded.
+    /// The node that received the request. It may have forwarded it to the leader.
     pub node: u32,
     pub key: String,
     pub action: Action,
     pub called: Nanos,
     pub returned: Nanos,
     pub outcome: Outcome,
-    /// `X-Strongroom-Audit`
+    /// The audit log index from the `X-Strongroom-Audit` response header.
     #[serde(default)]
     pub receipt: Option<u64>,
 }
 
+/// The operation that a client requested on a key.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Hash, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Action {
@@ -42,31 +44,34 @@ pub enum Action {
     EnableVersion(u32),
     DisableVersion(u32),
     Encrypt,
-    /// Of a ciphertext that this version made.
+    /// Decrypts a ciphertext produced by the given key version.
     Decrypt(u32),
     Describe,
 }
 
+/// The result of an operation, as seen by the client.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
     Ok(Answer),
-    /// A problem code of API.md: definite, nothing happened.
+    /// The request failed with this API error code and had no effect.
     Refused(String),
-    /// It may have happened, or may yet happen.
+    /// The operation may have taken effect, or may still do so.
     Unknown,
 }
 
+/// The content of a successful response.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Answer {
-    /// The key, as every change of it and every look at it answers.
+    /// The key's state, as returned by a describe or by a change to the key.
     Key { phase: Phase, primary: u32 },
-    /// A change of one version, which answers no key.
+    /// A key version was enabled or disabled. The response does not include the key's state.
     Done,
-    /// A use, with the version that it took; a decryption gave back what was encrypted.
+    /// An encrypt or decrypt succeeded with this key version. A decrypt returned the right
+    /// plaintext.
     Used { version: u32 },
-    /// Success with a wrong content. No state of any key permits it.
+    /// A successful response with incorrect content. This is always a violation.
     Wrong(String),
 }
 
@@ -82,7 +87,7 @@ pub enum Phase {
 }
 
 impl Action {
-    /// Uses and looks: they leave the key as it was, whatever they answer.
+    /// Whether the action never changes the key.
     pub fn is_read(self) -> bool {
         match self {
             Self::Encrypt | Self::Decrypt(_) | Self::Describe => true,
@@ -97,7 +102,7 @@ impl Action {
         }
     }
 
-    /// What a revocation forbids.
+    /// Whether this is a cryptographic operation, which disabling the key must prevent.
     pub fn is_use(self) -> bool {
         matches!(self, Self::Encrypt | Self::Decrypt(_))
     }
@@ -130,11 +135,13 @@ impl Recorder {
     }
 }
 
+/// All operations recorded during a test.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct History(pub Vec<Operation>);
 
 impl History {
-    /// Linearizability is a property of each key alone, so each is judged alone.
+    /// Groups the operations by key, because linearizability can be checked for each key
+    /// separately.
     pub fn by_key(&self) -> BTreeMap<&str, Vec<&Operation>> {
         let mut keys: BTreeMap<&str, Vec<&Operation>> = BTreeMap::new();
         for operation in &self.0 {
@@ -143,7 +150,7 @@ impl History {
         keys
     }
 
-    /// One JSON object a line.
+    /// Writes the history to `path`, one JSON object per line.
     pub fn save(&self, path: &Path) -> io::Result<()> {
         let mut file = BufWriter::new(File::create(path)?);
         for operation in &self.0 {

@@ -1,8 +1,8 @@
-//! Hosts as a manual's reader has them: each with a root, users, a name and an address of its own, and
-//! `ssh` between them. What is typed is typed by a shell.
+//! Simulated hosts for running the manual's shell commands. Each has its own root file system,
+//! users, host name and address, and is reachable by `ssh`.
 //!
-//! `sudo` and `systemctl` are stand-ins, and `systemctl` does with a unit what systemd would, as far as the
-//! unit of the manual asks for it.
+//! `sudo` and `systemctl` are stubs. The latter implements only what the manual's systemd unit
+//! needs.
 
 use std::fmt::Write as _;
 use std::fs;
@@ -20,6 +20,7 @@ const SYSTEMCTL: &str = include_str!("hosts/systemctl.sh");
 const SSH: &str = include_str!("hosts/ssh.sh");
 const SCP: &str = include_str!("hosts/scp.sh");
 
+/// A set of simulated hosts and an operator's workstation.
 #[derive(Debug)]
 pub struct Hosts {
     machine: Machine,
@@ -27,7 +28,7 @@ pub struct Hosts {
 }
 
 impl Hosts {
-    /// Hosts of these names, with `program` installed as `strongroom`.
+    /// Starts one host per name, with `program` installed as `strongroom`.
     pub async fn start(names: &[&str], program: &Path) -> Self {
         let folder = TempDir::with_prefix("strongroom-hosts-").expect("a temporary folder");
         let machine = Machine::start().unwrap_or_else(|why| panic!("{why}"));
@@ -56,7 +57,7 @@ impl Hosts {
         for (number, name) in (10..).zip(names) {
             hosts.connect(number, name, &addresses).await;
         }
-        // The operator's machine knows them too.
+        // The operator's workstation must resolve the host names too.
         fs::write(path.join("hosts"), addresses).expect("written");
         hosts
     }
@@ -75,7 +76,8 @@ impl Hosts {
         fs::write(root.join("etc/hosts"), addresses).expect("written");
         fs::write(root.join("etc/nsswitch.conf"), "passwd: files\ngroup: files\nhosts: files\n")
             .expect("written");
-        // Whoever enters gets the same root, with the machine's programs and ours.
+        // Every command on this host runs in the same chroot, with the real `/usr` and the test's
+        // programs mounted.
         let inside = format!(
             "set -e\ncd {root}\nmount --bind -o ro /usr usr\nmount --bind -o ro {programs} usr/local/bin\n\
              mount --bind /dev dev\nmount -t proc proc proc\nhostname {name}\n\
@@ -96,7 +98,7 @@ impl Hosts {
         install(&self.path().join(name).join("enter"), &enter);
     }
 
-    /// Where the root of a host lies.
+    /// Returns the directory that holds a host's root file system.
     pub fn root(&self, name: &str) -> PathBuf {
         self.path().join(name).join("root")
     }
@@ -105,7 +107,7 @@ impl Hosts {
         self.folder.as_ref().expect("it is kept to the end").path()
     }
 
-    /// Typed on a host, as root.
+    /// Runs a shell script as root on the named host.
     pub async fn on(&self, name: &str, script: &str) -> Output {
         let enter = self.path().join(name).join("enter");
         let mut command = tokio::process::Command::new(enter);
@@ -113,7 +115,7 @@ impl Hosts {
         command.output().await.expect("there is a shell")
     }
 
-    /// Typed on the operator's machine, which has `ssh` and `scp`.
+    /// Runs a shell script on the simulated operator workstation, which has `ssh` and `scp`.
     pub async fn at_the_desk(&self, script: &str) -> Output {
         let path = std::env::var("PATH").unwrap_or_default();
         let path = format!("{}:{path}", self.path().join("bin").display());

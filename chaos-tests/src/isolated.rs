@@ -1,8 +1,8 @@
-//! A story in a network of its own, at a time of its own.
+//! Runs a test in its own network namespace with a shifted clock.
 //!
-//! What a cluster stored names the ports that its nodes listen on and the moments at which something is
-//! due. So the test runs itself once more in a network namespace that has nothing but loopback, and with
-//! a clock (`tools/clock.c`) that every process in there goes by. Both are gone with the last of them.
+//! An archived cluster has fixed ports and deadlines in its state. The test therefore re-runs
+//! itself in a loopback-only namespace, where `tools/clock.c` shifts the clock of every process.
+//! The namespace disappears with its last process.
 
 use std::env;
 use std::process::{Command, Stdio};
@@ -13,10 +13,10 @@ use crate::tools;
 
 const INSIDE: &str = "CHAOS_ISOLATED";
 
-/// Returns `true` inside the namespace, where the test must go on. Outside, it runs the test inside and returns
-/// `false` when the test has passed there.
+/// Re-runs the calling test in a new network namespace, with the clock starting at `at`. Returns
+/// `true` in that inner run, and `false` in the outer run once the inner one has passed.
 ///
-/// `module` is `module_path!()` and `test` the function's name. `at` is what the clock shows when it begins.
+/// `module` is `module_path!()` and `test` is the test function's name.
 #[must_use]
 pub fn enter(module: &str, test: &str, at: Time) -> bool {
     if env::var_os(INSIDE).is_some() {
@@ -52,7 +52,7 @@ pub(crate) fn run_test_under(mut wrapper: Command, module: &str, test: &str) {
     let output = wrapper.stdin(Stdio::null()).output();
     let output = output.unwrap_or_else(|error| panic!("{wrapper:?}: {error}"));
     let text = String::from_utf8_lossy(&output.stdout);
-    // The closing lines are left out, because they would be counted as another test.
+    // Omit the inner run's summary line, which would be counted as another test.
     for line in text.lines().filter(|line| !line.starts_with("test result")) {
         println!("{line}");
     }

@@ -1,7 +1,7 @@
-//! Identity providers for stories: a [`Signer`] of JWTs, a [`Provider`] that publishes keys and
-//! reviews tokens on loopback, and an [`Authority`] for client certificates.
+//! Mock identity providers: a [`Signer`] for JWTs, a [`Provider`] that publishes keys and reviews
+//! tokens on loopback, and an [`Authority`] for client certificates.
 //!
-//! They share no code with the service, and sign whatever a story asks for, valid or not.
+//! They share no code with the server, and sign whatever a test requests, valid or not.
 
 mod authority;
 mod provider;

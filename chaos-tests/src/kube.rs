@@ -1,11 +1,12 @@
-//! A model of Kubernetes for stories about the Helm chart: the controllers and the kubelet, without
-//! an API server.
+//! A Kubernetes simulator for testing the Helm chart. It models the controllers and the kubelet,
+//! but no API server.
 //!
-//! A story applies what Helm would ([`helm`]). The `StatefulSet` controller ([`controller`], `set`)
-//! creates and deletes pods. The kubelet (`pod`, `container`, `volumes`, `probe`) runs each pod as
-//! a process with its own address, names and volumes. Services (`service`, `discovery`) route
-//! callers to the pods that are ready. Everything runs in one set of namespaces (`machine`) that
-//! ends with the test. Not modelled: scheduling, evictions, resources, network policies.
+//! A test applies the rendered chart ([`helm`]). The `StatefulSet` controller ([`controller`],
+//! `set`) creates and deletes pods. The kubelet (`pod`, `container`, `volumes`, `probe`) runs each
+//! pod as a process with its own address, names and volumes. Services (`service`, `discovery`)
+//! route clients to ready pods. Everything runs in Linux namespaces that end with the test.
+//!
+//! Scheduling, evictions, resources and network policies are not modelled.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -47,7 +48,7 @@ use crate::program::ProgramError;
 
 const TICK: Duration = Duration::from_millis(50);
 
-/// A namespace of a cluster, with at most one release in it.
+/// A simulated Kubernetes namespace with at most one Helm release.
 #[derive(Debug)]
 pub struct Kubernetes {
     world: Arc<World>,
@@ -82,12 +83,12 @@ impl Kubernetes {
     pub async fn helm(&self, chart: &Chart, values: &Value) -> Result<(), ProgramError> {
         let rendered = helm::render(chart, values, &self.there(), Part::Objects).await?;
         let rendered = serde_json::from_str(&rendered).expect("the renderer prints JSON");
-        // The operator uses the program of the newest release.
+        // The operator's `strongroom` command is the binary of the most recently applied chart.
         let own = self.world.folder.join("bin/strongroom");
         let _ = fs::remove_file(&own);
         std::os::unix::fs::symlink(&chart.program, own).expect("a link can be made");
         let services = {
-            // The template and the program of its image change together.
+            // Hold both locks, so that the pod template and the image's binary change atomically.
             let mut set = lock(&self.set);
             let mut objects = lock(&self.world.objects);
             set.program.clone_from(&chart.program);
@@ -121,7 +122,7 @@ impl Kubernetes {
         notes.unwrap_or_else(|why| panic!("{why}"))
     }
 
-    /// The objects that templates can look up.
+    /// Returns the existing objects, which Helm templates can read with `lookup`.
     fn there(&self) -> Vec<Value> {
         let ready = lock(&self.set).pods.iter().filter(|pod| pod.state().ready).count();
         let mut there: Vec<_> = lock(&self.world.objects).all().cloned().collect();
@@ -131,7 +132,8 @@ impl Kubernetes {
         there
     }
 
-    /// Runs `helm uninstall`. Claims and objects with the resource policy `keep` stay.
+    /// Simulates `helm uninstall`. Persistent volume claims and objects with the resource policy
+    /// `keep` remain.
     pub async fn uninstall(&self) {
         {
             let mut set = lock(&self.set);
@@ -177,25 +179,25 @@ impl Kubernetes {
         command.stdin(Stdio::null()).kill_on_drop(true).output().await.expect("there is a shell")
     }
 
-    /// The folder of a pod's claim. It exists without the pod too.
+    /// Returns the directory behind a pod's persistent volume claim. It outlives the pod.
     pub fn claim(&self, claim: &str, pod: &str) -> PathBuf {
         self.world.folder.join("claims").join(format!("{claim}-{pod}"))
     }
 
-    /// `kubectl scale --replicas=0`, until no pod is left.
+    /// Simulates `kubectl scale --replicas=0` and waits until all pods are gone.
     pub async fn scale_to_nothing(&self) {
         lock(&self.world.objects).scale(0);
         self.until("no pod is left", Duration::from_mins(2), |set| set.pods.is_empty()).await;
     }
 
-    /// Runs shell commands as an operator types them: with `kubectl`, in the operator's folder, on
-    /// a machine whose ports are free.
+    /// Runs a shell script in the operator's working directory, with the `kubectl` stub on `PATH`
+    /// and in a private network namespace.
     pub async fn type_in(&self, script: &str) -> Output {
         let path = std::env::var("PATH").unwrap_or_default();
         let path = format!("{}:{path}", self.world.folder.join("bin").display());
         let mut command = tokio::process::Command::new("nsenter");
         command.arg(self.world.machine.network_option()).args(["--", "bash", "-euo", "pipefail"]);
-        // A background process would keep the output open.
+        // Kill background jobs on exit, or they would keep the output pipe open.
         let script = format!("trap 'kill $(jobs -p) 2>/dev/null || true' EXIT\n{script}");
         command.args(["-c", &script]).env("PATH", path).current_dir(self.operator());
         command.stdin(Stdio::null()).kill_on_drop(true).output().await.expect("there is a shell")
@@ -229,19 +231,19 @@ impl Kubernetes {
             .any(|it| it.contains(address))
     }
 
-    /// `kubectl delete pod`.
+    /// Deletes a pod gracefully, like `kubectl delete pod`.
     pub fn delete(&self, ordinal: usize) {
         self.pod(ordinal).delete(End::Graceful);
     }
 
-    /// Loses the pod's machine: the process ends without a signal, and another machine takes over
-    /// the pod and its claim.
+    /// Simulates the loss of a pod's host: the process dies without SIGTERM, and the pod is
+    /// recreated with the same volume.
     pub fn lose(&self, ordinal: usize) {
-        self.world.note("story", &format!("the machine of pod {ordinal} is lost"));
+        self.world.note("test", &format!("the machine of pod {ordinal} is lost"));
         self.pod(ordinal).delete(End::Now);
     }
 
-    /// Loses the pod's machine and its volume.
+    /// Simulates the loss of a pod's host together with its persistent volume.
     pub fn lose_with_volume(&self, ordinal: usize) {
         let pod = self.pod(ordinal);
         lock(&self.set).lost_claims.extend(pod.claims.values().cloned());
@@ -251,14 +253,14 @@ impl Kubernetes {
     /// Sends SIGKILL to the container's process 1, as the kernel does when memory runs out. The
     /// kubelet restarts it.
     pub fn kill(&self, ordinal: usize) {
-        self.world.note("story", &format!("the container of pod {ordinal} is killed"));
+        self.world.note("test", &format!("the container of pod {ordinal} is killed"));
         self.pod(ordinal).signal(Signal::KILL);
     }
 
     /// Disconnects a pod from all other pods, or reconnects it.
     pub async fn cut(&self, ordinal: usize, cut: bool) {
         self.world
-            .note("story", &format!("pod {ordinal} is {}", if cut { "cut off" } else { "back" }));
+            .note("test", &format!("pod {ordinal} is {}", if cut { "cut off" } else { "back" }));
         self.pod(ordinal).cut(&self.world, cut).await;
     }
 
@@ -267,7 +269,7 @@ impl Kubernetes {
         self.pod(ordinal).state().starts
     }
 
-    /// What the containers of this pod have logged, those of earlier pods of its name included.
+    /// Returns the pod's container logs, including those of earlier pods with the same name.
     pub fn log(&self, pod: &str) -> String {
         String::from_utf8_lossy(&fs::read(self.world.log(pod)).unwrap_or_default()).into_owned()
     }

@@ -1,10 +1,10 @@
-//! Stories with real processes and real faults, and the checkers that judge what clients saw.
+//! The harness for end-to-end tests with real processes and faults, and checkers for what clients
+//! observed.
 //!
-//! A story (`tests/cluster.rs`) starts a cluster ([`dev_cluster`]), runs clients against it
-//! ([`workload`]), joins nodes ([`newcomer`]), injects faults ([`dev_cluster`], [`proxy`],
-//! [`bad_disk`], [`ext4`], [`quirks`]) and passes what the clients saw ([`history`]) to the
-//! checkers ([`checker`], [`revocation`], [`receipts`]). The harness knows nothing of the service's internals: it
-//! sees processes, sockets and answers, as a client does.
+//! A test (`tests/cluster.rs`) starts a cluster ([`dev_cluster`]), runs clients against it
+//! ([`workload`]), adds nodes, injects faults ([`proxy`], [`bad_disk`], [`ext4`], [`quirks`]) and
+//! passes the recorded [`history`] to the checkers ([`checker`], [`revocation`], [`receipts`]). The
+//! harness treats the server as a black box: it sees only processes, sockets and responses.
 
 #![forbid(unsafe_code)]
 

@@ -21,18 +21,18 @@ use tokio::sync::oneshot;
 
 use crate::program::{ProgramError, succeeded};
 
-/// The network of the pods, and the machine's address in it.
+/// The subnet of the simulated pods.
 pub(crate) const PODS: &str = "10.244.0.0/16";
 pub(crate) const HERE: Ipv4Addr = Ipv4Addr::new(10, 244, 0, 1);
-/// The first two bytes of the addresses of Services.
+/// The first two octets of the cluster IPs of simulated Kubernetes Services.
 pub(crate) const SERVICES: [u8; 2] = [10, 96];
 
 #[derive(Debug)]
 pub(crate) struct Machine {
-    /// The process id of `unshare`, by which the namespaces are found.
+    /// The process id of `unshare`, used to enter its namespaces through `/proc/PID/ns`.
     id: u32,
     first: Mutex<Child>,
-    /// A runtime whose sockets are in the machine's network.
+    /// A Tokio runtime whose sockets are created in the simulated machine's network namespace.
     network: Handle,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
@@ -91,7 +91,7 @@ impl Machine {
         self.network.spawn(work).await.expect("what runs in the network does not panic")
     }
 
-    /// The same, in the background.
+    /// Spawns a background task in the machine's network namespace.
     pub(crate) fn serve(&self, work: impl Future<Output = ()> + Send + 'static) {
         self.network.spawn(work);
     }
@@ -109,12 +109,12 @@ impl Machine {
         ]
     }
 
-    /// The option with which `nsenter` enters only its network.
+    /// Returns the `nsenter` option that enters only the machine's network namespace.
     pub(crate) fn network_option(&self) -> String {
         format!("--net=/proc/{}/ns/net", self.id)
     }
 
-    /// Runs a script on the machine to its end.
+    /// Runs a shell script on the simulated machine and waits for it to finish.
     pub(crate) async fn run(&self, script: &str) -> Result<(), ProgramError> {
         let prefix = self.prefix();
         let mut shell = tokio::process::Command::new(&prefix[0]);
@@ -122,8 +122,8 @@ impl Machine {
         succeeded(script, shell.output().await).map(drop)
     }
 
-    /// Makes a network namespace with this address, from which the others are reached. `number` is one
-    /// that no other has.
+    /// Creates a network namespace with this address and attaches it to the machine's bridge.
+    /// `number` names the veth device and must be unique.
     pub(crate) async fn plug(&self, network: &str, number: usize, address: Ipv4Addr) {
         let script = format!(
             "ip netns add {network}\n\
@@ -139,10 +139,11 @@ impl Machine {
         self.run(&script).await.unwrap_or_else(|why| panic!("{why}"));
     }
 
-    /// Ends every process on it.
+    /// Kills every process on the simulated machine.
     pub(crate) fn end(&self) {
         let mut first = self.first.lock().unwrap_or_else(PoisonError::into_inner);
-        // The first process ends with its input, and all others with it.
+        // Closing stdin makes the namespace's PID 1 exit, and the kernel then kills the other
+        // processes.
         drop(first.stdin.take());
         let _ = first.wait();
     }
@@ -160,7 +161,7 @@ impl Drop for Machine {
     }
 }
 
-/// The process after a chain of `forks` forks, once it exists.
+/// Returns the id of the descendant `forks` generations below a process, if it exists yet.
 pub(crate) fn descendant(of: u32, forks: usize) -> Option<u32> {
     let child = |parent: u32| {
         std::fs::read_dir("/proc").ok()?.flatten().find_map(|entry| {

@@ -1,4 +1,4 @@
-//! The memory of another process, searched for bytes that should or should not be in it.
+//! Searches another process's memory for byte patterns, such as leaked keys.
 
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Write};
@@ -10,18 +10,18 @@ use memchr::memmem::Finder;
 
 use crate::tools;
 
-/// Read at once.
+/// How many bytes of process memory are read at a time.
 const WINDOW: usize = 4 << 20;
 
-/// Where something was found.
+/// One occurrence of a pattern in a process's memory.
 #[derive(Clone, Debug)]
 pub struct Hit {
-    /// Which of what was looked for.
+    /// The index of the pattern that matched.
     pub wanted: usize,
     pub address: u64,
-    /// It is locked into memory, and left out of core dumps.
+    /// Whether the memory is locked against swapping and excluded from core dumps.
     pub guarded: bool,
-    /// What the kernel calls the mapping; empty for memory of no name.
+    /// The mapping's name in `/proc/PID/smaps`. Empty for anonymous memory.
     pub mapping: String,
 }
 
@@ -33,24 +33,24 @@ struct Mapping {
     name: String,
 }
 
-/// Reads all memory of a process, once, and answers every place where one of these stands. The
-/// process may run on: what moves meanwhile may be missed.
+/// Scans a process's memory once and returns every occurrence of the patterns. The process keeps
+/// running, so data that moves during the scan may be missed.
 pub fn search(process_id: u32, wanted: &[Vec<u8>]) -> io::Result<Vec<Hit>> {
     let longest = wanted.iter().map(Vec::len).max().unwrap_or(0);
     let finders: Vec<_> = wanted.iter().map(Finder::new).collect();
     let memory = File::open(format!("/proc/{process_id}/mem"))?;
     let mut hits = Vec::new();
     let mut window = vec![0; WINDOW + longest];
-    // Most of what the allocator has reserved was never written.
+    // An all-zero buffer, used to skip memory that the allocator reserved but never wrote.
     let untouched = window.clone();
     for mapping in mappings(process_id)?.iter().filter(|mapping| mapping.readable) {
         let mut start = mapping.start;
         while start < mapping.end {
             let rest = usize::try_from(mapping.end - start).unwrap_or(usize::MAX);
             let window = &mut window[..rest.min(WINDOW + longest)];
-            // What was unmapped meanwhile, or belongs to a device, has nothing to tell.
+            // Skip unreadable ranges: device memory, or memory unmapped during the scan.
             if memory.read_exact_at(window, start).is_ok() && !untouched.starts_with(window) {
-                // What begins beyond the window is the next one's to find.
+                // Windows overlap, so leave matches that start past `WINDOW` to the next iteration.
                 for (number, finder) in finders.iter().enumerate() {
                     let found = finder.find_iter(window).take_while(|place| *place < WINDOW);
                     hits.extend(found.map(|place| Hit {
@@ -67,7 +67,8 @@ pub fn search(process_id: u32, wanted: &[Vec<u8>]) -> io::Result<Vec<Hit>> {
     Ok(hits)
 }
 
-/// `/proc/PID/smaps`: a line for each mapping, and then lines about it; `VmFlags` is the last.
+/// Parses `/proc/PID/smaps`, where each mapping has a header line followed by attribute lines, the
+/// last being `VmFlags`.
 fn mappings(process_id: u32) -> io::Result<Vec<Mapping>> {
     let text = fs::read_to_string(format!("/proc/{process_id}/smaps"))?;
     let mut mappings: Vec<Mapping> = Vec::new();
@@ -94,8 +95,8 @@ fn mapping(line: &str) -> Option<Mapping> {
     Some(Mapping { start, end, readable, guarded: false, name })
 }
 
-/// A process that will be held at its very end, when all its code has run and its memory is still
-/// there.
+/// Suspends a process as it exits, after all its code has run but while its memory can still be
+/// read.
 #[derive(Debug)]
 pub struct AtItsEnd {
     tool: Child,
@@ -103,7 +104,7 @@ pub struct AtItsEnd {
 }
 
 impl AtItsEnd {
-    /// From here on the process can not end unseen.
+    /// Attaches to the process, so that it is suspended when it exits.
     pub fn watch(process_id: u32, folder: &Path) -> Self {
         let tool = tools::build(include_str!("tools/at_its_end.c"), "at_its_end", &[], folder);
         let mut command = Command::new(tool);
@@ -115,12 +116,12 @@ impl AtItsEnd {
         watching
     }
 
-    /// Blocks until it has come to its end.
+    /// Blocks until the watched process is suspended at its exit.
     pub fn wait(&mut self) {
         self.hear("ended");
     }
 
-    /// Lets it go.
+    /// Lets the suspended process finish exiting.
     pub fn release(mut self) {
         self.input.write_all(b"\n").expect("the tool listens");
         self.tool.wait().expect("the tool ends");
@@ -141,7 +142,7 @@ mod tests {
     #[test]
     fn what_is_there_is_found_and_nothing_else() {
         let planted: Vec<u8> = (0..64).map(|byte: u8| byte.wrapping_mul(37) ^ 0x5a).collect();
-        // At both sides of the border between two windows of the largest mapping there is.
+        // Spread the pattern over several scan windows, with one copy across a window boundary.
         let mut field = vec![0_u8; 3 * WINDOW];
         for place in [0, WINDOW - 32, 2 * WINDOW + 7] {
             field[place..place + 64].copy_from_slice(&planted);

@@ -1,6 +1,6 @@
-//! A node that belongs to no cluster yet, and the commands with which an operator lets it in.
+//! Test nodes that have not joined a cluster yet, and helpers to run operator commands.
 //!
-//! Nothing here signs or admits anything by itself: what the command line refuses stays refused.
+//! All signing and admission goes through the real CLI, so its checks are never bypassed.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -27,11 +27,11 @@ pub struct Home {
     pub config: PathBuf,
     pub data_dir: PathBuf,
     pub hsm: Option<SoftHsm>,
-    /// API, peers, admin.
+    /// The API, peer and admin listen addresses, in that order.
     pub listens: [SocketAddr; 3],
 }
 
-/// A server that a story started; most wait to be told where they belong.
+/// A server process started by a test, usually still waiting to join or bootstrap a cluster.
 #[derive(Debug)]
 pub struct Newcomer {
     pub home: Home,
@@ -39,7 +39,7 @@ pub struct Newcomer {
 }
 
 impl Home {
-    /// A slot with a PIN, and a configuration in which everything is right.
+    /// Creates a valid node configuration with its own HSM slot and PIN.
     pub fn make(folder: &Path, name: &str, hsm: Hsm) -> Self {
         Self::with_slot(folder, name, |pin| match hsm {
             Hsm::Embedded => {
@@ -59,7 +59,8 @@ impl Home {
         })
     }
 
-    /// The same with another slot: `slot` makes it with this PIN, and says how it is configured.
+    /// Creates a node configuration with a custom HSM. `slot` initialises the HSM with the given
+    /// PIN and returns the `[hsm]` settings.
     pub fn with_slot(
         folder: &Path,
         name: &str,
@@ -93,7 +94,7 @@ impl Home {
         Newcomer { home: self, child: Some(child) }
     }
 
-    /// Starts the server and waits until it asks to be told what to do.
+    /// Starts the server and waits until it reports the `uninitialised` phase.
     pub async fn serve(self) -> Newcomer {
         let newcomer = self.start();
         let give_up = Instant::now() + COMMAND_MAX;
@@ -106,7 +107,8 @@ impl Home {
 }
 
 impl Newcomer {
-    /// As `strongroom health` tells it; nothing where no server answers.
+    /// Returns the phase that `strongroom health` prints, or an empty string if the server does not
+    /// respond.
     pub async fn phase(&self) -> String {
         let output = health(&self.home.config).await;
         String::from_utf8_lossy(&output.stdout).trim().to_owned()
@@ -117,7 +119,7 @@ impl Newcomer {
         crate::dev_cluster::signal(child.id(), signal);
     }
 
-    /// `strongroom join`, to its end: the node serves, or is refused.
+    /// Runs `strongroom join` until the node has joined or been rejected.
     pub async fn join(&self, cluster: &DevCluster, token: &str) -> Output {
         run(&mut self.join_command(cluster.nodes.iter().map(|node| &*node.peer_address), token))
             .await
@@ -131,7 +133,8 @@ impl Newcomer {
         join_command(&self.home.config, peers, token)
     }
 
-    /// From here on the node is one of the cluster's, killed and restarted like the others.
+    /// Hands the joined node over to `cluster`, which can then kill and restart it like its other
+    /// nodes.
     pub fn becomes(mut self, cluster: &mut DevCluster, id: NodeId) {
         let Home { name, config, data_dir, hsm, listens, .. } = self.home.clone();
         let [address, peer_address, admin_address] = listens.map(|listen| listen.to_string());
@@ -162,18 +165,18 @@ impl Drop for Newcomer {
 }
 
 impl DevCluster {
-    /// A node with a slot of the kind that the cluster has.
+    /// Starts an unjoined node with the same kind of HSM as the cluster's nodes.
     pub async fn newcomer(&self, name: &str) -> Newcomer {
         let hsm = if self.nodes[0].hsm.is_some() { Hsm::SoftHsm } else { Hsm::Embedded };
         Home::make(&self.folder().join("data").join(name), name, hsm).serve().await
     }
 
-    /// `strongroom ...` as whoever holds the cluster's bootstrap token.
+    /// Runs a `strongroom` command against the cluster, using the bootstrap token.
     pub async fn operator(&self, arguments: &[&str]) -> Output {
         run(&mut self.operator_command(arguments)).await
     }
 
-    /// The same, to be run with another limit.
+    /// Builds, without running it, a `strongroom` command that uses the cluster's bootstrap token.
     pub fn operator_command(&self, arguments: &[&str]) -> Command {
         let addresses: Vec<_> = self.nodes.iter().map(|node| node.address.clone()).collect();
         let mut command = Command::new(binary());
@@ -183,12 +186,12 @@ impl DevCluster {
     }
 }
 
-/// `strongroom health`, as it is typed on the node of this configuration.
+/// Runs `strongroom health` for the node with this configuration file.
 pub async fn health(config: &Path) -> Output {
     run(Command::new(binary()).arg("health").arg("--config").arg(config)).await
 }
 
-/// `strongroom join`, as it is typed on the node of this configuration.
+/// Builds a `strongroom join` command for the node with this configuration file.
 pub fn join_command<'a>(
     config: &Path,
     peers: impl IntoIterator<Item = &'a str>,
@@ -202,12 +205,12 @@ pub fn join_command<'a>(
     command
 }
 
-/// Runs a command that must end by itself.
+/// Runs a command to completion. Panics if it takes more than a minute.
 pub async fn run(command: &mut Command) -> Output {
     run_within(COMMAND_MAX, command).await
 }
 
-/// For one whose work grows with what the cluster holds.
+/// Runs a command with a custom timeout, for work that grows with the cluster's data.
 pub async fn run_within(limit: Duration, command: &mut Command) -> Output {
     command.stdin(Stdio::null()).kill_on_drop(true);
     let output = timeout(limit, command.output()).await;
@@ -215,13 +218,13 @@ pub async fn run_within(limit: Duration, command: &mut Command) -> Output {
     output.unwrap_or_else(|error| panic!("{command:?}: {error}"))
 }
 
-/// All that a command said.
+/// Returns a command's stdout followed by its stderr.
 pub fn said(output: &Output) -> String {
     [&output.stdout, &output.stderr].map(|text| String::from_utf8_lossy(text)).concat()
 }
 
 impl SoftHsm {
-    /// The device is destroyed, and another one is put in its place: same label, same PIN, no keys.
+    /// Simulates replacing a destroyed HSM: the new token has the same label and PIN, but no keys.
     pub fn destroy_and_renew(&self) {
         fs::remove_dir_all(&self.tokens_dir).expect("the token's files are there");
         fs::create_dir_all(&self.tokens_dir).expect("a folder can be made");

@@ -5,6 +5,7 @@ use std::process::{Command, ExitStatus, Output};
 
 use thiserror::Error;
 
+/// An external program could not be started, or exited with an error.
 #[derive(Debug, Error)]
 pub enum ProgramError {
     /// The program did not run, or a file that it needs could not be created.
@@ -25,7 +26,7 @@ pub(crate) fn run(command: &mut Command) -> Result<String, ProgramError> {
     succeeded(&format!("{command:?}"), command.output())
 }
 
-/// What a program that succeeded wrote to its standard output.
+/// Returns the program's stdout if it succeeded, and otherwise an error with all its output.
 pub(crate) fn succeeded(program: &str, ended: io::Result<Output>) -> Result<String, ProgramError> {
     let Output { status, stdout, stderr } = ended.map_err(ProgramError::io(program))?;
     let text = String::from_utf8_lossy(&stdout).into_owned();

@@ -1,12 +1,13 @@
-//! The peers' wire with faults in it: every node's advertised peer address is a listener of ours,
-//! which forwards to where the node really listens.
+//! A fault-injecting TCP proxy between nodes. Each node advertises a proxy listener as its peer
+//! address, and the proxy forwards to the real one.
 //!
-//! A fault belongs to a link from one node to another. All connections come from loopback, so the
-//! caller is found by asking the kernel which process holds the other end, as late as it is needed:
-//! nodes connect before the harness knows their process ids. One that is not found while there are
-//! faults is cut off, for it might be the one that a fault is meant for; nodes call again. Bytes are
-//! held, never removed from a stream that goes on: TCP would have sent them again, and TLS would not
-//! forgive.
+//! Faults are set per directed link. All connections come from loopback, so the source node is
+//! identified by looking up which process owns the socket. The lookup is lazy, because nodes
+//! connect before the harness knows their process ids. While any fault is active, connections from
+//! unidentified sources are closed, since the fault might apply to them; nodes then reconnect.
+//!
+//! Bytes are delayed but never dropped from a live stream: real TCP would retransmit them, and a
+//! gap would break TLS.
 
 use std::collections::HashMap;
 use std::fs;
@@ -21,30 +22,30 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep_until};
 
-/// What happens to the bytes of one direction.
+/// How the proxy treats the bytes in one direction of a connection.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub enum Lane {
     #[default]
     Pass,
     Delay(Duration),
-    /// Nothing arrives until it is healed; the connection looks alive to both ends.
+    /// Bytes are withheld until the fault is healed. The connection stays open at both ends.
     Hold,
 }
 
-/// The connections that one node opens to another.
+/// The faults applied to the connections that one node opens to another.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Link {
     pub requests: Lane,
     pub answers: Lane,
-    /// Open connections end, and new ones end at once.
+    /// Whether the proxy closes existing and new connections immediately.
     pub cut: bool,
 }
 
 impl Link {
     pub const CUT: Self = Self { requests: Lane::Pass, answers: Lane::Pass, cut: true };
-    /// Both ways dead, without a word.
+    /// Withholds traffic in both directions without closing the connection.
     pub const BLACK_HOLE: Self = Self { requests: Lane::Hold, answers: Lane::Hold, cut: false };
-    /// The other end does what it is asked, and nobody hears of it.
+    /// Delivers requests but withholds their responses.
     pub const NO_ANSWERS: Self = Self { requests: Lane::Pass, answers: Lane::Hold, cut: false };
 
     pub fn slow(requests: Duration) -> Self {
@@ -57,7 +58,7 @@ impl Link {
     }
 }
 
-/// Where a node's peers think it is, and where it is.
+/// A node's advertised peer address, where the proxy listens, and its real listen address.
 #[derive(Clone, Copy, Debug)]
 pub struct Route {
     pub advertised: SocketAddr,
@@ -66,7 +67,8 @@ pub struct Route {
 
 type Links = HashMap<(usize, usize), Link>;
 
-/// The wire between the nodes, numbered as the routes are. Dropping it cuts everything.
+/// A fault-injecting proxy between the nodes, which are numbered in route order. Dropping it closes
+/// all connections.
 #[derive(Debug)]
 pub struct PeerWire {
     links: watch::Sender<Links>,
@@ -78,7 +80,7 @@ pub struct PeerWire {
 #[derive(Debug, Default)]
 struct Shared {
     process_ids: Mutex<HashMap<u32, usize>>,
-    /// Everything that passed, each connection's two directions apart; `None` when not asked for.
+    /// The recorded traffic, one buffer per connection and direction. `None` if recording is off.
     tapes: Option<Mutex<Vec<Tape>>>,
 }
 
@@ -89,7 +91,7 @@ impl PeerWire {
         Self::begin(routes, Shared::default()).await
     }
 
-    /// One that keeps every byte that passes.
+    /// Starts a proxy that records all traffic.
     pub async fn start_taped(routes: &[Route]) -> io::Result<Self> {
         Self::begin(routes, Shared { tapes: Some(Mutex::default()), ..Shared::default() }).await
     }
@@ -107,21 +109,24 @@ impl PeerWire {
         Ok(Self { links, shared, listeners, nodes: routes.len() })
     }
 
-    /// Says which process a node is; again after each restart.
+    /// Registers a node's process id, so that its connections can be identified. Call it again
+    /// after each restart.
     pub fn set_process(&self, node: usize, process_id: u32) {
         let mut process_ids = lock(&self.shared.process_ids);
         process_ids.retain(|_, known| *known != node);
         process_ids.insert(process_id, node);
     }
 
-    /// What `from` opens to `to`; the way back of other connections is a link of its own.
+    /// Sets the faults on connections that `from` opens to `to`. Connections opened by `to` are
+    /// unaffected.
     pub fn set(&self, from: usize, to: usize, link: Link) {
         self.links.send_modify(|links| {
             links.insert((from, to), link);
         });
     }
 
-    /// Every link between the two sides, both ways, at one moment.
+    /// Atomically applies `link` in both directions between the nodes in `side` and all other
+    /// nodes.
     pub fn part(&self, side: &[usize], link: Link) {
         self.links.send_modify(|links| {
             for from in 0..self.nodes {
@@ -138,9 +143,10 @@ impl PeerWire {
         self.links.send_modify(Links::clear);
     }
 
-    /// What passed so far, one entry for each direction of each connection.
+    /// Returns the traffic recorded so far, one entry per connection and direction.
     pub fn tapes(&self) -> Vec<Vec<u8>> {
-        let tapes = self.shared.tapes.as_ref().expect("a taped wire");
+        let tapes =
+            self.shared.tapes.as_ref().expect("the proxy must be started with recording on");
         lock(tapes).iter().map(|tape| lock(tape).clone()).collect()
     }
 }
@@ -161,7 +167,7 @@ async fn serve(
     shared: Arc<Shared>,
 ) {
     let called = listener.local_addr().expect("it is bound");
-    // The connections end with the listener.
+    // Aborting the listener task drops this set, which closes all its connections.
     let mut connections = JoinSet::new();
     loop {
         let accepted = tokio::select! {
@@ -177,7 +183,7 @@ async fn serve(
 }
 
 impl Shared {
-    /// The node whose process holds the end at `address` of the connection to `called`.
+    /// Returns the node whose process opened the connection from `address` to `called`.
     fn who(&self, address: SocketAddr, called: SocketAddr) -> Option<usize> {
         let process_ids = lock(&self.process_ids).clone();
         if process_ids.is_empty() {
@@ -194,12 +200,13 @@ impl Shared {
     }
 }
 
-/// How often the kernel is asked: its list is not read at one moment, and may miss a line.
+/// How many times to scan `/proc/net/tcp` for a socket. Reading the file is not atomic and can miss
+/// a line.
 const LOOKS: usize = 20;
 
-/// The line of `/proc/net/tcp` from `address` to `called`: fields are separated by spaces, the local
-/// end is the second as hexadecimal `address:port`, the other end the third, the inode the tenth. The
-/// local end alone would not do: one port may be at the end of several connections.
+/// Finds the socket inode of the connection from `address` to `called` in `/proc/net/tcp`. Fields 2
+/// and 3 are the local and remote `address:port` in hex, and field 10 is the inode. Both ends must
+/// match, because several connections can share a local port.
 fn socket_inode(address: SocketAddr, called: SocketAddr) -> Option<String> {
     let (SocketAddr::V4(address), SocketAddr::V4(called)) = (address, called) else { return None };
     let end = |end: SocketAddrV4| {
@@ -224,12 +231,13 @@ impl Shared {
     }
 }
 
-/// Whoever opened a connection.
+/// The source of a proxied connection.
 struct Caller {
     address: SocketAddr,
     called: SocketAddr,
     shared: Arc<Shared>,
-    /// Found once; `None` in it for a stranger.
+    /// The node that opened the connection, resolved on first use. `None` if it is not a known
+    /// node.
     node: OnceLock<Option<usize>>,
 }
 
@@ -258,7 +266,7 @@ impl OneLink {
     async fn until(&mut self, state: impl Fn(Link) -> bool) {
         while !state(self.now()) {
             if self.links.changed().await.is_err() {
-                // The wire is gone, and this connection with it.
+                // The proxy was dropped, so this task is about to be aborted.
                 std::future::pending::<()>().await;
             }
         }
@@ -271,7 +279,7 @@ async fn connect(caller: TcpStream, target: SocketAddr, mut link: OneLink) {
     }
     let Ok(callee) = TcpStream::connect(target).await else { return };
     for stream in [&caller, &callee] {
-        // Without it the proxy would add delays that nobody asked for.
+        // Disable Nagle's algorithm, so that the proxy adds no unintended delay.
         let _ = stream.set_nodelay(true);
     }
     let (caller_reads, caller_writes) = caller.into_split();
@@ -335,7 +343,8 @@ mod tests {
     const SHORT: Duration = Duration::from_millis(100);
     const LONG: Duration = Duration::from_secs(10);
 
-    /// Node 0 calls node 1, which gives back what it gets. Nobody knows yet that it is node 0.
+    /// Starts a proxy with an echo server as node 1. The test acts as node 0, but its process id is
+    /// not registered yet.
     async fn wire() -> (PeerWire, SocketAddr) {
         let echo = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let listening = echo.local_addr().expect("bound");
@@ -383,7 +392,7 @@ mod tests {
             assert!(hear(&mut stream, LONG).await, "what was held arrives");
         }
 
-        // Another link's fault is not ours.
+        // A fault on the reverse link does not affect this connection.
         wire.set(1, 0, Link::CUT);
         assert!(say(&mut stream, LONG).await.is_some());
 

@@ -1,5 +1,5 @@
-//! A PKCS#11 module between a node and its token, which can be told to misbehave: what it knows is in
-//! `crypto/hsm/tests/quirks/quirks.c`, which the tests of that crate build as well.
+//! Injects HSM faults through a PKCS#11 shim between a node and its token. The supported faults
+//! ("quirks") are in `crypto/hsm/tests/quirks/quirks.c`, which the `hsm` crate's tests also use.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -7,17 +7,18 @@ use std::path::{Path, PathBuf};
 use crate::tools;
 
 const SOURCE: &str = include_str!("../../crypto/hsm/tests/quirks/quirks.c");
-/// Where the headers of that file are.
+/// The compiler flag that locates the headers of `quirks.c`.
 const INCLUDED: &str = concat!("-I", env!("CARGO_MANIFEST_DIR"), "/../crypto/hsm/tests/quirks");
 
-/// The module of one node.
+/// Controls the fault-injecting PKCS#11 shim of one node.
 #[derive(Clone, Debug)]
 pub struct Quirks {
     folder: PathBuf,
 }
 
 impl Quirks {
-    /// Puts the module before the one that a configuration names. The node has to be started again.
+    /// Rewrites a node's configuration to load the shim in front of its real PKCS#11 module. Takes
+    /// effect on restart.
     pub fn install(config: &Path) -> Self {
         let folder = config.parent().expect("it is in a folder").to_owned();
         let flags = ["-shared", "-fPIC", "-ldl", "-lpthread", INCLUDED];
@@ -36,14 +37,14 @@ impl Quirks {
         Self { folder }
     }
 
-    /// The quirks that are in force from here on.
+    /// Replaces the set of HSM faults that the shim injects.
     pub fn set(&self, quirks: &str) {
         let fresh = self.folder.join("quirks.fresh");
         fs::write(&fresh, quirks).expect("written");
         fs::rename(fresh, self.folder.join("quirks")).expect("renamed");
     }
 
-    /// The outcome of every login so far: `login` and the code.
+    /// Returns one line per PKCS#11 login so far: the word `login` and the return code.
     pub fn logins(&self) -> Vec<String> {
         let text = fs::read_to_string(self.folder.join("quirks.log")).unwrap_or_default();
         text.lines().map(str::to_owned).collect()

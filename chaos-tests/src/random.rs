@@ -1,7 +1,8 @@
-//! Randomness that a seed repeats (`SplitMix64`); never for anything secret.
+//! A seeded `SplitMix64` generator for reproducible tests. Not suitable for secrets.
 
 use std::ops::Range;
 
+/// A deterministic, non-cryptographic random number generator.
 #[derive(Clone, Debug)]
 pub struct Random(u64);
 
@@ -10,11 +11,11 @@ impl Random {
         Self(seed)
     }
 
-    /// The seed that `CHAOS_SEED` names, or a fresh one; shown, so that a failure can be repeated.
+    /// Returns `CHAOS_SEED` or a fresh seed, and prints it so that a failure can be reproduced.
     pub fn seed() -> u64 {
         let seed = std::env::var("CHAOS_SEED").ok().map_or_else(
             || getrandom::u64().expect("the operating system has randomness") % 1_000_000,
-            |seed| seed.parse().expect("CHAOS_SEED is a number"),
+            |seed| seed.parse().expect("CHAOS_SEED must be a number"),
         );
         println!("CHAOS_SEED={seed}");
         seed
@@ -28,7 +29,7 @@ impl Random {
         mixed ^ (mixed >> 31)
     }
 
-    /// One of a range that is not empty.
+    /// Returns a random number in `range`, which must not be empty.
     pub fn within(&mut self, range: Range<u64>) -> u64 {
         range.start + self.draw() % (range.end - range.start)
     }

@@ -1,4 +1,5 @@
-//! The audit rule (P6): the log is the history that callers saw. Its key is `X-Strongroom-Audit`.
+//! Checks that every acknowledged operation has exactly one matching audit record. Operations are
+//! matched by their receipt: the log index in the `X-Strongroom-Audit` response header.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,10 +7,10 @@ use wire::AuditEntry;
 
 use crate::history::{Action, Answer, History, Operation, Outcome};
 
-/// Is shown the entries of the log, one by one.
+/// Compares audit log entries, one at a time, with the history that clients recorded.
 #[derive(Debug)]
 pub struct Receipts<'a> {
-    /// Whose entry has not come yet.
+    /// Operations whose audit entry has not been seen yet, by log index.
     open: BTreeMap<u64, &'a Operation>,
     released: BTreeSet<String>,
     faults: Vec<String>,

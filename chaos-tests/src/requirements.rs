@@ -6,7 +6,7 @@
 use std::env;
 use std::path::PathBuf;
 
-/// The path in this environment variable.
+/// Returns the path of an external tool from an environment variable. Panics if it is unset.
 #[track_caller]
 pub fn tool(variable: &str) -> PathBuf {
     let Some(path) = env::var_os(variable) else {

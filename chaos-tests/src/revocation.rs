@@ -1,31 +1,35 @@
-//! The revocation rule (P3), without a search: no use that was *called* after a revocation was
-//! acknowledged succeeds, unless something that lifts the revocation could have come between.
+//! Checks that no cryptographic operation succeeds if it *started* after its key's revocation was
+//! acknowledged, unless the revocation may have been undone in between.
 //!
-//! It knows less than the checker (it does not look at refusals, versions' numbers or creation) and
-//! never gives up: it can judge histories of any length.
+//! This is weaker than the linearizability checker, because it ignores errors, version numbers and
+//! key creation. It needs no search, so it handles histories of any length.
 
 use std::fmt;
 
 use crate::history::{Action, History, Nanos, Operation, Outcome};
 
-/// A use that came after a revocation and nothing excuses.
+/// A cryptographic operation that succeeded although its key had been revoked.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Stale {
     pub revocation: Operation,
     pub usage: Operation,
 }
 
-/// What was looked at: a rule that had nothing to judge proves nothing.
+/// The result of the revocation check. The counts let a test confirm that the check was not
+/// vacuous.
 #[derive(Debug, Default)]
 pub struct Judgement {
     pub revocations: usize,
-    /// Uses called after an acknowledged revocation of what they use.
+    /// The number of cryptographic operations started after their key's revocation was
+    /// acknowledged.
     pub probes: usize,
-    /// The shortest time from an acknowledgement to a use called after it.
+    /// The shortest time between a revocation's acknowledgement and the start of such an operation
+    /// on that key.
     pub earliest: Option<Nanos>,
     pub stale: Vec<Stale>,
 }
 
+/// Finds cryptographic operations that succeeded after their key was revoked.
 pub fn check(history: &History) -> Judgement {
     let mut judgement = Judgement::default();
     for operations in history.by_key().values() {
@@ -55,7 +59,7 @@ fn judge_key(operations: &[&Operation], judgement: &mut Judgement) {
             let after = usage.called - revocation.returned;
             judgement.earliest = Some(judgement.earliest.map_or(after, |least| least.min(after)));
             let excused = lifts.iter().any(|lift| {
-                // An unknown change may take effect at any time after its call.
+                // A change with an unknown outcome may take effect at any time after its call.
                 let ended = lift.outcome == Outcome::Unknown || lift.returned > revocation.called;
                 ended && lift.called < usage.returned
             });
@@ -82,7 +86,8 @@ fn revokes_anything(action: Action) -> bool {
 fn revokes(revocation: Action, usage: &Operation) -> bool {
     match revocation {
         Action::Disable | Action::ScheduleDestruction => true,
-        // Which version an encryption takes depends on rotations; the checker knows those.
+        // Only decrypts are checked here. The version that an encrypt uses depends on rotations,
+        // which only the linearizability checker tracks.
         Action::DisableVersion(version) => usage.action == Action::Decrypt(version),
         Action::Create
         | Action::Rotate
@@ -98,8 +103,8 @@ fn revokes(revocation: Action, usage: &Operation) -> bool {
 fn lifts(lift: Action, revocation: Action) -> bool {
     match revocation {
         Action::Disable => lift == Action::Enable,
-        // A cancelled destruction leaves the key disabled: it takes an enable as well, which the
-        // rule need not see to be sound.
+        // Cancelling a destruction leaves the key disabled, so it also needs an enable. Ignoring
+        // that only makes this check more lenient.
         Action::ScheduleDestruction => lift == Action::CancelDestruction,
         Action::DisableVersion(version) => lift == Action::EnableVersion(version),
         Action::Create

@@ -1,8 +1,8 @@
-//! What programs and scripts see of Strongroom, as lists that a person can read: a heading, and what
-//! belongs to it, indented.
+//! Extracts and compares Strongroom's public interface (routes, schemas, commands, metrics) as
+//! readable lists of headings with indented items.
 //!
-//! `[...]` may be left out: by callers where it is asked of them, by us where we answer it. [`missed`] knows
-//! what may change: more may be offered, never less, and nothing more be asked of who was there before.
+//! An item in `[...]` is optional. A new release may offer more, but must not remove anything or
+//! require more from existing callers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -11,13 +11,13 @@ use std::process::Command;
 
 use serde_json::Value;
 
-/// Headings and their lines.
+/// Maps each heading, such as a route or command, to its items, such as parameters or flags.
 pub type List = BTreeMap<String, BTreeSet<String>>;
 
-/// Before the heading of everything that we answer; all else is asked of callers.
+/// The heading prefix of response schemas. All other headings are treated as caller input.
 const ANSWERS: &str = "answers ";
 
-/// `#` begins a remark.
+/// Parses a list of headings with indented items. Lines starting with `#` are comments.
 pub fn parse(text: &str) -> List {
     let mut list = List::new();
     let mut heading = String::new();
@@ -44,7 +44,7 @@ pub fn print(list: &List) -> String {
     text
 }
 
-/// Why what was written for `released` does not do with `current`.
+/// Describes each change from `released` to `current` that would break an existing caller.
 pub fn missed(released: &List, current: &List) -> Vec<String> {
     let mut missed = Vec::new();
     for (heading, before) in released {
@@ -77,7 +77,7 @@ pub fn missed(released: &List, current: &List) -> Vec<String> {
     missed
 }
 
-/// Words that are offered, what an operation is called and answers, and what a metric tells.
+/// Prefixes of items that callers never have to supply, so adding one is not a breaking change.
 const OFFERS: [&str; 6] = ["word ", "operation ", "status ", "variable ", "type ", "label "];
 
 fn is_demand(line: &str) -> bool {
@@ -89,7 +89,8 @@ fn bare(line: &str) -> (&str, bool) {
     (optional.unwrap_or(line), optional.is_some())
 }
 
-/// Everything of both. Where they differ in whether a line is optional, the stronger promise stays.
+/// Returns the union of both lists. On a conflict the stronger guarantee wins: optional for inputs,
+/// always present for responses.
 pub fn joined(released: &List, current: &List) -> List {
     let mut all = released.clone();
     for (heading, lines) in current {
@@ -106,7 +107,8 @@ pub fn joined(released: &List, current: &List) -> List {
     all
 }
 
-/// Routes with their parameters, and the schemas that they take and answer, from an `OpenAPI` document.
+/// Extracts two lists from an `OpenAPI` document: routes with their parameters, and request and
+/// response schemas.
 pub fn http(document: &Value) -> (List, List) {
     let (mut routes, mut taken, mut answered) = (List::new(), BTreeSet::new(), BTreeSet::new());
     let schemas = &document["components"]["schemas"];
@@ -147,7 +149,7 @@ fn name_of(reference: &str) -> &str {
     reference.rsplit('/').next().unwrap_or_default()
 }
 
-/// The names of all schemas that are used from here on.
+/// Collects the names of all schemas reachable from `value` through `$ref`.
 fn reach(value: &Value, schemas: &Value, names: &mut BTreeSet<String>) {
     match value {
         Value::Object(fields) => {
@@ -164,9 +166,10 @@ fn reach(value: &Value, schemas: &Value, names: &mut BTreeSet<String>) {
     }
 }
 
-/// The fields of an object, with what is flattened into it. Of several forms each may be missing.
+/// Lists a schema's fields, including flattened ones. Fields of `oneOf` and `anyOf` alternatives
+/// are optional.
 ///
-/// Words of enums are not looked at: the released document has other ones than the API.
+/// Enum values are skipped, because the released document lists different ones than the API uses.
 fn fields(schema: &Value, schemas: &Value, optional: bool, lines: &mut BTreeSet<String>) {
     if let Some(reference) = schema["$ref"].as_str() {
         fields(&schemas[name_of(reference)], schemas, optional, lines);
@@ -184,7 +187,7 @@ fn fields(schema: &Value, schemas: &Value, optional: bool, lines: &mut BTreeSet<
     }
 }
 
-/// The type as a reader needs it: bounds and formats may change.
+/// Describes a schema's type, ignoring bounds and formats, which may change between releases.
 fn shape(schema: &Value) -> String {
     if let Some(reference) = schema["$ref"].as_str() {
         return name_of(reference).to_owned();
@@ -220,7 +223,7 @@ pub fn commands(program: &Path) -> List {
             left.push([&path[..], &[command.to_owned()]].concat());
         }
     }
-    // What every command takes is said once.
+    // List global options once instead of under every command.
     let everywhere: BTreeSet<_> = list["strongroom"]
         .iter()
         .filter(|line| list.values().all(|lines| lines.contains(*line)))
@@ -241,7 +244,7 @@ fn help(program: &Path, path: &[String]) -> String {
     String::from_utf8(output.stdout).expect("text")
 }
 
-/// The lines under a heading of clap's, up to the next one.
+/// Returns the lines of one section of clap's help output.
 fn section<'a>(help: &'a str, heading: &str) -> Vec<&'a str> {
     let lines = help.lines().skip_while(|line| *line != heading).skip(1);
     lines.take_while(|line| line.is_empty() || line.starts_with(' ')).collect()
@@ -261,7 +264,7 @@ fn arguments(help: &str) -> BTreeSet<String> {
             lines.insert(name.replace(['<', '>'], ""));
         }
     }
-    // Each option's names, with all that is said of it.
+    // Each option's names and its full help text.
     let mut options: Vec<(&str, String)> = Vec::new();
     let lists_options = |line: &&str| {
         let is_heading = line.ends_with(':') && !line.starts_with(' ');
@@ -299,7 +302,8 @@ fn arguments(help: &str) -> BTreeSet<String> {
     lines
 }
 
-/// Names, types and labels, from the text that `/metrics` gives; for what a node is in, the words as well.
+/// Adds the metric names, types and labels in `/metrics` output to `list`. For gauges it also adds
+/// label values, except versions and node names.
 pub fn metrics(exposition: &str, list: &mut List) {
     let (mut name, mut kind) = ("", "");
     for line in exposition.lines() {

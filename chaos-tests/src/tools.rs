@@ -1,9 +1,9 @@
-//! Small C programs, for what has no safe way in Rust. They are built when a story needs them.
+//! Compiles small C helpers on demand, for tasks that safe Rust cannot do.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// Builds one into `folder`; `flags` as for the C compiler.
+/// Compiles C `source` with the extra compiler `flags` and returns the output path in `folder`.
 pub(crate) fn build(source: &str, name: &str, flags: &[&str], folder: &Path) -> PathBuf {
     let file = folder.join(format!("{name}.c"));
     std::fs::write(&file, source).expect("a source can be written");

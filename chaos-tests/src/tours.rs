@@ -1,7 +1,7 @@
-//! The `OpenAPI` document in the hands of others: clients that generators make of it, and its judges.
+//! Runs third-party client generators and validators against the `OpenAPI` document.
 //!
-//! The scripts are in `tours`, a folder for each tool. The tools are named by the environment, as
-//! `cargo xtask` installs them.
+//! Each tool has a folder of scripts in `tours/`. `cargo xtask` installs the tools and passes their
+//! paths in environment variables.
 
 use std::ffi::OsStr;
 use std::fs;
@@ -16,10 +16,11 @@ use tokio::process::Command;
 use crate::dev_cluster::DevCluster;
 use crate::newcomer::{run_within, said};
 
-/// For all that one tool does; Go compiles its library once.
+/// The timeout for one tool run. It is long because Go first compiles its library.
 const TOUR_MAX: Duration = Duration::from_mins(20);
 
-/// A copy of the scripts of one tool, beside the document that a cluster serves.
+/// A working directory with one third-party tool's test scripts and the cluster's `OpenAPI`
+/// document.
 #[derive(Debug)]
 pub struct Tour {
     folder: TempDir,
@@ -39,7 +40,7 @@ impl Tour {
             ("STRONGROOM_ADDR", address(cluster)),
             ("STRONGROOM_TOKEN", cluster.token.clone()),
             ("STRONGROOM_CACERT", cluster.ca.display().to_string()),
-            // Node.js has its own variable for it.
+            // Node.js reads additional CA certificates from its own variable.
             ("NODE_EXTRA_CA_CERTS", cluster.ca.display().to_string()),
         ];
         Self { folder, environment }
@@ -55,7 +56,7 @@ impl Tour {
         self.folder.path()
     }
 
-    /// Runs a program that must succeed, in the folder; gives all that it said.
+    /// Runs a program in the working directory and returns its output. Panics on failure.
     pub async fn run(&self, program: impl AsRef<OsStr>, arguments: &[&str]) -> String {
         let mut command = Command::new(&program);
         command.args(arguments).current_dir(self.folder.path());
@@ -67,12 +68,12 @@ impl Tour {
     }
 }
 
-/// Where the tools of others find the first node: they want a URL.
+/// Returns the first node's address as a URL, which third-party tools require.
 pub fn address(cluster: &DevCluster) -> String {
     format!("https://{}", cluster.nodes[0].address)
 }
 
-/// As the cluster serves it.
+/// Fetches the `OpenAPI` document from the cluster.
 pub async fn document(cluster: &DevCluster) -> Value {
     let request = Request::get("/v1/openapi.json");
     cluster.client().call::<Value>(request).await.expect("it answers").value

@@ -1,7 +1,6 @@
-//! Clients that work on a cluster and record every answer.
+//! Client workloads that record every operation.
 //!
-//! A single [`Caller`] and the loads ([`Load::values`], [`Load::changes`], [`Load::storm`]) record
-//! into the same history.
+//! An individual [`Caller`] can record into the same history as a background [`Load`].
 
 mod board;
 mod caller;
@@ -20,7 +19,7 @@ pub use self::ledger::{Ledger, Value};
 use crate::history::{Action, Outcome, Recorder};
 use crate::random::Random;
 
-/// Callers at work in the background.
+/// A set of clients that send requests in the background.
 #[derive(Debug)]
 pub struct Load {
     pub recorder: Arc<Recorder>,
@@ -29,21 +28,21 @@ pub struct Load {
     callers: Vec<JoinHandle<()>>,
 }
 
-/// How much [`Load::values`] makes before it only reads.
+/// How many keys and ciphertexts [`Load::values`] creates before it switches to decrypting only.
 #[derive(Clone, Copy, Debug)]
 pub struct Amount {
     pub keys: usize,
     pub values: usize,
 }
 
-/// The pause after a refusal.
+/// The pause after a failed request.
 const REST: Duration = Duration::from_millis(20);
 
 const VALUE_BYTES: Range<usize> = 1..65_537;
 
 impl Load {
-    /// Creates that many keys and values through all nodes and reads them back, until it is
-    /// stopped. What is acknowledged is added to the ledger.
+    /// Starts clients that create `amount` keys and ciphertexts through random nodes, and keep
+    /// decrypting until stopped. Acknowledged results are kept for later verification.
     pub fn values(cluster: &impl Called, clients: u32, amount: Amount, seed: u64) -> Self {
         let begun = Arc::new(AtomicUsize::new(0));
         Self::start(cluster, clients, seed, move |mut caller, ledger, stop| {
@@ -52,10 +51,12 @@ impl Load {
                 while !stop.load(Ordering::Relaxed) {
                     let node = caller.any_node();
                     let (keys, values) = ledger.size();
-                    // Keys are created evenly over the run, one for so many values.
+                    // Spread key creation evenly over the run, in proportion to the ciphertexts
+                    // produced.
                     let due = (values + 1) * amount.keys / amount.values.max(1) + 1;
                     if keys < amount.keys && keys < due {
-                        // After an unknown outcome the name is not used again.
+                        // Use a new name for each attempt, because a create with an unknown outcome
+                        // may have succeeded.
                         let name = format!("key-{}", begun.fetch_add(1, Ordering::Relaxed));
                         if let Outcome::Ok(_) = caller.create(node, &name).await {
                             ledger.add_key(name);
@@ -75,9 +76,9 @@ impl Load {
         })
     }
 
-    /// Makes as many changes as it can until it is stopped. Each caller creates and rotates its own
-    /// keys, and encrypts a value under each new version to show that it exists. What is
-    /// acknowledged is added to the ledger.
+    /// Starts a write-heavy workload. Each client creates and rotates its own keys, and encrypts
+    /// with each new version to prove that it exists. Acknowledged results are kept for later
+    /// verification.
     pub fn changes(cluster: &impl Called, clients: u32, seed: u64) -> Self {
         Self::start(cluster, clients, seed, |mut caller, ledger, stop| async move {
             let (mut made, mut own) = (0, Vec::new());
@@ -85,7 +86,8 @@ impl Load {
                 let node = caller.any_node();
                 let share = caller.random.within(0..100);
                 let changed = if share < 50 || own.is_empty() {
-                    // After an unknown outcome the name is not used again.
+                    // Use a new name for each attempt, because a create with an unknown outcome may
+                    // have succeeded.
                     made += 1;
                     let key = format!("c{}-{made}", caller.number);
                     let outcome = caller.create(node, &key).await;
@@ -108,7 +110,7 @@ impl Load {
                             ledger.add_value(value);
                         }
                     }
-                    // No node serves now. The pause leaves the processor to the nodes.
+                    // The cluster is unavailable. Back off to leave CPU time for the nodes.
                     Some(_) => tokio::time::sleep(REST).await,
                     None => {
                         if let Some(value) = ledger.any_value(&mut caller.random)
@@ -122,8 +124,8 @@ impl Load {
         })
     }
 
-    /// Mixes uses, reads and changes. Keys are replaced by new ones before their history is too
-    /// long to check.
+    /// Starts clients that encrypt, decrypt, read and change a few shared keys. Each key is
+    /// replaced before its history gets too long for the linearizability checker.
     pub fn storm(cluster: &impl Called, clients: u32, keys: usize, seed: u64) -> Self {
         let board = Arc::new(Board::new(keys));
         Self::start(cluster, clients, seed, move |mut caller, ledger, stop| {
@@ -204,7 +206,7 @@ impl Load {
     }
 }
 
-/// A length with an evenly distributed order of magnitude.
+/// Returns a random plaintext length, distributed log-uniformly.
 fn len(random: &mut Random) -> usize {
     let magnitude = random.within(0..17);
     let len = (1 << magnitude) + random.within(0..(1 << magnitude));

@@ -1,10 +1,11 @@
-//! Stories of real clusters. Each says what happens, and what must be true afterwards.
+//! End-to-end tests against clusters of real processes.
 //!
-//! Run them with `cargo xtask test`, which provides the server and the tools.
+//! Run them with `cargo xtask test`, which provides the server binary and external tools.
 //!
-//! Sizes come from the environment: small here by default, full by `cargo xtask prove`
-//! (`xtask/proofs.toml`). A failure prints the seed (`CHAOS_SEED` repeats it), keeps the history
-//! beside the build and the cluster's folder with its logs.
+//! Test sizes come from environment variables. They are small by default, and `cargo xtask prove`
+//! sets the full sizes from `xtask/proofs.toml`. A failing test prints its seed (set `CHAOS_SEED`
+//! to repeat it), saves the operation history in the build directory and keeps the cluster's data
+//! and logs.
 
 mod e2e {
     mod access_ceiling;

@@ -1,6 +1,6 @@
-//! What callers show to say who they are, and what their issuers answer.
+//! Fuzz targets for JWTs, client certificates and identity provider responses.
 //!
-//! No changed input keeps a good signature, so credentials are read twice: as they are, and signed anew.
+//! Mutation invalidates signatures, so each credential is verified twice: unchanged and re-signed.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -22,7 +22,7 @@ const ISSUER: &str = "https://id.example";
 static KEYS: LazyLock<Vec<JwtKey>> = LazyLock::new(|| {
     identity::read_keys(include_bytes!("../seeds/jwks/good-keys"), &algorithms()).expect("a seed")
 });
-/// The Ed25519 key among [`KEYS`], which is also that of the first of [`ROOTS`].
+/// Re-signs mutated credentials. Its public key is in [`KEYS`] and in the first of [`ROOTS`].
 static SIGNER: LazyLock<Ed25519KeyPair> = LazyLock::new(|| {
     Ed25519KeyPair::from_seed_unchecked(&[7; 32]).expect("any 32 bytes are a key")
 });
@@ -51,7 +51,7 @@ fn is_sound(identity: &Identity) {
     }
 }
 
-/// A JWT, or the claims of one.
+/// Verifies the input as a complete JWT, and as the claims of a correctly signed JWT.
 pub(crate) fn jwt(bytes: &[u8]) -> bool {
     let rules = JwtRules {
         url: ISSUER.into(),
@@ -81,7 +81,7 @@ pub(crate) fn jwt(bytes: &[u8]) -> bool {
     accepted.count() > 0
 }
 
-/// A JWKS, a discovery document, or the answer to a review of a token.
+/// Parses the input as a JWKS, an OIDC discovery document and a Kubernetes `TokenReview` response.
 pub(crate) fn jwks(bytes: &[u8]) -> bool {
     let keys = identity::read_keys(bytes, &algorithms()).unwrap_or_default();
     for key in &keys {
@@ -92,7 +92,8 @@ pub(crate) fn jwks(bytes: &[u8]) -> bool {
         | identity::reviewed(bytes, &audiences(), &patterns(), NOW).inspect(is_sound).is_ok()
 }
 
-/// Certificates in DER, one after the other, under each way to find their subject.
+/// Verifies the input as a chain of concatenated DER certificates, once for each certificate field
+/// that can supply the subject.
 pub(crate) fn client_chain(bytes: &[u8]) -> bool {
     let shown = certificates(bytes);
     let _ = identity::check_root(&shown[0]);
@@ -118,7 +119,8 @@ pub(crate) fn client_chain(bytes: &[u8]) -> bool {
     accepted.count() > 0
 }
 
-/// Cuts where a length of two bytes says. The rest is the last one, so there is always one.
+/// Splits concatenated DER certificates by their two-byte length fields. The remainder becomes the
+/// last certificate, so the result is never empty.
 fn certificates(mut bytes: &[u8]) -> Vec<Vec<u8>> {
     let mut chain = Vec::new();
     while let [_, 0x82, high, low, ..] = *bytes
@@ -132,7 +134,8 @@ fn certificates(mut bytes: &[u8]) -> Vec<Vec<u8>> {
     chain
 }
 
-/// Takes it for a certificate of Ed25519: a head of 4 bytes, what is signed, 10 bytes, and a signature of 64.
+/// Re-signs an Ed25519 certificate, assuming this layout: a 4-byte header, the signed part, 10
+/// bytes of framing and a 64-byte signature.
 fn signed_anew(leaf: &[u8]) -> Option<Vec<u8>> {
     let (before, _) = leaf.split_last_chunk::<64>()?;
     let (signed, _) = before.get(4..)?.split_last_chunk::<10>()?;

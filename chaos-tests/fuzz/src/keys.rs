@@ -1,4 +1,4 @@
-//! Keys and certificates, in the forms in which people bring them.
+//! Fuzz targets for the key and certificate formats that users can import.
 
 use crypto::SecretBytes;
 use crypto::key::{Key, PublicKey, Signed, file, spki_of_pem};
@@ -14,7 +14,7 @@ fn pairs() -> impl Iterator<Item = Algorithm> {
     Algorithm::ALL.iter().copied().filter(|algorithm| algorithm.has_public_key())
 }
 
-/// A private key of any algorithm, or a chain of certificates.
+/// Parses the input as a DER private key of each algorithm, and as a DER certificate chain.
 pub(crate) fn der(bytes: &[u8]) -> bool {
     let material = secret(bytes);
     let keys = pairs().filter_map(|algorithm| Key::import(algorithm, &material).ok());
@@ -27,7 +27,7 @@ pub(crate) fn der(bytes: &[u8]) -> bool {
     (keys.count() > 0) | Chain::parse_der(bytes).inspect(survives_pem).is_ok()
 }
 
-/// A file in any encoding that a person may have saved it in.
+/// Parses the input as a PEM file, in any supported text encoding.
 pub(crate) fn pem(bytes: &[u8]) -> bool {
     let is_known = files::pem::certificates(bytes).is_ok() | files::pem::private_key(bytes).is_ok();
     let Ok(text) = files::text(bytes.to_vec().into()) else { return is_known };
@@ -38,7 +38,8 @@ pub(crate) fn pem(bytes: &[u8]) -> bool {
         | Chain::parse_pem(&text).inspect(survives_pem).is_ok()
 }
 
-/// A key in the format of another program. The cluster must accept what it is converted to.
+/// Parses the input as an OpenSSH, DER, JWK or age key. A key that converts must also be
+/// importable.
 pub(crate) fn key_file(bytes: &[u8]) -> bool {
     let text = files::decode_text(bytes).unwrap_or_default();
     let pem = files::pem::decoded_private_keys(bytes);
@@ -57,7 +58,8 @@ fn survives_pem(chain: &Chain) {
     assert_eq!(&Chain::parse_pem(&chain.pem()).expect("it was written here"), chain);
 }
 
-/// A `SubjectPublicKeyInfo`, and all that is done with one: its inner bytes are parsed only then.
+/// Parses the input as a `SubjectPublicKeyInfo` and runs every public-key operation on it, because
+/// the key bytes are only parsed on use.
 pub(crate) fn public_key(bytes: &[u8]) -> bool {
     let keys = pairs().filter_map(|it| Some((it, PublicKey::from_spki(it, bytes)?)));
     let keys = keys.inspect(|(algorithm, key)| {
@@ -65,7 +67,8 @@ pub(crate) fn public_key(bytes: &[u8]) -> bool {
         assert!(key.jwk().contains_key("kty"));
         for scheme in algorithm.signing_schemes() {
             for encoding in Encoding::ALL {
-                // The key's own bytes stand in for a signature. Weak keys can make it valid.
+                // Reuse the key bytes as a signature. Ignore the result, because it may verify for
+                // a weak key.
                 let _ = key.verify(*scheme, Signed::Message(b""), b"", *encoding, key.raw());
             }
         }
@@ -77,7 +80,8 @@ pub(crate) fn public_key(bytes: &[u8]) -> bool {
     keys.count() > 0
 }
 
-/// A distinguished name, and an alternative name on each further line. Another parser reads the certificate.
+/// Parses the first line as a distinguished name and the other lines as alternative names. A
+/// certificate with these names must be readable by a separate parser.
 pub(crate) fn subject(bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     let (name, alternatives) = text.split_once('\n').unwrap_or((&text, ""));

@@ -1,7 +1,8 @@
-//! Fuzz targets for the parsers of bytes that come from outside.
+//! Fuzz targets for the parsers of untrusted input.
 //!
-//! A target panics if a parser does, or if what was accepted is not the same after it is written and read again.
-//! `seeds/<target>/` has its corpus: files named `good-*` are accepted, the others are refused.
+//! A target panics if its parser panics, or if an accepted value does not survive a round trip.
+//! Each corpus is in `seeds/<target>/`: files named `good-*` must be accepted and all others
+//! rejected.
 
 #![forbid(unsafe_code)]
 
@@ -15,9 +16,10 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
-/// Says whether the bytes were accepted.
+/// A fuzz target. Returns whether the parser accepted the input.
 pub type Target = fn(&[u8]) -> bool;
 
+/// All fuzz targets, by name.
 pub const TARGETS: &[(&str, Target)] = &[
     ("ciphertext", messages::ciphertext),
     ("client-chain", credentials::client_chain),

@@ -1,4 +1,5 @@
-//! What is encrypted. The seeds are under keys whose every byte is 7, and under the RSA key of `seeds/der`.
+//! Fuzz targets for ciphertext formats. The seeds are encrypted with keys in which every byte is 7,
+//! or with the RSA key in `seeds/der`.
 
 use std::sync::LazyLock;
 
@@ -12,7 +13,7 @@ use crate::keys::secret;
 
 const PLAINTEXT: &[u8] = b"the only plaintext of the seeds.";
 
-/// A ciphertext, or an envelope file. Nothing opens but what was encrypted.
+/// Decrypts the input as a ciphertext or an encrypted file. Any success must yield `PLAINTEXT`.
 pub(crate) fn ciphertext(mut bytes: &[u8]) -> bool {
     let key = |length| secret(&vec![7; length]);
     if let Ok(header) = Header::parse(bytes) {
@@ -26,7 +27,7 @@ pub(crate) fn ciphertext(mut bytes: &[u8]) -> bool {
     is_whole
 }
 
-/// A key as it stands in the state.
+/// Parses the input as a wrapped key, in the format stored in the replicated state.
 pub(crate) fn wrapped_blob(bytes: &[u8]) -> bool {
     let Ok((blob, length, _public_key)) = wrapped::split(bytes) else { return false };
     let (lineage, key, version, purpose, algorithm, flags) = Default::default();
@@ -38,7 +39,8 @@ pub(crate) fn wrapped_blob(bytes: &[u8]) -> bool {
     true
 }
 
-/// Key material that is wrapped or sealed for the cluster. What is inside is the target `der`.
+/// Unwraps the input as key material encrypted for import. The `der` target covers parsing the
+/// unwrapped key.
 pub(crate) fn import_blob(bytes: &[u8]) -> bool {
     static KEYS: LazyLock<Vec<Key>> = LazyLock::new(|| {
         let rsa = secret(include_bytes!("../seeds/der/good-rsa-2048"));

@@ -1,20 +1,21 @@
-//! The text of a policy.
+//! Fuzz target for Cedar policy text.
 
 use model_types::{Name, Scope};
 use policy::Policy;
 
-/// A stored text is parsed without being checked, so both see every input.
+/// Passes the input to both the parser and the validator, because stored policies are parsed
+/// without validation.
 pub(crate) fn policy(bytes: &[u8]) -> bool {
     let text = String::from_utf8_lossy(bytes);
     let stored = Policy::parse(Scope::Cluster, Name::new("fuzzed").expect("it is a name"), &text);
     match policy::check(&Scope::Cluster, &text) {
         Ok(()) => {
-            assert!(stored.is_readable(), "what is accepted must not poison its scope");
+            assert!(stored.is_readable(), "an accepted policy must be parseable once stored");
             policy::lint(&stored);
             true
         }
         Err(faults) => {
-            assert!(!faults.is_empty(), "a refusal says why");
+            assert!(!faults.is_empty(), "a rejection must give a reason");
             false
         }
     }

@@ -1,4 +1,5 @@
-//! What members, operators and auditors hand to one another.
+//! Fuzz targets for Raft commands, audit leaves, recovery kit shares and signed operator
+//! statements.
 
 use std::fmt::Debug;
 
@@ -16,13 +17,14 @@ use trust::{
     SettingsStatement, Statement, Voucher,
 };
 
-/// What an entry of the Raft log holds.
+/// Parses the input as the payload of a Raft log entry.
 pub(crate) fn command(bytes: &[u8]) -> bool {
     let command = Command::from_bytes(bytes);
     command.inspect(|it| assert_eq!(Command::from_bytes(&it.to_bytes()).as_ref(), Ok(it))).is_ok()
 }
 
-/// A leaf or a bundle of them, and the texts that vouch for one.
+/// Parses the input as each audit log format: leaf, leaf bundle, inclusion proof, checkpoint, tile
+/// path and verifier key.
 pub(crate) fn leaf(bytes: &[u8]) -> bool {
     let read = |bytes: &[u8]| {
         let Ok(leaf) = Leaf::parse(bytes) else { return false };
@@ -44,7 +46,8 @@ pub(crate) fn leaf(bytes: &[u8]) -> bool {
         | Verifier::parse_witness(&text).is_some()
 }
 
-/// The file of a recovery kit's holder. Most changes are caught by its checksum, so that is made to fit too.
+/// Parses the input as a recovery kit share file. The checksum catches most mutations, so the input
+/// is also tried with a corrected checksum.
 pub(crate) fn share(bytes: &[u8]) -> bool {
     let read = |text: &str| {
         let Ok(share) = KitShare::parse(text) else { return false };
@@ -64,7 +67,7 @@ pub(crate) fn share(bytes: &[u8]) -> bool {
     read(&text) | resealed
 }
 
-/// What operators sign, and the files that carry it.
+/// Parses the input as each kind of operator-signed statement, in binary and text form.
 pub(crate) fn statement(bytes: &[u8]) -> bool {
     fn stored<T: Debug + DeserializeOwned + PartialEq + Serialize>(bytes: &[u8]) -> bool {
         let Ok(read) = trust::decode::<T>(bytes) else { return false };

@@ -1,4 +1,4 @@
-//! The bodies of requests.
+//! Fuzz target for REST request bodies.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -70,7 +70,7 @@ const BODIES: &[fn(&[u8]) -> bool] = &[
     one::<wire::CheckCredential>,
 ];
 
-/// As the body of every route.
+/// Parses the input as the request body of every route.
 pub(crate) fn request(bytes: &[u8]) -> bool {
     BODIES.iter().filter(|read| read(bytes)).count() > 0
 }
@@ -88,7 +88,7 @@ fn many<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> bool {
     items.iter().flatten().inspect(|item| is_stable(*item)).count() > 0
 }
 
-/// What the server has read, a client can send.
+/// Asserts that a parsed request body survives a JSON round trip.
 fn is_stable<T: DeserializeOwned + Serialize>(read: &T) {
     let written = |value: &T| serde_json::to_string(value).expect("it can be written");
     let again = parse::<T>(written(read).as_bytes()).expect("and read again");

@@ -1,5 +1,5 @@
-//! The files of a replica. Each is read as it is, and again with checksums that fit, or nearly every change
-//! would end at those.
+//! Fuzz targets for snapshot and write-ahead log files. Each input is read unchanged and again with
+//! corrected checksums, which would otherwise stop nearly every mutation.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -10,10 +10,11 @@ use wal::{Files, Identity, Log, Options};
 
 const SEGMENT_BYTES: usize = 4096;
 const SLOT_BYTES: usize = 4096;
-/// The rest of a slot of the tail marker is zeros, unless a vote is long.
+/// Bytes in use in each slot of the write-ahead log's tail marker file. The rest is zero unless the
+/// stored Raft vote is unusually long.
 const SLOT_USED: usize = 128;
 
-/// A snapshot, which is also what a backup holds.
+/// Parses the input as a Raft snapshot file. Backups use the same format.
 pub(crate) fn snapshot(bytes: &[u8]) -> bool {
     const FOOTER: u8 = 3;
     let (mut file, mut at) = (bytes.to_vec(), 8);
@@ -33,7 +34,8 @@ pub(crate) fn snapshot(bytes: &[u8]) -> bool {
     is_whole(bytes) | is_whole(&file)
 }
 
-/// The used part of the tail marker's slots, then the first segment of a log.
+/// Opens the input as a write-ahead log: the first `SLOT_USED` bytes become the tail marker, and
+/// the rest the first segment.
 pub(crate) fn log_record(bytes: &[u8]) -> bool {
     let Some((slot, segment)) = bytes.split_at_checked(SLOT_USED) else { return false };
     let (mut slot, mut segment) = (slot.to_vec(), segment.to_vec());
@@ -59,7 +61,7 @@ pub(crate) fn log_record(bytes: &[u8]) -> bool {
     as_it_is | opens(&slot, &segment)
 }
 
-/// A log that opens has all that it says it has.
+/// Returns whether the log opens. If it does, every entry that recovery reported must be readable.
 fn opens(slot: &[u8], segment: &[u8]) -> bool {
     let (files, dir) = (FaultFiles::new(), Path::new("/log"));
     files.create_dir_all(dir).expect("it is in memory");

@@ -1,4 +1,4 @@
-//! The sample that fits CI: the corpora, and seeded changes of them.
+//! A short fuzz run for CI: every seed file, plus deterministic mutations of the seeds.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +9,7 @@ use crate::TARGETS;
 
 const CHANGES: usize = 500;
 
-/// The entries of a folder of `seeds`, in order.
+/// Returns the sorted file names in `seeds/<folder>`.
 fn names(folder: &str) -> Vec<String> {
     let entries = fs::read_dir(Path::new("seeds").join(folder)).unwrap();
     let mut names: Vec<_> =

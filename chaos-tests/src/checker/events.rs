@@ -3,8 +3,8 @@
 
 use crate::history::Nanos;
 
-/// The calls and returns of the operations not yet placed, in order of time: a doubly linked list
-/// in vectors, with a head before the first and a tail behind the last.
+/// The call and return events of the operations not yet linearized, in time order. This is a doubly
+/// linked list stored in vectors, with a sentinel at each end.
 #[derive(Debug)]
 pub(super) struct Events {
     next: Vec<usize>,
@@ -22,12 +22,12 @@ enum Event {
 }
 
 impl Events {
-    /// `times` are those of the call and the return of each operation.
+    /// Builds the list from each operation's call and return time.
     pub(super) fn new(times: impl ExactSizeIterator<Item = (Nanos, Nanos)>) -> Self {
         let count = times.len();
         let mut order = Vec::with_capacity(2 * count);
         for (n, (called, returned)) in times.enumerate() {
-            // At equal times calls come first: the two overlap, which allows more.
+            // On a tie, calls sort before returns, so that the two operations count as concurrent.
             order.push((called, 0, Event::Call(n)));
             order.push((returned, 1, Event::Return(n)));
         }
@@ -91,7 +91,7 @@ impl Events {
         }
     }
 
-    /// Reverses the last `lift`.
+    /// Reinserts the call and return events that the last `lift` removed.
     pub(super) fn put_back(&mut self, entry: usize) {
         for event in [self.r#return[entry], self.call[entry]] {
             let (before, after) = (self.previous[event], self.next[event]);

@@ -1,13 +1,13 @@
-//! One key that obeys API.md, as far as its callers know it.
+//! The sequential specification of one key, against which histories are checked.
 
 use crate::history::{Action, Answer, Outcome, Phase};
 
-/// What the callers know of a key.
+/// The state of a key that clients can observe.
 #[derive(Clone, Debug, Eq, Hash, PartialEq)]
 pub(super) struct Model {
     phase: Phase,
     latest: u32,
-    /// Ordered and without repetition.
+    /// Sorted, without duplicates.
     disabled_versions: Vec<u32>,
 }
 
@@ -15,12 +15,12 @@ impl Model {
     pub(super) const ABSENT: Self =
         Self { phase: Phase::Absent, latest: 0, disabled_versions: Vec::new() };
 
-    /// Every state that the key can have after `action` with this outcome; empty if the outcome is
-    /// impossible. `None` is an unknown outcome: the action took effect, whatever was answered.
+    /// Returns every state that the key can have after `action` with this outcome, or none if the
+    /// outcome is impossible. `None` means that the action took effect but its response is unknown.
     ///
-    /// Where API.md does not say it, the service decides: enabling an enabled key or disabling a
-    /// disabled one succeeds, only an enabled key rotates, and a key is disabled after its
-    /// destruction was cancelled.
+    /// Where the API reference is silent, the model follows the server: enable and disable are
+    /// idempotent, only an enabled key rotates, and cancelling a destruction leaves the key
+    /// disabled.
     pub(super) fn step(&self, action: Action, outcome: Option<&Outcome>) -> Vec<Self> {
         use Phase::{Absent, Destroyed, DestructionScheduled, Disabled, Enabled};
         let answer = match outcome {
@@ -75,7 +75,8 @@ impl Model {
                 }
             }
             Action::Describe if self.phase == DestructionScheduled => {
-                // The only change without a request: the scheduled time has come.
+                // A scheduled destruction can happen without a request, so both states are
+                // possible.
                 after.push(self.clone());
                 after.push(Self { phase: Destroyed, ..self.clone() });
             }
@@ -98,7 +99,7 @@ impl Model {
         after
     }
 
-    /// Whether this state is a reason to refuse with that code.
+    /// Whether `action` may fail with error `code` in this state.
     fn refuses(&self, action: Action, code: &str) -> bool {
         use Phase::{Absent, DestructionScheduled, Enabled};
         match (code, action) {
@@ -115,7 +116,7 @@ impl Model {
                 self.exists() && self.phase != DestructionScheduled
             }
             ("wrong_state", _) => self.exists() && !self.lives(),
-            // A good ciphertext that does not open, an existing key that is not found, ...
+            // Any other error, such as failing to decrypt a valid ciphertext, is a violation.
             _ => false,
         }
     }
@@ -124,7 +125,7 @@ impl Model {
         self.phase != Phase::Absent
     }
 
-    /// Neither destroyed nor about to be.
+    /// Whether the key exists and is neither destroyed nor scheduled for destruction.
     fn lives(&self) -> bool {
         matches!(self.phase, Phase::Enabled | Phase::Disabled)
     }

@@ -12,10 +12,11 @@ use crate::history::{Answer, Nanos, Operation, Outcome, Phase};
 #[derive(Debug)]
 struct Entry<'a> {
     operation: &'a Operation,
-    /// `Nanos::MAX` for an unknown write, which need not be placed.
+    /// The return time, or `Nanos::MAX` for a write with an unknown outcome, which may never take
+    /// effect.
     returned: Nanos,
     known: bool,
-    /// Does not change the state.
+    /// Whether the operation leaves the key's state unchanged.
     pure: bool,
 }
 
@@ -31,7 +32,8 @@ pub(super) struct Search<'a> {
     best: (usize, usize),
 }
 
-/// A placed operation. A write remembers where to resume the search.
+/// A linearized operation on the search stack. A write also records where to resume after
+/// backtracking.
 #[derive(Debug)]
 enum Frame {
     Read(usize),
@@ -59,7 +61,8 @@ impl<'a> Search<'a> {
     pub(super) fn run(mut self, limit: Duration) -> Verdict {
         let start = Instant::now();
         self.place_reads();
-        // Where to look for the next write, and which of its successors to take.
+        // The search cursor: the next event to try as a write, and the index of the resulting state
+        // to try.
         let mut place = (self.events.first(), 0);
         let mut steps = 0_u32;
         while self.known_left > 0 {
@@ -85,7 +88,8 @@ impl<'a> Search<'a> {
         Verdict::Linearizable
     }
 
-    /// Places the first write at or after `from` that leads to a state not seen before.
+    /// Linearizes the first write at or after `from` that leads to an unvisited state. Returns
+    /// `false` if there is none.
     fn place_write(&mut self, (from, first_successor): (usize, usize)) -> bool {
         let mut event = from;
         let mut skip = first_successor;
@@ -107,7 +111,8 @@ impl<'a> Search<'a> {
             skip = 0;
             event = self.events.next(event);
         }
-        // The event is the return of the operation that nothing may be placed behind.
+        // The search is stuck at the return of an operation that it could not linearize. Remember
+        // the deepest such point for the report.
         if let Some(stuck) = self.events.returning(event)
             && self.frames.len() >= self.best.0
         {
@@ -116,7 +121,7 @@ impl<'a> Search<'a> {
         false
     }
 
-    /// Places every pure operation that may come next and fits, until none does.
+    /// Linearizes every read-only operation that may come next and matches the current state.
     fn place_reads(&mut self) {
         let mut event = self.events.first();
         while let Some(entry) = self.events.call(event) {
@@ -126,7 +131,7 @@ impl<'a> Search<'a> {
                 self.events.lift(entry);
                 self.known_left -= 1;
                 self.frames.push(Frame::Read(entry));
-                // If its own return was next, that is removed too.
+                // Skip this operation's own return event, which was just removed from the list.
                 event = if self.events.is_return_of(next, entry) {
                     self.events.next(next)
                 } else {
@@ -138,7 +143,7 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Undoes everything up to and with the last write; says where to go on.
+    /// Backtracks to just before the last write, and returns where to resume the search.
     fn take_back(&mut self) -> Option<(usize, usize)> {
         loop {
             let (entry, resume) = match self.frames.pop()? {
@@ -173,7 +178,8 @@ impl<'a> Search<'a> {
 }
 
 impl<'a> Entry<'a> {
-    /// `None` if the operation constrains nothing.
+    /// Returns `None` if the operation does not constrain the order, such as a read with no
+    /// response.
     fn new(operation: &'a Operation) -> Option<Self> {
         let read = operation.action.is_read();
         match &operation.outcome {
@@ -187,7 +193,8 @@ impl<'a> Entry<'a> {
                 known: true,
                 pure: true,
             }),
-            // A read that finds the key destroyed stands for the moment of the destruction.
+            // Destruction has no request of its own, so a read that observes it is treated as the
+            // write.
             Outcome::Ok(Answer::Key { phase: Phase::Destroyed, .. }) => {
                 Some(Self { operation, returned: operation.returned, known: true, pure: false })
             }
@@ -198,7 +205,8 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// Codes that say nothing about the key: no leader, no time, no permission, no room.
+/// Whether the error code depends on the key's state, unlike leadership, timeout, permission and
+/// capacity errors.
 fn is_about_the_key(code: &str) -> bool {
     matches!(code, "already_exists" | "not_found" | "wrong_state" | "cryptographic_failure")
 }

@@ -1,5 +1,5 @@
-//! The checkers must pass what is legal and bite on what is not, so both are made here on purpose:
-//! stories by hand, and many histories of a simulated key with faults planted in them.
+//! Tests that the checkers accept legal histories and reject illegal ones, using fixed examples and
+//! simulated histories with injected violations.
 
 use std::collections::BTreeSet;
 
@@ -22,7 +22,7 @@ fn refused(code: &str) -> Outcome {
     Outcome::Refused(code.into())
 }
 
-/// `(called, returned, action, outcome)`, all on one key.
+/// Builds a single-key history from `(called, returned, action, outcome)` tuples.
 fn story(lines: &[(Nanos, Nanos, Action, Outcome)]) -> History {
     let operation = |(called, returned, action, outcome): &(Nanos, Nanos, Action, Outcome)| {
         let (called, returned, outcome) = (*called, *returned, outcome.clone());
@@ -96,7 +96,7 @@ fn planted_violations_are_caught() {
     let disable = (2, 3, Disable, ok(Disabled, 1));
     let stories = [
         ("a lost key", vec![create.clone(), (2, 3, Describe, refused("not_found"))]),
-        ("a stale look", vec![create.clone(), disable.clone(), (4, 5, Describe, ok(Enabled, 1))]),
+        ("a stale read", vec![create.clone(), disable.clone(), (4, 5, Describe, ok(Enabled, 1))]),
         ("a stale use", vec![create.clone(), disable.clone(), (4, 5, Decrypt(1), used(1))]),
         (
             "a use refused without reason",
@@ -160,17 +160,19 @@ fn the_revocation_rule_bites_and_excuses() {
     let after = (4, 9, Decrypt(1), used(1));
     let stale = |lines: &[_]| revocation::check(&story(lines)).stale.len();
     assert_eq!(stale(&[disable.clone(), after.clone()]), 1);
-    // Called before the acknowledgement: concurrent, so anything goes.
+    // A decrypt that starts before the disable is acknowledged is concurrent and may succeed.
     assert_eq!(stale(&[disable.clone(), (3, 9, Decrypt(1), used(1))]), 0);
-    // An enable that may have come between excuses it, known or not; a refused one does not.
+    // A concurrent enable explains the successful decrypt, even if its outcome is unknown. A
+    // rejected enable does not.
     for excuse in [ok(Enabled, 1), Outcome::Unknown] {
         assert_eq!(stale(&[disable.clone(), after.clone(), (5, 6, Enable, excuse)]), 0);
     }
     assert_eq!(stale(&[disable.clone(), after.clone(), (5, 6, Enable, refused("no_leader"))]), 1);
-    // An enable that ended before the disable began, or began after the use ended, does not.
+    // An enable that ends before the disable or starts after the decrypt does not explain the
+    // decrypt's success.
     assert_eq!(stale(&[disable.clone(), after.clone(), (0, 1, Enable, ok(Enabled, 1))]), 1);
     assert_eq!(stale(&[disable, after.clone(), (10, 11, Enable, ok(Enabled, 1))]), 1);
-    // Nothing but its cancelling excuses a use after a scheduled destruction.
+    // After a destruction is scheduled, only a cancellation can explain a successful decrypt.
     let schedule = (2, 3, ScheduleDestruction, ok(DestructionScheduled, 1));
     assert_eq!(stale(&[schedule.clone(), after.clone(), (5, 6, Enable, ok(Enabled, 1))]), 1);
     assert_eq!(stale(&[schedule, after, (5, 6, CancelDestruction, ok(Enabled, 1))]), 0);
@@ -188,9 +190,9 @@ fn legal_histories_of_many_clients_pass_both_judges() {
     }
 }
 
-/// Plants one fault in each of many histories. Not every fault can be told from a legal history (a
-/// concurrent change may explain it), so the bar is a share, and what the search-free rule flags
-/// the search must flag too.
+/// Injects one violation into each of many histories. A concurrent change can mask a violation, so
+/// only a third must be caught. Whatever the revocation checker flags, the linearizability checker
+/// must flag too.
 #[test]
 fn faults_planted_in_histories_of_many_clients_are_caught() {
     let (mut planted, mut caught) = (0, 0);
@@ -219,7 +221,7 @@ fn faults_planted_in_histories_of_many_clients_are_caught() {
 
 #[test]
 fn a_search_that_is_too_long_is_inconclusive() {
-    // Forty rotations at once, of which the last answer can not be true: every order is tried.
+    // Many concurrent writes followed by an impossible read force the search to try every order.
     let mut lines = vec![(0, 1, Action::Create, ok(Phase::Enabled, 1))];
     lines.extend((0..40).map(|_| (2, 100, Action::Rotate, Outcome::Unknown)));
     lines.extend((0..20).map(|_| (2, 100, Action::Disable, Outcome::Unknown)));
@@ -228,9 +230,8 @@ fn a_search_that_is_too_long_is_inconclusive() {
     assert_eq!((judgement.inconclusive.len(), judgement.violations.len()), (1, 0));
 }
 
-/// One key, obeyed exactly, seen by callers whose calls overlap: each takes effect at one moment
-/// between its call and its return; some answers are lost, and some of those calls take effect late
-/// or never.
+/// Simulates concurrent clients of a correct key. Each call takes effect atomically between its
+/// start and its return. Some responses are lost, and those calls may take effect late or never.
 struct Simulation {
     random: Random,
     phase: Phase,
@@ -298,7 +299,8 @@ impl Simulation {
         }
     }
 
-    /// Written apart from [`model`], in other words, so that one mistake is not made twice.
+    /// Applies `action` to the simulated key. Deliberately independent of [`model`], so that the
+    /// two do not share bugs.
     fn apply(&mut self, action: Action) -> Outcome {
         let alive = matches!(self.phase, Phase::Enabled | Phase::Disabled);
         let wrong = || refused("wrong_state");

@@ -1,17 +1,18 @@
-//! The judgement of one key.
+//! The result of the linearizability check for one key.
 
 use crate::history::Operation;
 
+/// Whether one key's history is linearizable.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Verdict {
     Linearizable,
-    /// No order explains what was seen. The operation is the one that the longest order found
-    /// could not get past: where to begin reading.
+    /// No order explains the observed responses. Start debugging at `stuck_at`, the operation that
+    /// the longest partial order could not include.
     Violation {
         placed: usize,
         of: usize,
         stuck_at: Box<Operation>,
     },
-    /// The time limit came first.
+    /// The search reached its time limit.
     Inconclusive,
 }

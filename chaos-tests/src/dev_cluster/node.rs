@@ -28,7 +28,7 @@ pub(crate) struct NodeDescription {
     pub(crate) hsm: Option<SoftHsm>,
 }
 
-/// Where a node's software HSM is, to look at it from outside.
+/// The location of a node's SoftHSM token, so that tests can inspect it directly.
 #[derive(Clone, Debug, Deserialize)]
 pub struct SoftHsm {
     pub module: PathBuf,
@@ -38,6 +38,7 @@ pub struct SoftHsm {
     pub tokens_dir: PathBuf,
 }
 
+/// One node of a test cluster.
 #[derive(Debug)]
 pub struct Node {
     pub id: NodeId,
@@ -48,13 +49,14 @@ pub struct Node {
     pub config: PathBuf,
     pub data_dir: PathBuf,
     pub hsm: Option<SoftHsm>,
-    /// Set for the process when the story starts it.
+    /// Environment variables to set when the test restarts the node.
     pub environment: Vec<(String, PathBuf)>,
-    /// Its soft and hard limit of open files, and further arguments, likewise.
+    /// The soft and hard open-file limits to apply when the test restarts the node.
     pub open_files: Option<(usize, usize)>,
     pub arguments: Vec<&'static str>,
     pub process_id: u32,
-    /// Set once the story has restarted it. Before, it is a child of `dev`.
+    /// The process handle, if the test started the node. `None` while the node is a child of
+    /// `strongroom dev`.
     pub(super) child: Option<Child>,
     pub(super) alive: bool,
 }
@@ -82,12 +84,12 @@ impl Node {
         }
     }
 
-    /// One that `dev` did not start.
+    /// Wraps a node process that the test spawned itself.
     pub(crate) fn run_by_story(described: NodeDescription, child: Child) -> Self {
         Self { child: Some(child), ..Self::new(described) }
     }
 
-    /// Of a process that the story started and that has ended.
+    /// Returns the exit code, if the test spawned the node's process and it has exited.
     pub fn exit_code(&mut self) -> Option<i32> {
         self.child.as_mut()?.try_wait().ok()??.code()
     }
@@ -110,8 +112,8 @@ impl Node {
         }
     }
 
-    /// Whether its ports and files are free. An ending process first loses its command line; its
-    /// files are closed when it is a zombie with one thread.
+    /// Whether the node's process has released its ports and files. An exiting process loses its
+    /// command line first, but its files are only closed once it is a zombie with one thread.
     fn is_gone(&self) -> bool {
         let status = fs::read_to_string(format!("/proc/{}/status", self.process_id));
         let Ok(status) = status else { return true };

@@ -1,42 +1,44 @@
-//! What kind of cluster a story starts.
+//! Options for starting a test cluster.
 
 use wire::Minting;
 
-/// The options of a cluster.
+/// The size and configuration of a test cluster.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub nodes: usize,
     pub hsm: Hsm,
-    /// One a node; empty for none.
+    /// The availability zone of each node, or empty for no zones.
     pub zones: &'static [&'static str],
-    /// Whether the peers are connected through a [`PeerWire`](crate::proxy::PeerWire).
+    /// Whether traffic between nodes goes through the fault-injecting proxy.
     pub wire: Wire,
-    /// Of the audit log.
+    /// The number of leaves per audit log segment.
     pub segment_leaves: usize,
     pub minting: Minting,
 }
 
+/// The HSM backend of the test nodes.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Hsm {
     Embedded,
     SoftHsm,
 }
 
+/// How the test nodes connect to each other.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Wire {
     Direct,
     Proxied,
-    /// Proxied, and all traffic is recorded.
+    /// Traffic between nodes goes through the proxy, which also records it.
     Taped,
 }
 
 impl Hsm {
-    /// `CHAOS_HSM`: `embedded` (the default) or `softhsm`.
+    /// Reads the HSM backend from `CHAOS_HSM`: `embedded` (the default) or `softhsm`.
     pub fn from_environment() -> Self {
         match std::env::var("CHAOS_HSM").as_deref() {
             Ok("softhsm") => Self::SoftHsm,
             Ok("embedded") | Err(_) => Self::Embedded,
-            Ok(other) => panic!("CHAOS_HSM is embedded or softhsm, got {other}"),
+            Ok(other) => panic!("CHAOS_HSM must be embedded or softhsm, got {other}"),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Processes of a story: started with a log, signalled by their id.
+//! Helpers to spawn test processes with a log file and to signal them by process id.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -8,7 +8,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 pub(crate) fn signal(process_id: u32, signal: Signal) {
     let process_id = i32::try_from(process_id).ok().and_then(Pid::from_raw);
-    // The process may have ended by itself, which the story will notice.
+    // Ignore errors: if the process has already exited, the test will notice.
     let _ = kill_process(process_id.expect("a process id is positive"), signal);
 }
 
@@ -28,7 +28,8 @@ pub(super) fn show_end(log: &Path) {
     }
 }
 
-/// `STRONGROOM_BIN`, or the one that cargo built beside this test.
+/// Returns the path of the binary under test: `STRONGROOM_BIN` if set, otherwise the one in Cargo's
+/// target directory.
 pub fn binary() -> PathBuf {
     if let Some(binary) = std::env::var_os("STRONGROOM_BIN") {
         return binary.into();

@@ -1,4 +1,4 @@
-//! Clusters of a released program, and clusters that are resumed from an archive.
+//! Test clusters that run an earlier release, or resume from an archived data directory.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -11,12 +11,12 @@ use tokio::time::{Instant, sleep};
 use super::{DevCluster, Hsm, POLL, Ports, START_MAX, Stored, spawn};
 use crate::requirements::tool;
 
-/// A released version. `xtask/src/released.rs` builds its program.
+/// An earlier Strongroom release. `xtask/src/released.rs` builds its binary.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Release {
-    /// State formats 1 to 3.
+    /// Release 0.1, which supports state formats 1 to 3.
     V0_1,
-    /// State format 4.
+    /// Release 0.2, which introduced state format 4.
     V0_2,
 }
 
@@ -35,12 +35,12 @@ impl Release {
     }
 }
 
-/// A cluster of three nodes that are not of the program under test.
+/// Options for a three-node cluster that runs a binary other than the one under test.
 #[derive(Clone, Copy, Debug)]
 pub struct Start<'a> {
     pub program: &'a Path,
     pub hsm: Hsm,
-    /// Any that is free, where there is none.
+    /// The cluster's first port. `None` picks a free block.
     pub base_port: Option<u16>,
 }
 
@@ -64,8 +64,8 @@ impl DevCluster {
         cluster
     }
 
-    /// Resumes a stored folder with the command that made it. The nodes in `without` do not start
-    /// until [`DevCluster::bring_back`]: their configuration is moved away.
+    /// Resumes an archived cluster with `strongroom dev`. The nodes in `without` have their
+    /// configuration moved aside, and stay down until [`DevCluster::bring_back`].
     pub async fn reopen(program: &Path, stored: &Stored, without: &[usize]) -> Self {
         let folder = TempDir::with_prefix("strongroom-chaos-").expect("a temporary folder");
         let data = stored.unpack(folder.path());
@@ -80,7 +80,7 @@ impl DevCluster {
         let before = written().expect("it marks a whole cluster");
         let mut cluster = Self::run(program, folder, stored.nodes, stored.base_port, hsm);
         let give_up = Instant::now() + START_MAX;
-        // The old file is still there, with old process ids.
+        // Wait for `cluster.json` to be rewritten, because the archived copy has stale process ids.
         while written().is_ok_and(|now: SystemTime| now == before) {
             let ended = cluster.dev.try_wait().expect("a child can be asked");
             assert!(ended.is_none(), "`strongroom dev` ended with {ended:?}");
@@ -98,7 +98,7 @@ impl DevCluster {
         cluster
     }
 
-    /// Starts a node that was left out.
+    /// Starts a node that was kept down when the cluster was resumed from its archive.
     pub async fn bring_back(&mut self, node: usize) {
         let config = &self.nodes[node].config;
         fs::rename(config.with_extension("aside"), config).expect("it was put aside");
@@ -110,7 +110,7 @@ impl DevCluster {
         program.clone_into(&mut self.binary);
     }
 
-    /// The folder that `strongroom dev` was given.
+    /// Returns the `--data-dir` of `strongroom dev`.
     pub fn data(&self) -> PathBuf {
         self.folder().join("data")
     }

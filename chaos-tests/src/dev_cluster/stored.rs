@@ -6,10 +6,11 @@ use std::process::Command;
 
 use crate::program::run;
 
-/// Replaces the folder's path in the text files of an archive.
+/// Placeholder for the data directory's absolute path in archived text files.
 const ROOT: &str = "@ROOT@";
 
-/// An archive, and the options of `strongroom dev` that resume it. The ports are part of a cluster's state.
+/// An archived cluster and the options needed to resume it. The ports must match, because they are
+/// stored in the cluster's state.
 #[derive(Clone, Debug)]
 pub struct Stored {
     pub archive: PathBuf,
@@ -45,7 +46,8 @@ pub fn pack(data: &Path, archive: &Path) {
     run(tar.env("XZ_OPT", "-9e")).unwrap_or_else(|why| panic!("{why}"));
 }
 
-/// Only the files of `dev` and the nodes' configurations contain the path. They lie in the top two levels.
+/// Replaces `from` with `to` in the text files of the top two directory levels. Deeper files never
+/// contain the data directory's path.
 fn replace_in_text_files(data: &Path, from: &str, to: &str) {
     let inside = fs::read_dir(data).expect("the folder exists").flatten();
     let folders = inside.map(|entry| entry.path()).filter(|path| path.is_dir());

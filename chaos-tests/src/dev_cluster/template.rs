@@ -20,7 +20,8 @@ impl DevCluster {
     }
 }
 
-/// Returns where the template of this plan is kept. Rare shapes have none, because it would seldom be reused.
+/// Returns the path of the cached cluster template for these options, or `None` if they are too
+/// unusual to be worth caching.
 fn archive_for(plan: &Plan, ports: &Ports) -> Option<PathBuf> {
     let folder = PathBuf::from(std::env::var_os("CHAOS_TEMPLATES")?);
     let Plan { nodes, hsm, zones, wire, segment_leaves, minting } = plan;
@@ -31,7 +32,8 @@ fn archive_for(plan: &Plan, ports: &Ports) -> Option<PathBuf> {
     is_common.then(|| folder.join(format!("{nodes}-{minting}-{}.tar", ports.base)))
 }
 
-/// No other process writes this archive at the same time, because the caller has reserved its ports.
+/// Starts a cluster from the template archive, creating the archive if needed. Each archive belongs
+/// to one port block, so reserving `ports` excludes concurrent writers.
 async fn start_copy(plan: &Plan, ports: Ports, archive: PathBuf) -> DevCluster {
     if !archive.exists() {
         let mut original = DevCluster::bootstrap_on(plan, &ports).await;
@@ -44,7 +46,7 @@ async fn start_copy(plan: &Plan, ports: Ports, archive: PathBuf) -> DevCluster {
     }
     let stored = Stored { archive, nodes: plan.nodes, base_port: ports.base };
     let cluster = DevCluster::reopen(&binary(), &stored, &[]).await.keeping(ports);
-    // As in a new cluster.
+    // Make node 0 the leader, as it is in a freshly bootstrapped cluster.
     cluster.lead(0).await;
     cluster
 }

@@ -12,16 +12,16 @@ use wire::{IssuerKind, IssuerSubject, PutIssuer, SubjectSource};
 
 use super::template::{blank, now};
 
-/// A root, or an intermediate below one.
+/// A root or intermediate certificate authority for tests.
 #[derive(Debug)]
 pub struct Authority {
     pub root_pem: String,
     issuer: Issuer<'static, KeyPair>,
-    /// From itself upwards, without the root.
+    /// The chain from this CA up to, but excluding, the root.
     intermediates: Vec<rcgen::Certificate>,
 }
 
-/// A name in a certificate.
+/// A subject alternative name or common name to put in a certificate.
 #[derive(Clone, Copy, Debug)]
 pub enum Name<'a> {
     Uri(&'a str),
@@ -35,13 +35,13 @@ pub enum Name<'a> {
 pub struct ClientCertificate {
     pub chain_pem: String,
     pub key_pem: String,
-    /// The leaf comes first.
+    /// The DER certificate chain, leaf first.
     pub chain: Vec<CertificateDer<'static>>,
     pub key: PrivateKeyDer<'static>,
 }
 
 impl Authority {
-    /// Two of one name have nothing else in common.
+    /// Creates a root CA with a fresh key. Two CAs with the same name are unrelated.
     pub fn new(name: &str) -> Self {
         let (params, key) = (authority(name), KeyPair::generate().expect("a key"));
         let root_pem = params.self_signed(&key).expect("signed").pem();
@@ -56,7 +56,8 @@ impl Authority {
         Self { root_pem: self.root_pem.clone(), issuer: Issuer::new(params, key), intermediates }
     }
 
-    /// An issuer that trusts the root, and takes subjects from this part of a certificate.
+    /// Returns an issuer configuration that trusts this root and reads the subject from the
+    /// certificate field `from`.
     pub fn issuer(&self, from: SubjectSource) -> PutIssuer {
         PutIssuer {
             roots_pem: Some(self.root_pem.clone()),
@@ -65,12 +66,12 @@ impl Authority {
         }
     }
 
-    /// Valid from a minute ago for a day.
+    /// Issues a client certificate that is valid from a minute ago until a day from now.
     pub fn certificate(&self, names: &[Name<'_>]) -> ClientCertificate {
         self.certificate_during(names, now() - 60..now() + 86_400)
     }
 
-    /// Valid between two times, in seconds since 1970.
+    /// Issues a client certificate with the given validity period, in Unix seconds.
     pub fn certificate_during(&self, names: &[Name<'_>], valid: Range<u64>) -> ClientCertificate {
         let mut params = named(names);
         let time = |seconds| date_time_ymd(1970, 1, 1) + Duration::from_secs(seconds);
@@ -79,7 +80,7 @@ impl Authority {
         self.sign(&params)
     }
 
-    /// Of a server at 127.0.0.1. It is not good for a client.
+    /// Issues a server certificate for 127.0.0.1. It is not valid for client authentication.
     pub fn server_certificate(&self, names: &[Name<'_>]) -> ClientCertificate {
         let mut params = named(names);
         params.subject_alt_names.push(SanType::IpAddress([127, 0, 0, 1].into()));

@@ -19,32 +19,32 @@ const DISCOVERY: &str = "/.well-known/openid-configuration";
 const KEYS: &str = "/keys";
 const REVIEWS: &str = "/apis/authentication.k8s.io/v1/tokenreviews";
 
-/// Serves until it is dropped. It starts without keys.
+/// A mock identity provider that serves until dropped. Its key set is initially empty.
 #[derive(Debug)]
 pub struct Provider {
     pub url: String,
-    /// The authority of its certificate, if it speaks TLS.
+    /// The CA of the provider's server certificate, if it uses TLS.
     pub ca_pem: Option<String>,
     state: Arc<Mutex<State>>,
     server: JoinHandle<()>,
 }
 
-/// What goes wrong with every answer but that of discovery.
+/// A fault that the mock provider injects into every response except the discovery document.
 #[derive(Clone, Debug, Default)]
 pub enum Fault {
     #[default]
     None,
     /// Closes the connection without an answer.
     Dead,
-    /// Sends the head, and then a byte a second.
+    /// Sends the response headers, then one body byte per second.
     Slow,
     /// A valid answer, padded to 1 MiB.
     Huge,
-    /// 302 to this URL.
+    /// Responds with a 302 redirect to this URL.
     Redirect(String),
 }
 
-/// A request that it got.
+/// A request received by the mock provider.
 #[derive(Clone, Debug)]
 pub struct Asked {
     pub path: String,
@@ -56,19 +56,19 @@ pub struct Asked {
 struct State {
     url: String,
     keys: Vec<Value>,
-    /// From a token to the `status` of its review.
+    /// Maps each token to the `status` returned in its `TokenReview`.
     reviews: HashMap<String, Value>,
     fault: Fault,
     asked: Vec<Asked>,
 }
 
 impl Provider {
-    /// Over plain HTTP.
+    /// Starts the provider on plain HTTP.
     pub async fn start() -> Self {
         Self::listen(None).await
     }
 
-    /// Over TLS, with an authority of its own.
+    /// Starts the provider on HTTPS, with a newly generated CA.
     pub async fn start_tls() -> Self {
         Self::listen(Some(&Authority::new("Provider"))).await
     }
@@ -82,7 +82,7 @@ impl Provider {
         Self { url, ca_pem: authority.map(|it| it.root_pem.clone()), state, server }
     }
 
-    /// As [`Signer::issuer`], but the keys are fetched from here.
+    /// Returns an issuer configuration that fetches its keys from this provider.
     pub fn issuer(&self) -> PutIssuer {
         PutIssuer { ca_pem: self.ca_pem.clone(), ..fetching(&self.url) }
     }
@@ -100,12 +100,13 @@ impl Provider {
         lock(&self.state).fault = fault;
     }
 
-    /// Sets the `status` of this token's reviews. Other tokens are not authenticated.
+    /// Sets the `TokenReview` status returned for `token`. Unknown tokens are reported as
+    /// unauthenticated.
     pub fn review_as(&self, token: &str, status: Value) {
         lock(&self.state).reviews.insert(token.to_owned(), status);
     }
 
-    /// How often the key set was asked for.
+    /// Returns how many times the JWKS was fetched.
     pub fn fetches(&self) -> usize {
         lock(&self.state).asked.iter().filter(|asked| asked.path == KEYS).count()
     }
@@ -114,7 +115,7 @@ impl Provider {
         self.asked().into_iter().filter(|asked| asked.path == REVIEWS).collect()
     }
 
-    /// All requests so far.
+    /// Returns all requests received so far.
     pub fn asked(&self) -> Vec<Asked> {
         lock(&self.state).asked.clone()
     }
@@ -127,7 +128,7 @@ impl Drop for Provider {
 }
 
 fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().expect("nobody panics with it")
+    state.lock().expect("the lock is not poisoned")
 }
 
 fn acceptor(authority: &Authority) -> TlsAcceptor {
@@ -155,7 +156,7 @@ async fn serve(listener: TcpListener, tls: Option<TlsAcceptor>, state: Arc<Mutex
     }
 }
 
-/// One request of HTTP/1.1, and its answer.
+/// Reads one HTTP/1.1 request and writes the response.
 async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     state: &Mutex<State>,

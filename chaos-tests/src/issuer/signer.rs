@@ -17,10 +17,11 @@ const LIFE_SECONDS: u64 = 50 * 60;
 /// Where the modulus is in the `RSAPublicKey` of a key of 2,048 bits.
 const MODULUS: std::ops::Range<usize> = 9..9 + 256;
 
-/// A new key with a `kid` of its own. Two signers with one `url` are two keys of one issuer.
+/// A JWT signing key with a unique `kid`. Signers with the same `url` act as keys of the same
+/// issuer.
 #[derive(Debug)]
 pub struct Signer {
-    /// The `iss` of its JWTs.
+    /// The `iss` claim of the signed JWTs.
     pub url: String,
     pub kid: String,
     key: Key,
@@ -51,8 +52,8 @@ impl Signer {
         Self { url: url.to_owned(), kid: unique(), key }
     }
 
-    /// An issuer with this key pasted in. Groups are in the claim `groups`, and `"amr": ["mfa"]`
-    /// means a second factor.
+    /// Returns an issuer configuration with this public key inline. Groups come from the `groups`
+    /// claim, and `"amr": ["mfa"]` indicates a second factor.
     pub fn issuer(&self) -> PutIssuer {
         PutIssuer { keys: Some(vec![self.jwk()]), ..fetching(&self.url) }
     }
@@ -71,7 +72,8 @@ impl Signer {
         json!({ "alg": self.algorithm(), "typ": "JWT", "kid": self.kid })
     }
 
-    /// The claims of [`jwt_with`](Self::jwt_with).
+    /// Returns valid JWT claims for `subject`, with `changes` applied. A `null` value removes a
+    /// claim.
     pub fn claims(&self, subject: &str, changes: &Value) -> Value {
         let now = now();
         let mut claims = json!({
@@ -84,7 +86,7 @@ impl Signer {
         claims
     }
 
-    /// Signs with its own algorithm, whatever the header says.
+    /// Signs a JWT with this key's algorithm, ignoring the `alg` in `header`.
     pub fn sign(&self, header: &Value, claims: &Value) -> String {
         let signed = format!("{}.{}", encoded(header.to_string()), encoded(claims.to_string()));
         let (message, random) = (signed.as_bytes(), SystemRandom::new());
@@ -116,7 +118,8 @@ impl Signer {
         jwk
     }
 
-    /// RSA: `RSAPublicKey` in DER. ECDSA: the uncompressed point. Ed25519: its 32 bytes.
+    /// Returns the public key: DER `RSAPublicKey` for RSA, the uncompressed point for ECDSA, or the
+    /// raw 32 bytes for Ed25519.
     pub fn public(&self) -> &[u8] {
         match &self.key {
             Key::Es256(key) => key.public_key().as_ref(),
@@ -134,7 +137,7 @@ impl Signer {
     }
 }
 
-/// An issuer of JWTs whose keys are found at `url`.
+/// Returns a JWT issuer configuration that discovers its keys at `url`.
 pub(super) fn fetching(url: &str) -> PutIssuer {
     PutIssuer {
         url: Some(url.to_owned()),
@@ -145,7 +148,7 @@ pub(super) fn fetching(url: &str) -> PutIssuer {
     }
 }
 
-/// One of the three parts of a JWT.
+/// Encodes one JWT segment as unpadded base64url.
 pub fn encoded(bytes: impl AsRef<[u8]>) -> String {
     URL_SAFE_NO_PAD.encode(bytes)
 }

@@ -1,7 +1,7 @@
-//! Clients of a Service that repeat a failed request once, and the record of what they saw.
+//! A client workload against a Kubernetes Service, which records its history.
 //!
-//! Each client has its own connection. A failed request is repeated once, after a pause, with the
-//! same `Idempotency-Key`. A request and its repeat are one operation in the history.
+//! Each client has its own connection. A failed request is retried once, after a pause, with the
+//! same `Idempotency-Key`. A request and its retry count as one operation.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,12 +15,12 @@ use wire::{Bytes64, CreateKey, Decrypt, Encrypt};
 use crate::history::{Action, Answer, Operation, Outcome, Phase, Recorder};
 use crate::random::Random;
 
-/// Longer than the balancer needs to learn that a pod is gone (`LATE`). An earlier repeat may reach
-/// the same pod, which fails again if the pod was killed.
+/// The delay before a retry. It exceeds the time that the load balancer needs to notice a dead pod,
+/// so that the retry does not reach that pod again.
 const REPEAT_AFTER: Duration = Duration::from_secs(2);
 /// The pause between two operations of one client. Clients and nodes share this machine.
 const REST: Duration = Duration::from_millis(50);
-/// The number of clients that verify all keys and values at the end.
+/// The number of concurrent clients in the final data loss check.
 const READERS: usize = 16;
 const ATTEMPT: Duration = Duration::from_secs(5);
 
@@ -32,6 +32,7 @@ pub struct Access {
     pub token: String,
 }
 
+/// A set of concurrent clients that create keys, encrypt and decrypt.
 #[derive(Debug)]
 pub struct Callers {
     access: Access,
@@ -49,7 +50,7 @@ struct Shared {
     repeated: AtomicUsize,
     /// Requests of which both attempts failed: when they began, and the errors.
     failed: Mutex<Vec<(u64, String)>>,
-    /// Failures of requests that began earlier do not count.
+    /// Failed requests that started before this time are ignored.
     since: AtomicU64,
 }
 
@@ -125,7 +126,8 @@ impl Callers {
         }
     }
 
-    /// How many keys and values were acknowledged, and how many of them are lost now.
+    /// Returns how many keys and ciphertexts were acknowledged, and how many of them are no longer
+    /// usable.
     pub async fn lost(&self) -> (usize, usize) {
         let (keys, values) = (lock(&self.shared.keys).clone(), lock(&self.shared.values).clone());
         let acknowledged = keys.len() + values.len();
@@ -161,7 +163,7 @@ impl Value {
     }
 }
 
-/// A request, and what its answer adds to the ledger.
+/// A request that a workload client can send.
 enum Request {
     Create(String),
     Encrypt { key: String, plaintext: Vec<u8> },

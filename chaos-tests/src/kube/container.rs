@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 use super::template::SecurityContext;
 use crate::machine::{Machine, descendant, quoted, quoted_path};
 
-/// The image's entry point, as the Dockerfile has it.
+/// The image's entry point. Must match the Dockerfile.
 pub(super) const ENTRY_POINT: &str = "strongroom";
 const SEARCH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
@@ -29,13 +29,13 @@ pub(super) struct Plan {
     pub(super) pod: String,
     /// The network namespace of the pod.
     pub(super) network: String,
-    /// The image's program, or the folder of its programs.
+    /// The binary to install in the simulated image, or a directory of binaries.
     pub(super) program: PathBuf,
     pub(super) words: Vec<String>,
     pub(super) env: BTreeMap<String, String>,
     pub(super) mounts: Vec<Mount>,
     pub(super) user: SecurityContext,
-    /// An empty folder for its root directory, and the folder that becomes its `/etc`.
+    /// An empty directory on which the container's root file system is mounted.
     pub(super) root: PathBuf,
     pub(super) etc: PathBuf,
     pub(super) log: PathBuf,
@@ -53,13 +53,14 @@ pub(super) struct Mount {
 #[derive(Debug)]
 pub(super) struct Container {
     child: Child,
-    /// The id of the container's process 1, seen from this program.
+    /// The host process id of the container's PID 1.
     first: u32,
     exec: PathBuf,
 }
 
 impl Plan {
-    /// Mounts the container's files and becomes its process 1.
+    /// Returns the shell script that mounts the container's files and then execs its command as PID
+    /// 1.
     fn script(&self) -> String {
         let mut script = format!(
             "set -e\nroot={root}\nmount -t tmpfs -o mode=0755 image $root\ncd $root\n\
@@ -117,7 +118,7 @@ impl Plan {
 }
 
 impl Container {
-    /// Returns when process 1 has become the program, or has ended.
+    /// Starts the container and waits until its PID 1 has exec'd the command or exited.
     pub(super) async fn start(machine: &Machine, plan: &Plan) -> Self {
         let log = File::options().create(true).append(true).open(&plan.log).expect("a log file");
         let errors = log.try_clone().expect("a file can be opened twice");
@@ -136,7 +137,8 @@ impl Container {
         let parent = child.id().expect("it was not awaited");
         let give_up = Instant::now() + Duration::from_secs(30);
         let first = loop {
-            // `nsenter` made a child for the machine's processes, and `unshare` one for the pod's.
+            // The container's PID 1 is a grandchild: `nsenter` and `unshare` each fork once to
+            // enter a PID namespace.
             let first = descendant(parent, 2);
             if let Some(first) = first.filter(|first| is_program(*first, &plan.words[0])) {
                 break first;
@@ -160,17 +162,17 @@ impl Container {
     pub(super) fn signal(&self, signal: Signal) {
         let first = i32::try_from(self.first).ok().and_then(Pid::from_raw);
         if let Some(first) = first.filter(|_| self.child.id().is_some()) {
-            // It may have ended by itself.
+            // Ignore errors, because the process may already have exited.
             let _ = kill_process(first, signal);
         }
     }
 
-    /// Waits until all its processes have ended.
+    /// Waits until all of the container's processes have exited.
     pub(super) async fn wait(&mut self) {
         self.child.wait().await.expect("a child can be awaited");
     }
 
-    /// A command in the container, as a hook runs it.
+    /// Returns a command that runs inside the container, as a lifecycle hook does.
     pub(super) fn command(&self, words: &[String]) -> Command {
         let mut command = Command::new(&self.exec);
         command.args(words).stdin(Stdio::null());
@@ -178,7 +180,7 @@ impl Container {
     }
 }
 
-/// Whether the shell that made the container has become the program.
+/// Whether the container's setup shell has exec'd the program `name`.
 fn is_program(process: u32, name: &str) -> bool {
     let line = fs::read(format!("/proc/{process}/cmdline")).unwrap_or_default();
     let word = line.split(|byte| *byte == 0).next().unwrap_or_default();
@@ -186,8 +188,8 @@ fn is_program(process: u32, name: &str) -> bool {
     word == name.as_bytes() && root != Path::new("/")
 }
 
-/// Replaces `$(NAME)` by the variable's value and `$$` by a dollar sign. Unknown names stay as they
-/// are (`third_party/forked/golang/expansion`).
+/// Expands variables as the kubelet does (`third_party/forked/golang/expansion`): `$(NAME)` becomes
+/// its value and `$$` a dollar sign. Unknown names are left unchanged.
 pub(super) fn expand(text: &str, env: &BTreeMap<String, String>) -> String {
     let (mut expanded, mut rest) = (String::new(), text);
     while let Some(dollar) = rest.find('$') {

@@ -1,59 +1,63 @@
-//! Which pods the `StatefulSet` controller makes and deletes next.
+//! Decides which pods the simulated `StatefulSet` controller creates and deletes next.
 //!
-//! The rules of kubernetes/kubernetes, `pkg/controller/statefulset/stateful_set_control.go`, for
-//! `podManagementPolicy: Parallel`: one call of [`sync`] is one pass of `updateStatefulSet`. The
-//! other policy waits for pods in order and is not played here. Evictions and budgets have no part
-//! in it: the controller deletes pods itself and asks no `PodDisruptionBudget`.
+//! This follows Kubernetes' `pkg/controller/statefulset/stateful_set_control.go` for
+//! `podManagementPolicy: Parallel`: one call of [`sync`] is one pass of `updateStatefulSet`.
+//! `OrderedReady` is not modelled. Like the real controller, it deletes pods directly and ignores
+//! any `PodDisruptionBudget`.
 
-/// The template of which a pod was made, by its place in the set's history.
+/// Identifies a pod template by its index in the `StatefulSet`'s revision history.
 pub type Revision = usize;
 
-/// What the set asks for.
+/// The desired state of a `StatefulSet`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Wanted {
     pub replicas: usize,
     pub update: Update,
-    /// The revision that the last finished update left, and the newest one.
+    /// The revision of the last completed rolling update.
     pub current: Revision,
     pub newest: Revision,
 }
 
+/// The `updateStrategy` of a `StatefulSet`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Update {
     OnDelete,
     Rolling { partition: usize, unavailable_max: usize },
 }
 
-/// A pod that is there, as the controller sees it.
+/// An existing pod, as observed by the controller.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Seen {
     pub ordinal: usize,
     pub revision: Revision,
     pub ready: bool,
-    /// It was told to end, and has not ended yet.
+    /// The pod has been deleted but has not exited yet.
     pub terminating: bool,
 }
 
-/// How a rolling update picks its next pod: it changed with the gate `MaxUnavailableStatefulSet`.
+/// How a rolling update picks its next pod. Kubernetes changed this with the
+/// `MaxUnavailableStatefulSet` feature gate.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Rules {
-    /// 1.29 to 1.36 (but for 1.35.0 to 1.35.3): only pods of higher ordinals are waited for.
+    /// Kubernetes 1.29 to 1.36, except 1.35.0 to 1.35.3: a rolling update waits only for pods with
+    /// higher ordinals.
     Before137,
-    /// With the gate on: every pod that is away counts against `maxUnavailable`.
+    /// Kubernetes 1.37 and later: every unavailable pod counts against `maxUnavailable`.
     From137,
 }
 
+/// An action that the controller takes on a pod.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub enum Step {
     Create { ordinal: usize, revision: Revision },
     Delete { ordinal: usize },
 }
 
-/// One pass over the set.
+/// Runs one reconciliation pass and returns the pods to create and delete.
 pub fn sync(wanted: &Wanted, pods: &[Seen], rules: Rules) -> Vec<Step> {
     let mut steps = Vec::new();
-    // "for any empty indices in the sequence [0,set.Spec.Replicas) create a new Pod": with Parallel
-    // all at once. A new pod takes part in the rest of the pass, as one that is not ready.
+    // Create all missing pods at once, as the `Parallel` policy does. For the rest of this pass
+    // they count as not ready.
     let replicas: Vec<Seen> = (0..wanted.replicas)
         .map(|ordinal| {
             pods.iter().find(|pod| pod.ordinal == ordinal).copied().unwrap_or_else(|| {
@@ -63,7 +67,7 @@ pub fn sync(wanted: &Wanted, pods: &[Seen], rules: Rules) -> Vec<Step> {
             })
         })
         .collect();
-    // `processCondemned`: beyond the replicas everything goes, without waiting for one another.
+    // Delete all pods beyond the replica count at once, like Kubernetes' `processCondemned`.
     let mut condemned: Vec<&Seen> =
         pods.iter().filter(|pod| pod.ordinal >= wanted.replicas && !pod.terminating).collect();
     condemned.sort_by_key(|pod| std::cmp::Reverse(pod.ordinal));
@@ -81,8 +85,8 @@ pub fn sync(wanted: &Wanted, pods: &[Seen], rules: Rules) -> Vec<Step> {
     steps
 }
 
-/// `newVersionedStatefulSetPod`: a pod that is made anew gets the newest template, whatever it had
-/// before; only below the partition the current one stays.
+/// Returns the revision for a newly created pod: the newest, unless its ordinal is below the update
+/// partition. Mirrors Kubernetes' `newVersionedStatefulSetPod`.
 fn revision_of_new(wanted: &Wanted, ordinal: usize) -> Revision {
     match wanted.update {
         Update::Rolling { partition, .. } if ordinal < partition => wanted.current,
@@ -90,8 +94,8 @@ fn revision_of_new(wanted: &Wanted, ordinal: usize) -> Revision {
     }
 }
 
-/// "we terminate the Pod with the largest ordinal that does not match the update revision", and
-/// "wait for unavailable Pods on update": those that the loop has passed, which are the higher ones.
+/// The rolling update rule before Kubernetes 1.37: delete the outdated pod with the highest
+/// ordinal, unless a pod above it is unavailable.
 fn next_before_137<'a>(newest: Revision, due: impl Iterator<Item = &'a Seen>) -> Option<Step> {
     for pod in due {
         if pod.revision != newest && !pod.terminating {
@@ -104,8 +108,9 @@ fn next_before_137<'a>(newest: Revision, due: impl Iterator<Item = &'a Seen>) ->
     None
 }
 
-/// `updateStatefulSetAfterInvariantEstablished` in two phases: old pods that are away already are
-/// replaced at once, since that makes nothing worse; those that serve only as the budget allows.
+/// The rolling update rule from Kubernetes 1.37 (`updateStatefulSetAfterInvariantEstablished`):
+/// replace outdated pods at once if they are already unavailable, and otherwise only within
+/// `budget`.
 fn next_from_137<'a>(
     newest: Revision,
     due: impl Iterator<Item = &'a Seen>,
@@ -122,8 +127,8 @@ fn is_unavailable(pod: &Seen) -> bool {
     !pod.ready || pod.terminating
 }
 
-/// `completeRollingUpdate`: when every pod is there, of the newest revision and ready, that revision
-/// becomes the current one.
+/// Whether a rolling update has finished: every pod is ready and on the newest revision. Mirrors
+/// Kubernetes' `completeRollingUpdate`.
 pub fn is_complete(wanted: &Wanted, pods: &[Seen]) -> bool {
     matches!(wanted.update, Update::Rolling { .. })
         && pods.iter().all(|pod| pod.ready && !pod.terminating && pod.revision == wanted.newest)
@@ -133,7 +138,8 @@ pub fn is_complete(wanted: &Wanted, pods: &[Seen]) -> bool {
 mod tests {
     use super::*;
 
-    /// A pod in a word: its revision, then `r` ready, `n` not ready, `t` told to end.
+    /// Parses pods from a line such as `1r 2n -`: a revision followed by `r` (ready), `n` (not
+    /// ready) or `t` (terminating). `-` is a missing pod.
     fn pods(line: &str) -> Vec<Seen> {
         let pod = |(ordinal, word): (usize, &str)| {
             let (revision, state) = word.split_at(1);
@@ -159,26 +165,27 @@ mod tests {
 
     #[test]
     fn pods_are_made_and_replaced_in_the_controllers_order() {
-        // replicas, the pods, what comes next before 1.37, and from it on.
+        // Columns: replicas, pods, expected steps before Kubernetes 1.37, expected steps from 1.37.
         let table = [
             (3, "- - -", "+0:2 +1:2 +2:2", "+0:2 +1:2 +2:2"),
             (3, "2r 2r 2r", "", ""),
             (3, "1r 1r 1r", "-2", "-2"),
             (3, "1r 1r 1t", "", ""),
-            // Whatever a pod had before, it comes back with the newest revision.
+            // A missing pod is always recreated with the newest revision.
             (3, "1r 1r -", "+2:2", "+2:2"),
             (3, "1r 1r 2n", "", ""),
             (3, "1r 1r 2r", "-1", "-1"),
             (3, "1r 2r 2r", "-0", "-0"),
-            // The danger: with pod 0 down an update takes pod 2 away as well, before 1.37.
+            // Before Kubernetes 1.37, an update deletes pod 2 even while pod 0 is down, which loses
+            // quorum.
             (3, "1n 1r 1r", "-2", "-0"),
             (3, "2n 1r 1r", "-2", ""),
             (3, "1r 1n 1r", "-2", "-1"),
             (3, "1n 1r 2r", "-1", "-0"),
-            // A first install that can never be ready is replaced whole only from 1.37 on.
+            // If no pod ever becomes ready, only Kubernetes 1.37 and later replace them all.
             (3, "1n 1n 1n", "-2", "-2 -1 -0"),
             (3, "1n 1n 2n", "", "-1 -0"),
-            // Scaling: up at once, down at once, and before any update.
+            // Scaling creates or deletes all affected pods at once, before any update step.
             (5, "2r 2r 2r", "+3:2 +4:2", "+3:2 +4:2"),
             (3, "2r 2r 2r 2r 2r", "-4 -3", "-4 -3"),
             (3, "2r 2r 2r 2t 2t", "", ""),

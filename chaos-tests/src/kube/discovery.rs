@@ -16,22 +16,22 @@ use super::world::{NAMESPACE, World, lock};
 use crate::machine::SERVICES;
 
 const DOMAIN: &str = "cluster.local";
-/// The delay until others see a pod's readiness and address: API server, endpoint slices,
-/// kube-proxy and DNS. A name server with a cache takes up to 30 s.
+/// How long a change of a pod's readiness or address takes to reach kube-proxy and DNS. A real
+/// caching name server can take up to 30 s.
 const LATE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
 pub(super) struct Discovery {
     pub(super) services: BTreeMap<String, Published>,
-    /// Views that others will see, each from its instant on.
+    /// Queued DNS and endpoint updates, each with the time at which it takes effect.
     news: VecDeque<(Instant, View)>,
 }
 
-/// A Service with an address.
+/// A Kubernetes Service that has a cluster IP.
 #[derive(Debug)]
 pub(super) struct Published {
     address: Ipv4Addr,
-    /// For callers outside of the cluster, by port.
+    /// Maps each Service port to the loopback address where clients outside the cluster reach it.
     pub(super) outside: BTreeMap<u16, SocketAddr>,
     pub(super) targets: BTreeMap<u16, Targets>,
 }
@@ -43,14 +43,15 @@ struct View {
 }
 
 impl Discovery {
-    /// Publishes the present names and targets after the delay.
+    /// Queues the current DNS names and Service endpoints, and applies earlier updates whose
+    /// propagation delay has passed.
     pub(super) fn publish(&mut self, pods: &[Arc<Pod>], world: &World) {
         let view = self.view(pods, &lock(&world.objects));
         let now = Instant::now();
         if self.news.back().is_none_or(|(_, last)| *last != view) {
             self.news.push_back((now + LATE, view));
         }
-        // The last view stays, to compare the next one with.
+        // Keep the latest update in the queue, so that the next call can detect changes.
         while self.news.len() > 1 && self.news[1].0 <= now {
             self.news.pop_front();
             self.news[0].1.tell(&self.services, world);
@@ -71,7 +72,8 @@ impl Discovery {
                 let all: Vec<_> = selected.collect();
                 let mut ready: Vec<_> = all.iter().copied().filter(serves).collect();
                 if ready.is_empty() {
-                    // "ProxyTerminatingEndpoints": without a ready pod, terminating ones are used.
+                    // If no other pod is ready, route to terminating pods, like Kubernetes'
+                    // `ProxyTerminatingEndpoints`.
                     ready = all.into_iter().filter(|pod| pod.state().ready).collect();
                 }
                 for port in &service.ports {
@@ -87,7 +89,8 @@ impl Discovery {
                 }
             } else {
                 let open = service.publish_not_ready_addresses;
-                // Only in the set's governing Service does each pod have its own name.
+                // Pods get individual DNS names only in the Service named by the `StatefulSet`'s
+                // `serviceName`.
                 let own = objects.set.as_ref().is_some_and(|set| set.service_name == *name);
                 for pod in selected.filter(|pod| open || serves(pod)) {
                     if own {

@@ -1,5 +1,4 @@
-//! What Helm does with a chart: it renders the chart against the cluster's objects, and `--wait`
-//! waits for the set.
+//! Simulates Helm's chart rendering and the readiness check of `helm --wait`.
 
 use std::path::{Path, PathBuf};
 
@@ -10,8 +9,8 @@ use super::world::NAMESPACE;
 use crate::program::{ProgramError, succeeded};
 use crate::requirements::tool;
 
-/// A chart with the program of its image. For an image of another project, the folder of its
-/// programs.
+/// A Helm chart and the binary that stands in for its image. For a third-party image, `program` is
+/// a directory of binaries.
 #[derive(Clone, Debug)]
 pub struct Chart {
     pub folder: PathBuf,
@@ -26,8 +25,8 @@ pub(super) enum Part {
     Notes,
 }
 
-/// Renders one part. Fails when the chart rejects the values. `there` holds the objects that
-/// templates can look up.
+/// Renders the chart's objects or notes, given the existing objects that templates can `lookup`.
+/// Fails if the chart rejects the values.
 pub(super) async fn render(
     chart: &Chart,
     values: &Value,
@@ -51,24 +50,24 @@ pub(super) async fn render(
     succeeded("helm/render.py", command.output().await)
 }
 
-/// What the controller says of a set, in the fields that Helm reads.
+/// The `StatefulSet` status fields that Helm reads.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct SetStatus {
     pub generation: usize,
     pub observed_generation: usize,
-    /// The number that the set asks for.
+    /// The desired number of pods.
     pub replicas: usize,
     pub ready: usize,
     pub updated: usize,
-    /// `None` for `OnDelete`.
+    /// The rolling update partition, or `None` for the `OnDelete` strategy.
     pub partition: Option<usize>,
     pub current: Revision,
     pub newest: Revision,
 }
 
 impl SetStatus {
-    /// Whether `--wait` and `--atomic` are satisfied: helm/helm, `pkg/kube/ready.go`,
-    /// `statefulSetReady`.
+    /// Whether `helm --wait` would consider the `StatefulSet` ready. Mirrors `statefulSetReady` in
+    /// Helm's `pkg/kube/ready.go`.
     pub fn is_ready(&self) -> bool {
         if self.observed_generation != self.generation {
             return false;
@@ -101,7 +100,7 @@ mod tests {
         let not = [
             SetStatus { observed_generation: 1, ..done },
             SetStatus { ready: 2, ..done },
-            // A pod that is to be deleted still exists.
+            // A surplus pod still exists after scaling down.
             SetStatus { ready: 4, ..done },
             SetStatus { updated: 2, ..done },
             SetStatus { current: 0, ..done },

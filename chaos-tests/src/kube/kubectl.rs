@@ -1,8 +1,7 @@
-//! A script `kubectl` on the operator's path, with the commands that the chart's notes and manual
-//! use.
+//! A `kubectl` stub that supports the commands used in the chart's notes and the manual.
 //!
-//! The script runs `exec` and `run` itself. For the rest it writes its arguments to a file and
-//! waits for the answer file that [`answer`] writes.
+//! The shell script handles `exec` and `run` itself. For other commands it writes its arguments to
+//! a file and waits for the simulator to write a response file.
 
 use std::fs;
 use std::io::ErrorKind;
@@ -29,7 +28,8 @@ pub(super) fn install(folder: &Path) {
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).expect("ours");
 }
 
-/// Answers the waiting commands that can be answered now.
+/// Executes the commands queued by the `kubectl` stub and writes a response file for each one that
+/// has finished.
 pub(super) fn answer(world: &Arc<World>, set: &Mutex<Set>) {
     let requests = world.folder.join("requests");
     for entry in fs::read_dir(requests).into_iter().flatten().flatten() {
@@ -58,7 +58,8 @@ enum Answer {
     Refused(String),
 }
 
-/// `None` if the command has to go on waiting.
+/// Executes one `kubectl` command. Returns `None` if it must keep waiting, as `rollout status`
+/// does.
 fn carry_out(world: &Arc<World>, set: &Mutex<Set>, words: &[&str]) -> Option<Answer> {
     Some(match words {
         ["create", "secret", "generic", name, literals @ ..] => {

@@ -1,7 +1,6 @@
-//! The objects of a rendered chart, as far as they decide what runs.
+//! The Kubernetes objects of a rendered chart, limited to the fields that affect running pods.
 //!
-//! An unknown kind of object is a panic with its name, so that no story passes because the model
-//! ignored it.
+//! An unknown object kind panics, so that no test passes because the simulator ignored it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,15 +10,15 @@ use serde_json::Value;
 use super::controller::Update;
 use super::template::{Metadata, Port, Texts, read};
 
-/// Kind and name.
+/// Identifies a Kubernetes object by kind and name.
 type Name = (String, String);
 
-/// What the API server holds.
+/// The objects stored in the simulated API server.
 #[derive(Debug, Default)]
 pub(super) struct Objects {
-    /// As they were sent.
+    /// The raw JSON of every object.
     all: BTreeMap<Name, Value>,
-    /// Those that Helm created and would delete.
+    /// The objects that belong to the Helm release and are deleted with it.
     release: BTreeSet<Name>,
     pub(super) config_maps: BTreeMap<String, Texts>,
     pub(super) secrets: BTreeMap<String, Texts>,
@@ -55,11 +54,11 @@ pub(super) struct StatefulSet {
     pub(super) replicas: usize,
     pub(super) update: Update,
     pub(super) claims: Vec<String>,
-    /// As it was rendered: two templates are one revision when they are equal.
+    /// The rendered pod template. Equal templates count as the same revision.
     pub(super) template: Value,
 }
 
-/// Set by `kubectl rollout restart`. Helm does not change it.
+/// The pod annotation that `kubectl rollout restart` sets. A Helm upgrade preserves it.
 const RESTARTED: &str = "kubectl.kubernetes.io/restartedAt";
 
 impl Objects {
@@ -86,7 +85,7 @@ impl Objects {
         self.remove(gone);
     }
 
-    /// `helm uninstall`.
+    /// Removes the release's objects, like `helm uninstall`.
     pub(super) fn uninstall(&mut self) {
         let release = std::mem::take(&mut self.release);
         self.remove(release);
@@ -120,7 +119,7 @@ impl Objects {
         true
     }
 
-    /// `kubectl scale`. The next upgrade resets it.
+    /// Sets the replica count, like `kubectl scale`. The next Helm upgrade resets it.
     pub(super) fn scale(&mut self, replicas: usize) {
         for ((kind, _), object) in &mut self.all {
             if kind == "StatefulSet" {
@@ -130,7 +129,7 @@ impl Objects {
         self.read();
     }
 
-    /// For the `lookup` function of templates.
+    /// Returns all objects, for the `lookup` function of Helm templates.
     pub(super) fn all(&self) -> impl Iterator<Item = &Value> {
         self.all.values()
     }
@@ -152,7 +151,8 @@ impl Objects {
                     self.services.insert(name, read(&object["spec"], "a Service"));
                 }
                 "StatefulSet" => self.set = Some(StatefulSet::read(name, &object["spec"])),
-                // They affect permissions, policies and monitoring, which are not modelled.
+                // Ignore the object kinds for permissions, policies and monitoring, which are not
+                // simulated.
                 "ServiceAccount"
                 | "Role"
                 | "RoleBinding"
@@ -192,7 +192,7 @@ fn secret(object: &Value) -> Texts {
 impl StatefulSet {
     fn read(name: String, spec: &Value) -> Self {
         let policy = spec["podManagementPolicy"].as_str();
-        assert_eq!(policy, Some("Parallel"), "the model plays no other policy");
+        assert_eq!(policy, Some("Parallel"), "only the Parallel policy is simulated");
         let number = |value: &Value| value.as_u64().and_then(|number| usize::try_from(number).ok());
         let strategy = &spec["updateStrategy"];
         let update = match strategy["type"].as_str() {

@@ -29,9 +29,11 @@ use super::volumes::PodFields;
 use super::world::World;
 use crate::machine::PODS;
 
-/// `minimumGracePeriodInSeconds`: the time after SIGTERM, however long the hook took.
+/// The minimum time between SIGTERM and SIGKILL, however long the `preStop` hook took. This is the
+/// kubelet's `minimumGracePeriodInSeconds`.
 const GRACE_MIN: Duration = Duration::from_secs(2);
-/// The first restart is immediate. Then the pause doubles, up to five minutes.
+/// The delay before a container's second restart. The first is immediate, and later delays double
+/// up to five minutes.
 const BACK_OFF: Duration = Duration::from_secs(10);
 const BACK_OFF_MAX: Duration = Duration::from_mins(5);
 #[derive(Debug)]
@@ -43,13 +45,13 @@ pub(super) struct Pod {
     pub(super) template: Template,
     pub(super) program: PathBuf,
     pub(super) fields: PodFields,
-    /// Its claims' folders, by volume.
+    /// The directories of the pod's persistent volume claims, by volume name.
     pub(super) claims: BTreeMap<String, PathBuf>,
     pub(super) number: usize,
     pub(super) life: Life,
 }
 
-/// The state of a pod, and the commands to it.
+/// A pod's runtime state, and the channels used to delete or signal it.
 #[derive(Debug, Default)]
 pub(super) struct Life {
     state: Mutex<State>,
@@ -60,16 +62,16 @@ pub(super) struct Life {
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct State {
     pub(super) ready: bool,
-    /// Its process and network are removed.
+    /// Whether the pod's process and network namespace have been removed.
     pub(super) gone: bool,
     pub(super) starts: usize,
 }
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum End {
-    /// `kubectl delete pod`.
+    /// A normal `kubectl delete pod`, with a grace period.
     Graceful,
-    /// `--grace-period=0 --force`, or the machine under it is lost.
+    /// Immediate termination, as with `--grace-period=0 --force` or the loss of the pod's host.
     Now,
 }
 
@@ -164,8 +166,8 @@ impl Pod {
         world.machine.run(&script).await.unwrap_or_else(|why| panic!("{why}"));
     }
 
-    /// Disconnects it from all other pods, or reconnects it. The kubelet and the Service's balancer
-    /// run on its machine and still reach it.
+    /// Disconnects the pod from all other pods, or reconnects it. The kubelet and the Service's
+    /// load balancer can still reach it.
     pub(super) async fn cut(&self, world: &World, cut: bool) {
         let (network, kind) = (self.network(), if cut { "blackhole " } else { "" });
         let through = if cut { "" } else { " dev eth0" };
@@ -210,7 +212,7 @@ impl Pod {
                 () = container.wait() => return Ended::Itself,
                 () = &mut readiness => unreachable!("readiness is watched to the end"),
                 grace = &mut liveness => {
-                    world.note(&self.name, "it is not alive: restarted");
+                    world.note(&self.name, "liveness probe failed: restarting");
                     break (grace, false);
                 }
                 end = self.ended() => break match end {
@@ -225,7 +227,7 @@ impl Pod {
                 }
             }
         };
-        // Only readiness is probed from here on.
+        // While the container shuts down, only the readiness probe keeps running.
         tokio::select! {
             () = self.stop(world, container, grace) => {}
             () = &mut readiness => unreachable!("readiness is watched to the end"),
@@ -245,7 +247,8 @@ impl Pod {
         container.wait().await;
     }
 
-    /// `preStop`, then SIGTERM; returns when the container has ended, or its time is over.
+    /// Runs the `preStop` hook and sends SIGTERM. Returns when the container exits or the grace
+    /// period ends.
     async fn stop_gently(&self, world: &World, container: &mut Container, grace: Duration) {
         let began = Instant::now();
         if let Some(hook) = &self.template.container().lifecycle.pre_stop {
@@ -273,7 +276,8 @@ impl Pod {
         world.note(&self.name, &format!("{:.1?} after SIGTERM: {said}", told.elapsed()));
     }
 
-    /// The pod's grace period, or that of the probe that failed.
+    /// Returns the termination grace period: the failed probe's override if it has one, otherwise
+    /// the pod's.
     fn grace(&self, probe: Option<&Probe>) -> Duration {
         let own = probe.and_then(|probe| probe.termination_grace_period_seconds);
         Duration::from_secs(own.unwrap_or(self.template.spec.termination_grace_period_seconds))
@@ -285,11 +289,13 @@ impl Pod {
         end.expect("it was waited for")
     }
 
-    /// Returns with the grace period when the container is to be restarted.
+    /// Runs the startup and liveness probes until one fails, then returns the grace period for the
+    /// restart.
     async fn watch_liveness(&self, world: &World, started: &watch::Sender<bool>) -> Duration {
         let container = self.template.container();
         if let Some(probe) = &container.startup_probe {
-            // Its tally begins with "unknown": the first success is enough, failures are counted.
+            // The startup probe passes on its first success and fails after `failure_threshold`
+            // failures.
             let mut failures = 0;
             sleep(Duration::from_secs(probe.initial_delay_seconds)).await;
             while !self.ask(world, probe).await {
@@ -345,7 +351,7 @@ impl Pod {
         let limit = Duration::from_secs(probe.timeout_seconds);
         match &probe.asks {
             Asks::HttpGet(HttpGet { path, port, scheme }) => {
-                assert_eq!(scheme, "HTTPS", "the model asks by HTTPS only");
+                assert_eq!(scheme, "HTTPS", "only HTTPS probes are simulated");
                 let port = self.template.container().port(port);
                 world.machine.in_network(probe::get(self.address, port, path.clone(), limit)).await
             }
@@ -385,7 +391,7 @@ impl Pod {
                 let volume = folder.join("volumes").join(&mount.name);
                 let source = self.claims.get(&mount.name).cloned().unwrap_or(volume);
                 let (target, read_only) = (mount.mount_path.clone(), mount.read_only);
-                assert!(mount.sub_path.is_empty(), "the model plays no subPath");
+                assert!(mount.sub_path.is_empty(), "subPath is not simulated");
                 Mount { source, target, read_only }
             })
             .collect();

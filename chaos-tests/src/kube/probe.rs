@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
-/// The result after so many equal probes in a row.
+/// A probe's state, which changes only after enough consecutive equal results.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Tally {
     pub(super) passes: bool,
@@ -26,7 +26,8 @@ impl Tally {
         Self { passes, run: 0, last: None }
     }
 
-    /// "If the probe result is not yet past its threshold, the state does not change."
+    /// Records a probe result. The state changes after `successes` passes or `failures` failures in
+    /// a row.
     pub(super) fn add(&mut self, passed: bool, successes: u64, failures: u64) {
         self.run = if self.last == Some(passed) { self.run + 1 } else { 1 };
         self.last = Some(passed);

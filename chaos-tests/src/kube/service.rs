@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 use crate::random::Random;
 
-/// The pods behind one port.
+/// The pod addresses behind one Service port.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Targets(Arc<Mutex<Vec<SocketAddr>>>);
 

@@ -1,5 +1,4 @@
-//! The `StatefulSet` and its pods. [`controller`] decides which pods to create and delete; this
-//! does it.
+//! The simulated `StatefulSet`, which creates and deletes pods as [`controller`] decides.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -23,7 +22,8 @@ use super::world::{NAMESPACE, World, lock};
 #[derive(Clone, Debug)]
 pub struct Version {
     pub rules: Rules,
-    /// The zones of the machines, put on the pods as a label (1.35 and later); empty for none.
+    /// The zone label of each pod, by ordinal, as Kubernetes 1.35 and later set it. Empty for no
+    /// labels.
     pub zones: &'static [&'static str],
 }
 
@@ -35,18 +35,18 @@ impl Default for Version {
 
 #[derive(Debug, Default)]
 pub(super) struct Set {
-    /// The program in the image of the newest release.
+    /// The binary in the image of the most recently applied chart.
     pub(super) program: PathBuf,
-    /// The templates so far, each with the program of its image.
+    /// The revision history: each pod template with the binary of its image.
     pub(super) revisions: Vec<(Value, PathBuf)>,
     current: Revision,
     newest: Revision,
     pub(super) pods: Vec<Arc<Pod>>,
     /// The tasks that run the pods.
     pub(super) lives: Vec<AbortHandle>,
-    /// How many pods were created. No address is used twice.
+    /// The number of pods created so far, used to give each a unique address.
     made: usize,
-    /// Claims whose volume is lost. The next pod gets an empty one.
+    /// Persistent volume claims whose data is lost. The replacement pod gets an empty volume.
     pub(super) lost_claims: BTreeSet<PathBuf>,
     pub(super) discovery: Discovery,
 }
@@ -79,7 +79,8 @@ impl Set {
         let set = objects.set.as_ref().expect("a chart is installed");
         let seen: Vec<_> = self.pods.iter().map(|pod| pod.seen()).collect();
         let new = |pod: &&controller::Seen| pod.revision == self.newest && !pod.terminating;
-        // The controller has observed the set when its template is the newest revision.
+        // Model `observedGeneration`: the controller is up to date once the applied pod template is
+        // its newest revision.
         let observed = self.revisions.get(self.newest).is_some_and(|(template, program)| {
             (template, program) == (&set.template, &self.program)
         });
@@ -98,7 +99,7 @@ impl Set {
         }
     }
 
-    /// One pass of the controllers over everything.
+    /// Runs one reconciliation pass over the pods and Services.
     pub(super) fn sync(&mut self, world: &Arc<World>, version: &Version) {
         self.pods.retain(|pod| !pod.state().gone);
         let set = lock(&world.objects).set.clone();
@@ -153,7 +154,7 @@ impl Set {
         });
         let claims = claims.collect();
         self.made += 1;
-        // 10.244.0.1 is the machine itself.
+        // Skip 10.244.0.1, which is the simulated host's own address.
         let [high, low] = u16::try_from(self.made + 1).expect("addresses are left").to_be_bytes();
         let address = Ipv4Addr::new(10, 244, high, low);
         let mut labels = template.metadata.labels.clone();

@@ -1,7 +1,6 @@
-//! The pod template of a set, as far as it is modelled.
+//! The simulated subset of a Kubernetes pod template.
 //!
-//! An unsupported feature is a panic with its name, so that no story passes because the model
-//! ignored it.
+//! Unsupported features panic, so that no test passes because the simulator ignored them.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +46,7 @@ pub(super) struct SecurityContext {
 #[serde(rename_all = "camelCase")]
 pub(super) struct Container {
     pub(super) name: String,
-    /// In place of the image's entry point.
+    /// Overrides the image's entry point.
     #[serde(default)]
     pub(super) command: Vec<String>,
     #[serde(default)]
@@ -159,7 +158,7 @@ pub(super) struct Probe {
     pub(super) termination_grace_period_seconds: Option<u64>,
 }
 
-/// The kind of the probe, by the name of its field.
+/// The probe mechanism: `httpGet` or `exec`.
 #[derive(Clone, Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Asks {
@@ -174,7 +173,7 @@ pub(super) struct HttpGet {
     pub(super) scheme: String,
 }
 
-/// The kind of a volume is the name of its only other field.
+/// A pod volume: its name and one source, such as `configMap` or `emptyDir`.
 #[derive(Clone, Debug, Deserialize)]
 pub(super) struct Volume {
     pub(super) name: String,
@@ -277,10 +276,10 @@ impl Template {
     pub(super) fn read(template: &Value) -> Self {
         let template: Self = read(template, "the pods' template");
         let PodSpec { containers, init_containers, .. } = &template.spec;
-        assert!(init_containers.is_empty(), "the model plays no init containers");
-        assert_eq!(containers.len(), 1, "the model plays one container");
-        assert!(containers[0].env_from.is_empty(), "the model plays no envFrom");
-        assert!(containers[0].lifecycle.post_start.is_none(), "the model plays no postStart");
+        assert!(init_containers.is_empty(), "init containers are not simulated");
+        assert_eq!(containers.len(), 1, "only one container per pod is simulated");
+        assert!(containers[0].env_from.is_empty(), "envFrom is not simulated");
+        assert!(containers[0].lifecycle.post_start.is_none(), "postStart is not simulated");
         template
     }
 
@@ -317,7 +316,7 @@ fn thirty() -> u64 {
     30
 }
 
-/// Reads an absent map as an empty one.
+/// Deserializes `value`, treating `null` as an empty map.
 pub(super) fn read<T: for<'de> Deserialize<'de>>(value: &Value, what: &str) -> T {
     let value =
         if value.is_null() { Value::Object(serde_json::Map::default()) } else { value.clone() };

@@ -161,8 +161,8 @@ pub(super) fn write(folder: &Path, files: &Files, group: Option<u32>, number: us
     }
 }
 
-/// Owned by root and the pod's group, which gets the owner's read permission
-/// (`SetVolumeOwnership`).
+/// Gives the file to root and the pod's `fsGroup` and makes it group-readable, like the kubelet's
+/// `SetVolumeOwnership`.
 fn own(path: &Path, group: Option<u32>, mode: u32) {
     let mode = if group.is_some() { mode | 0o040 } else { mode };
     fs::set_permissions(path, fs::Permissions::from_mode(mode)).expect("its mode can be set");
@@ -172,8 +172,8 @@ fn own(path: &Path, group: Option<u32>, mode: u32) {
     }
 }
 
-/// A new claim: an empty ext4 file system owned by root, which the kubelet opens to the pod's
-/// group.
+/// Creates a persistent volume that looks like an empty ext4 file system, owned by root and
+/// writable by the pod's `fsGroup`.
 pub(super) fn make_claim(folder: &Path, group: Option<u32>) {
     fs::create_dir_all(folder.join("lost+found")).expect("a folder can be made");
     for (path, mode) in [(folder.join("lost+found"), 0o700), (folder.to_path_buf(), 0o755)] {

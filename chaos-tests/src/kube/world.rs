@@ -1,4 +1,5 @@
-//! What all pods of a cluster share: the machine, a folder and the API objects.
+//! State shared by all simulated pods: the host's namespaces, a working directory and the API
+//! objects.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -56,7 +57,7 @@ impl World {
     }
 }
 
-/// The files that pods find in `/etc`.
+/// Creates the files that pods see in `/etc`.
 fn furnish(folder: &Path) {
     let etc = folder.join("etc");
     for (name, text) in [
@@ -68,7 +69,7 @@ fn furnish(folder: &Path) {
     ] {
         fs::write(etc.join(name), text).expect("written");
     }
-    // The paths of this machine's libraries and alternatives.
+    // Pods use the host's `/usr`, so they also need its linker cache and `alternatives` links.
     for name in ["ld.so.cache", "alternatives"] {
         let copied =
             Command::new("cp").arg("-a").arg(Path::new("/etc").join(name)).arg(&etc).output();

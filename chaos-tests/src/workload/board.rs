@@ -1,5 +1,5 @@
-//! The keys of [`Load::storm`](super::Load::storm). Each is replaced by a new one before its
-//! history is too long to check.
+//! The pool of shared keys for the mixed workload. Each key is replaced before its history gets too
+//! long for the linearizability checker.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -7,7 +7,7 @@ use std::sync::{Mutex, PoisonError};
 use super::ledger::Value;
 use crate::random::Random;
 
-/// The present keys and their values.
+/// The keys currently in use by the workload, and ciphertexts produced with them.
 #[derive(Debug)]
 pub(super) struct Board {
     places: Mutex<Vec<Place>>,
@@ -20,7 +20,8 @@ struct Place {
     uses: u32,
 }
 
-/// Far below the checker's limit, because 16 concurrent callers on one key are expensive to check.
+/// Operations on a key before it is replaced. Kept low, because checking 16 concurrent clients for
+/// linearizability is expensive.
 const OPERATIONS_PER_KEY: u32 = 300;
 
 impl Board {
@@ -29,7 +30,7 @@ impl Board {
         Self { places: Mutex::new(places), values: Mutex::default() }
     }
 
-    /// A key, and whether the caller has to create it.
+    /// Picks a random key name, and returns whether the caller must create the key first.
     pub(super) fn take(&self, random: &mut Random) -> (String, bool) {
         let mut places = self.places.lock().unwrap_or_else(PoisonError::into_inner);
         let number = random.index(places.len());

@@ -1,5 +1,5 @@
-//! One client. Each call asks one node once, and its outcome is that of this one attempt. A client
-//! with retries would hide which node answered.
+//! A workload client. Each call is a single attempt against one node, because retries would hide
+//! which node responded.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +16,10 @@ use crate::dev_cluster::DevCluster;
 use crate::history::{Action, Answer, Operation, Outcome, Phase, Recorder};
 use crate::random::Random;
 
-/// A cluster as its callers know it, wherever its nodes run.
+/// A cluster that workloads can connect to, whether it runs as local processes or in containers.
 pub trait Called {
-    /// A client that asks whichever node answers. Make one for each caller: a client and its clones
-    /// share connections.
+    /// Returns a new client for all nodes with the given per-attempt timeout. Create one for each
+    /// caller, because clones share connections.
     fn client_with(&self, attempt: Duration) -> Client;
 }
 
@@ -29,7 +29,7 @@ impl Called for DevCluster {
     }
 }
 
-/// Does one operation at a time.
+/// A client that runs one operation at a time and records it in the history.
 #[derive(Debug)]
 pub struct Caller {
     pub(super) number: u32,
@@ -151,7 +151,7 @@ fn post(below_keys: &str, body: &impl Serialize) -> Request {
         .expect("it is JSON")
 }
 
-/// What a caller may conclude from one attempt.
+/// Classifies the result of one attempt as a success, a definite failure or unknown.
 fn outcome<T>(result: Result<T, Error>, answer: impl FnOnce(T) -> Answer) -> Outcome {
     match result {
         Ok(value) => Outcome::Ok(answer(value)),

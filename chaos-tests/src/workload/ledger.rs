@@ -1,4 +1,4 @@
-//! What the cluster acknowledged to its callers, and so must never lose.
+//! Tracks acknowledged keys and ciphertexts, so that tests can check for data loss.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -6,7 +6,7 @@ use wire::Bytes64;
 
 use crate::random::Random;
 
-/// A ciphertext that the cluster returned. Seed and length give its plaintext.
+/// A ciphertext returned by the cluster. Its plaintext can be regenerated from `seed` and `len`.
 #[derive(Clone, Debug)]
 pub struct Value {
     pub key: String,
@@ -21,13 +21,13 @@ impl Value {
         Random::new(seed).bytes(len)
     }
 
-    /// The context of every value is the name of its key.
+    /// Returns the associated data, which for workload ciphertexts is the key's name.
     pub(super) fn aad(&self) -> Bytes64 {
         self.key.clone().into_bytes().into()
     }
 }
 
-/// What the cluster acknowledged, and so must never lose.
+/// The keys and ciphertexts that the cluster acknowledged, all of which must stay usable.
 #[derive(Debug, Default)]
 pub struct Ledger {
     keys: Mutex<Vec<String>>,
@@ -43,7 +43,7 @@ impl Ledger {
         self.values.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// The numbers of keys and values.
+    /// Returns the number of acknowledged keys and of acknowledged ciphertexts.
     pub fn size(&self) -> (usize, usize) {
         let keys = self.keys.lock().unwrap_or_else(PoisonError::into_inner).len();
         (keys, self.values.lock().unwrap_or_else(PoisonError::into_inner).len())

@@ -1,4 +1,6 @@
-//! Nobody gives his own person what he does not hold, unless minting is open and he is an admin or an operator.
+//! Tests the privilege-escalation check: callers cannot grant themselves, or their own groups,
+//! tokens and machines, a permission that they lack. Admins and operators are exempt if the
+//! `minting` setting is `open`.
 
 use chaos_tests::issuer::Signer;
 use serde_json::{Value, json};
@@ -8,7 +10,7 @@ use super::auditor::typed;
 use super::people::{CLUSTER, Person, one_node, statement, uid, within};
 use super::support::figure;
 
-/// Under which minting a call is let through.
+/// Whether a grant is allowed always, only when the `minting` setting is `open`, or never.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 enum Let {
     Always,
@@ -56,7 +58,8 @@ async fn nobody_gives_his_own_person_what_he_does_not_hold() {
         for Row { says, who, call: (call, body), is_let } in table(&Person::first(&cluster)).await.0
         {
             let may = is_let == Let::Always || (is_let == Let::IfOpen && minting == Minting::Open);
-            // What is given would change the later rows, so only a refusal is also asked for in earnest.
+            // A real grant would affect later test cases, so allowed calls are sent only as dry
+            // runs. Denied calls are sent both ways.
             let calls = [Some(format!("{call}?dry_run=true")), (!may).then_some(call)];
             for call in calls.into_iter().flatten() {
                 let answer = who.ask(&call, body.clone()).await;
@@ -118,7 +121,7 @@ async fn own_person(table: &mut Table, root: &Person, ann: &Person) {
     let sibling = ann.token("a", &[]).await;
     let between = deputy.token("a", &["admin"]).await;
     let grandchild = between.token("a", &[]).await;
-    // Without the token between them it is still hers.
+    // The grandchild token still counts as Ann's after the token that created it is deleted.
     ann.call(&format!("DELETE /v1/namespaces/a/tokens/{}", between.id())).await.ok();
     let made = ann.machine("a", "made").await;
     let entered = root.machine("a", "entered").await;
@@ -160,7 +163,8 @@ async fn machines(table: &mut Table, root: &Person, ann: &Person) {
         ("equal", "a", "admin", Let::Always),
         ("user-of-b", "b", "user", Let::Always),
         ("user", "a", "user", Let::IfOpen),
-        // Open minting ends where her namespace ends.
+        // Even with `minting` set to `open`, a namespace admin cannot gain roles in other
+        // namespaces.
         ("officer-of-b", "b", "officer", Let::Never),
         ("wide", CLUSTER, "admin", Let::Never),
     ] {
@@ -184,7 +188,8 @@ async fn policies(table: &mut Table, root: &Person, ann: &Person) {
     for (is_let, text) in [
         (Let::IfOpen, format!("permit(principal, {encrypt}, resource);")),
         (Let::IfOpen, format!("permit(principal is User, {encrypt}, resource);")),
-        // She can make a token and a machine afterwards.
+        // Permitting all tokens or machines counts as a self-grant, because the author could create
+        // one later.
         (Let::IfOpen, format!("permit(principal is Token, {encrypt}, resource);")),
         (Let::IfOpen, format!("permit(principal is Service, {encrypt}, resource);")),
         (Let::IfOpen, format!("permit(principal, {encrypt}, resource) when {{ context.mfa }};")),
@@ -209,7 +214,8 @@ async fn policies(table: &mut Table, root: &Person, ann: &Person) {
     table.row(Let::Always, "another person may be let", root, export("user:corp/bob"));
 }
 
-/// A policy lets him manage access. Open minting is for admins and operators alone.
+/// Adds cases for a caller who may manage access through a policy but has no role. Only admins and
+/// operators can be exempt from the privilege-escalation check.
 async fn without_a_role(table: &mut Table, root: &Person) {
     let clerk = root.token("a", &[]).await;
     root.put("a", "clerk", &statement("permit", &clerk.principal, "manage_access", "")).await.ok();

@@ -1,4 +1,5 @@
-//! Those who may read access learn why a call is decided as it is. The caller never does.
+//! Tests that auditors can see why a request was allowed or denied, and that the denied caller
+//! cannot.
 
 use chaos_tests::issuer::Signer;
 use serde_json::{Value, json};
@@ -10,7 +11,8 @@ const ANN: &str = "user:corp/ann";
 const BOB: &str = "user:corp/bob";
 const STAFF: &str = "group:corp/staff";
 
-/// The staff, of whom Ann is one, are users of `a`. Bob may encrypt there with a second factor.
+/// Test fixture: the staff group, which includes Ann, has the user role in namespace `a`. Bob may
+/// encrypt there only with MFA.
 struct Office {
     root: Person,
     auditor: Person,
@@ -63,7 +65,7 @@ impl Office {
             (draft(statement("forbid", STAFF, "use_keys", "")), &leaves[..2], "deny"),
             (json!({"delete": ["careful"]}), &leaves[2..3], "deny"),
             (draft(statement("permit", BOB, "rotate_key", "")), &leaves[3..], "allow"),
-            // Her call to the other namespace is none of this one's.
+            // Ann's denied call was in namespace `b`, so a draft policy in `a` does not change it.
             (draft(statement("permit", ANN, "encrypt", "")), &leaves[..0], ""),
         ] {
             let tried = self.ask("policies/test", draft.clone()).await;
@@ -79,7 +81,8 @@ impl Office {
             assert!(each(&tried["examples"], "after").iter().all(|it| *it == after), "{tried}");
             assert!(tried["decided"].as_u64() >= Some(4) && tried["undecidable"] == 0, "{tried}");
         }
-        // No record has the associated data, and nothing is guessed.
+        // Audit records omit the AAD, so a draft policy that depends on it is reported as
+        // undecidable.
         let blind =
             statement("forbid", ANN, "encrypt", r#"when { context.aad_pairs.contains("a=b") }"#);
         let tried = self.ask("policies/test", draft(blind)).await;
@@ -95,7 +98,7 @@ impl Office {
     async fn permits_are_explained(&self) {
         for (mut call, decision, by) in [
             (json!({"principal": ANN, "groups": [STAFF]}), "allow", vec![&*self.binding]),
-            // With the groups that she was last seen with.
+            // Without explicit groups, `explain` uses the groups that the user was last seen with.
             (json!({"principal": ANN}), "allow", vec![&*self.binding]),
             (json!({"principal": ANN, "groups": []}), "deny", vec![]),
             (json!({"principal": BOB, "context": {"mfa": true}}), "allow", vec!["careful"]),
@@ -141,7 +144,8 @@ impl Office {
             [staff, root, &format!("{ANN} by {STAFF}"), bob]
         );
         self.root.put("a", "not-bob", &statement("forbid", BOB, "use_keys", "")).await.ok();
-        // Only the issuer knows whether he is of the staff.
+        // Access for the staff group is now conditional: Bob is forbidden, and only the identity
+        // provider knows whether he is a member.
         assert_eq!(can(json!({})).await, [&format!("{staff}, if"), root]);
     }
 
@@ -168,7 +172,7 @@ impl Office {
         let mut forbids: Vec<_> =
             forbids.map(|it| (text(&it["scope"]), it["text"].is_string())).collect();
         forbids.sort_unstable();
-        // He may not read the cluster's policies.
+        // The cluster policy's text is hidden, because a namespace auditor may not read it.
         assert_eq!(forbids, [("cluster", false), ("key:a/k", true), ("namespace:a", true)]);
     }
 }

@@ -1,7 +1,7 @@
-//! What the stories of authentication share: a cluster that is asked through all of its nodes.
+//! Shared fixture for authentication tests, which presents each credential to every node.
 //!
-//! Every caller comes from a loopback address of its own. So a refusal is the 401 of its
-//! credential, and never the 429 of an address that failed too often.
+//! Each client connects from its own loopback address, so that bad credentials get 401 and never
+//! trigger the per-address throttle (429).
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -15,17 +15,17 @@ use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpSocket};
 use wire::{Caller, CreateBinding, Issuer, PutIssuer, PutPolicy, Session, TokenRole};
 
-/// More than the 5 s that a node gives an issuer.
+/// The client timeout. It must exceed the 5 s that a node waits for an identity provider.
 const ANSWER_MAX: Duration = Duration::from_secs(20);
 
-/// Three nodes, and a key `k`.
+/// A three-node cluster with one key, `k`, for authentication tests.
 pub(crate) struct Realm {
     pub(crate) cluster: DevCluster,
-    /// With the bootstrap token.
+    /// A client authenticated with the bootstrap token.
     pub(crate) admin: Client,
-    /// Where the URLs point that nobody is to fetch.
+    /// A mock server behind URLs that the cluster must never fetch.
     pub(crate) bystander: Provider,
-    /// The body of every 401.
+    /// The response body that every 401 must have, whatever the cause.
     refusal: Value,
     next_source: AtomicU32,
 }
@@ -68,12 +68,13 @@ impl Realm {
         Self { cluster, admin, bystander: Provider::start().await, refusal, next_source }
     }
 
-    /// The `iss` of an issuer whose keys are pasted in.
+    /// Returns the `iss` URL for an issuer whose keys are configured inline.
     pub(crate) fn url(&self, issuer: &str) -> String {
         format!("{}/{issuer}", self.bystander.url)
     }
 
-    /// Waits for the followers too: a node asks for certificates once it knows an issuer of them.
+    /// Creates or updates an issuer and waits for all nodes to apply it, because a node only
+    /// requests client certificates once it knows a certificate issuer.
     pub(crate) async fn put_issuer(&self, name: &str, issuer: &PutIssuer) -> Issuer {
         let put = self.admin.put_issuer(name, issuer).await;
         let put = put.unwrap_or_else(|error| panic!("issuer {name}: {error}"));
@@ -91,7 +92,8 @@ impl Realm {
         self.admin.put_policy(&Place::Namespace, id, &policy).await.unwrap();
     }
 
-    /// Every node takes it, as the same caller.
+    /// Asserts that every node authenticates the credential as the same caller, and returns that
+    /// caller.
     pub(crate) async fn known(&self, shown: impl Into<Shown<'_>>) -> Caller {
         let answers = self.ask_all(shown.into(), &who_am_i()).await;
         let callers: Vec<Caller> = answers.iter().map(|answer| answer.json().unwrap()).collect();
@@ -99,7 +101,7 @@ impl Realm {
         callers[0].clone()
     }
 
-    /// No node takes it, to read or to use a key.
+    /// Asserts that every node rejects the credential with 401, for both a read and an encrypt.
     pub(crate) async fn refused(&self, what: &str, shown: impl Into<Shown<'_>>) {
         let shown = shown.into();
         for request in [who_am_i(), encrypt()] {
@@ -109,7 +111,7 @@ impl Realm {
         }
     }
 
-    /// Whether it encrypts with `k`. All nodes agree.
+    /// Returns whether the credential may encrypt with key `k`, and asserts that all nodes agree.
     pub(crate) async fn encrypts(&self, shown: impl Into<Shown<'_>>) -> bool {
         let answers = self.ask_all(shown.into(), &encrypt()).await;
         let statuses: Vec<_> = answers.iter().map(|answer| answer.status.as_u16()).collect();
@@ -117,7 +119,7 @@ impl Realm {
         statuses[0] == 200
     }
 
-    /// At a follower.
+    /// Logs in through a follower and returns the session.
     pub(crate) async fn login(&self, shown: Shown<'_>, login: &Value) -> Session {
         let client = self.client(self.follower().await, shown).await;
         client.send(log_in(login)).await.unwrap().json().unwrap()
@@ -145,13 +147,13 @@ impl Realm {
         answers
     }
 
-    /// From an address that nobody had before.
+    /// Returns a client that connects from a previously unused loopback address.
     pub(crate) async fn client(&self, node: usize, shown: Shown<'_>) -> Client {
         let source = Ipv4Addr::from_bits(self.next_source.fetch_add(1, Ordering::Relaxed));
         self.client_from(source, node, shown).await
     }
 
-    /// It has one connection, and repeats nothing.
+    /// Returns a client that makes a single connection from `source` and never retries.
     pub(crate) async fn client_from(
         &self,
         source: Ipv4Addr,
@@ -170,7 +172,7 @@ impl Realm {
     }
 }
 
-/// Passes one connection on, so that it comes from `source`.
+/// Starts a relay that forwards one connection to `target`, using `source` as its source address.
 async fn relay(source: Ipv4Addr, target: SocketAddr) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -203,12 +205,12 @@ fn encrypt() -> Request {
     Request::usage("/v1/keys/k/encrypt").json(&json!({"plaintext": "aGk="})).unwrap()
 }
 
-/// The body of a request, from its JSON.
+/// Converts JSON into a typed request body.
 pub(crate) fn typed<T: DeserializeOwned>(body: Value) -> T {
     serde_json::from_value(body).unwrap()
 }
 
-/// Without the id of its request.
+/// Returns the response's JSON body without `request_id`, so that bodies can be compared.
 fn body(answer: &Response) -> Value {
     let mut body: Value = serde_json::from_slice(&answer.body).unwrap();
     body.as_object_mut().unwrap().remove("request_id");

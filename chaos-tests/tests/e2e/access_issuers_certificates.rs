@@ -1,4 +1,4 @@
-//! Client certificates as credentials, at the leader and at the followers that pass them on.
+//! Tests client certificate authentication, at the leader and through followers.
 
 use std::process::Stdio;
 use std::time::Duration;
@@ -38,7 +38,7 @@ async fn a_certificate_names_its_holder_under_its_own_authority_only() {
         assert!(realm.encrypts(&own).await, "{principal}");
         assert!(realm.encrypts(&root.intermediate("Below").certificate(&names)).await);
 
-        // Certificates are public: anybody can show the true chain behind a leaf of his own.
+        // Certificates are public, so an attacker can append a genuine chain to their own leaf.
         let mut before_the_true_chain = second.certificate(&names);
         before_the_true_chain.chain_pem += &(own.chain_pem.clone() + &root.root_pem);
         let mut with_its_root = second.certificate(&names);
@@ -79,7 +79,7 @@ async fn spiffe(realm: &Realm) -> usize {
     assert!(realm.encrypts(&own).await);
     assert!(!realm.encrypts(&below.certificate(&[Uri("spiffe://corp.test/ns/sales/api")])).await);
 
-    // A refused token is not made up for by the certificate of its connection.
+    // An invalid token is rejected even if the connection has a valid client certificate.
     let both = realm.client(realm.follower().await, Shown::Certificate(&own)).await;
     assert!(both.with_token("sr.nobody.nothing").unwrap().whoami().await.is_err());
 
@@ -110,7 +110,7 @@ async fn spiffe(realm: &Realm) -> usize {
     realm.admin.refuse_credential(&refusal).await.unwrap();
     realm.refused("below a refused intermediate", &stolen).await;
 
-    // A connection that is open does not keep what its handshake showed.
+    // Replacing the trusted root also takes effect on connections that are already open.
     let open = realm.client(realm.follower().await, Shown::Certificate(&own)).await;
     open.whoami().await.unwrap();
     let roots_pem = Some(Authority::new("Mesh").root_pem);
@@ -119,7 +119,8 @@ async fn spiffe(realm: &Realm) -> usize {
     cases.len()
 }
 
-/// The client never closes its side, and the node's idle timeouts are longer than this test waits.
+/// Checks that the node closes a connection when its client certificate expires. The client never
+/// closes it, and the idle timeouts are longer than the test.
 async fn connections_end_with_their_certificate(realm: &Realm) {
     let (root, name) = (Authority::new("Short"), [Uri(WORKLOAD)]);
     realm.put_issuer("short", &root.issuer(SubjectSource::Uri)).await;

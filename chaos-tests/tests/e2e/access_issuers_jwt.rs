@@ -1,4 +1,4 @@
-//! JWTs as credentials: which are taken, which are not, and what their claims are good for.
+//! Tests JWT authentication: which tokens are accepted, and how claims affect authorization.
 
 use aws_lc_rs::hmac;
 use base64::Engine;
@@ -30,7 +30,8 @@ async fn one_flaw_gets_the_one_refusal_from_every_node(realm: &Realm) {
     let partner = Signer::es256(&realm.url("partner"));
     realm.put_issuer("partner", &partner.issuer()).await;
 
-    // Each case below differs from one of these in its flaw alone.
+    // Control: these valid JWTs are accepted. Each invalid case below differs from them in one
+    // flaw.
     for key in &keys {
         assert!(realm.encrypts(&key.jwt("alice")).await, "{}", key.header());
     }
@@ -138,7 +139,8 @@ fn wrong_signatures(key: &Signer, stranger: &Signer) -> Cases {
     .into()
 }
 
-/// Headers that say which key to check with, or how. Not even the right key makes up for them.
+/// Returns JWTs with a `jku`, `x5u`, `jwk` or `crit` header. They must be rejected even when signed
+/// with the issuer's key.
 fn keys_of_its_own(key: &Signer, stranger: &Signer, elsewhere: &Provider) -> Cases {
     let claims = key.claims("alice", &json!({}));
     let mut cases = Cases::new();
@@ -162,7 +164,8 @@ fn header(key: &Signer, name: &str, value: Value) -> Value {
     header
 }
 
-/// As `openssl rsa -pubout` writes it, which is what a confused verifier takes for its secret.
+/// Encodes the public key like `openssl rsa -pubout`. An algorithm confusion attack uses this text
+/// as the HMAC secret.
 fn pem(rsa: &Signer) -> String {
     let prefix = hex::decode("30820122300d06092a864886f70d01010105000382010f00").unwrap();
     let text = STANDARD.encode([&prefix, rsa.public()].concat());
@@ -189,7 +192,7 @@ async fn groups_and_a_second_factor_count_for_their_own_issuer_only(realm: &Real
         ["group:home/ops"]
     );
 
-    // One subject with other claims in turn: no verdict of the one may answer for the next.
+    // Vary the claims for the same subject, to check that no cached decision is reused.
     for (key, subject, claims, encrypts) in [
         (&home, "alice", json!({}), true),
         (&guest, "alice", json!({}), false),

@@ -1,4 +1,5 @@
-//! The keys of an issuer as the leader fetches them: rotation, removal, outages and floods.
+//! Tests how the leader fetches an issuer's JWKS during key rotation, key removal, outages and
+//! request floods.
 
 use std::time::Duration;
 
@@ -12,13 +13,14 @@ use wire::{Issuer, PutIssuer, Span};
 use super::access_issuers::{Realm, Shown, by_jwt, who_am_i};
 use super::support::{figure, size};
 
-/// Fewer than an address may fail.
+/// Unknown key ids sent per source address. This stays below the failed-login throttle.
 const KIDS_PER_ADDRESS: usize = 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fetched_keys_follow_their_issuer_within_bounds() {
     let mut realm = Realm::start().await;
-    // Each has issuers of its own. That the slow ones hold up nobody else is part of the story.
+    // Run the scenarios concurrently with separate issuers, which also checks that a slow issuer
+    // does not block the others.
     let ((provider, key), ..) = tokio::join!(
         a_key_is_rotated_and_removed(&realm),
         keys_outlast_an_outage_for_stale_for(&realm),
@@ -27,7 +29,8 @@ async fn fetched_keys_follow_their_issuer_within_bounds() {
     );
     a_flood_of_unknown_kids_causes_one_fetch_a_minute(&realm).await;
 
-    // The keys are in the replicated state: a new leader needs no issuer to know them.
+    // Fetched keys are replicated, so a new leader can verify JWTs while the identity provider is
+    // down.
     provider.fail(Fault::Dead);
     let leader = realm.cluster.leader().await;
     realm.cluster.terminate(leader);
@@ -36,7 +39,7 @@ async fn fetched_keys_follow_their_issuer_within_bounds() {
     realm.known(&key.jwt("alice")).await;
 }
 
-/// A provider with one key, put as an issuer.
+/// Starts a mock identity provider with one key and registers it as issuer `name`.
 async fn provided(
     realm: &Realm,
     name: &str,
@@ -86,7 +89,7 @@ async fn keys_outlast_an_outage_for_stale_for(realm: &Realm) {
     realm.refused("a JWT of a stale key", &jwt).await;
     assert!(error(&realm.admin.issuer("stale").await.unwrap()).is_some());
 
-    // Nobody has to ask for it.
+    // Once the identity provider recovers, its keys are fetched again without a manual refresh.
     provider.fail(Fault::None);
     await_status(realm, &jwt, 200).await;
 }

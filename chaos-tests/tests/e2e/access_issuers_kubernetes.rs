@@ -1,4 +1,5 @@
-//! The tokens of Kubernetes service accounts: checked by pasted keys, or by a `TokenReview`.
+//! Tests authentication of Kubernetes service account tokens, by configured public keys or by
+//! `TokenReview`.
 
 use std::fs;
 
@@ -29,7 +30,7 @@ fn kubernetes(issuer: PutIssuer) -> PutIssuer {
     PutIssuer { kind: IssuerKind::Kubernetes, groups: None, mfa: None, ..issuer }
 }
 
-/// As the kubelet projects it.
+/// Returns a JWT shaped like a projected service account token.
 fn projected(key: &Signer, namespace: &str, audience: &str) -> String {
     let claims = json!({
         "aud": [audience],
@@ -92,11 +93,12 @@ async fn by_review_at_the_issuer(realm: &Realm, server: &Provider, key: &Signer)
         realm.login_refused(what, Shown::Nothing, &login(&token)).await;
     }
 
-    // A good signature is no substitute for a review that can not be had.
+    // While the `TokenReview` API is down, login fails even if the token's signature is valid.
     server.review_as(&token, authenticated());
     server.fail(Fault::Dead);
     let client = realm.client(realm.follower().await, Shown::Nothing).await;
-    // More often than an address may fail to authenticate.
+    // Try more often than the failed-login throttle allows, to show that an outage does not count
+    // towards it.
     for _ in 0..25 {
         let problem = client.send(log_in(&login(&token))).await.unwrap().problem().unwrap();
         assert_eq!((problem.status, problem.code), (503, Code::IssuerUnavailable));
@@ -133,7 +135,8 @@ async fn by_review_with_the_token_of_the_node(realm: &mut Realm, other: &Provide
     realm.cluster.reconfigure(node, |config| config + &table).await;
     realm.cluster.lead(node).await;
 
-    // The discovery document of the node's API server says which issuer it is.
+    // The node learns which issuer is its own Kubernetes cluster from the API server's discovery
+    // document.
     let own = Signer::es256(&server.url);
     for (name, url) in [("own", &own.url), ("second", &second.url)] {
         let issuer = PutIssuer { review: true, url: Some(url.clone()), ..kubernetes(own.issuer()) };
@@ -147,13 +150,14 @@ async fn by_review_with_the_token_of_the_node(realm: &mut Realm, other: &Provide
     let reviewer = |server: &Provider| server.reviews().pop().unwrap().bearer.unwrap();
     assert_eq!(reviewer(&server), "of-the-node");
 
-    // The kubelet replaces the file while the node runs.
+    // Simulate the kubelet rotating the node's service account token file.
     fs::write(&token_file, "renewed").unwrap();
     realm.login(Shown::Nothing, &login(&token)).await;
     assert_eq!(reviewer(&server), "renewed");
     assert_eq!(realm.bystander.asked().len(), 0);
 
-    // Another cluster never sees the token of the node, and no pod passes for one of another.
+    // The node's own token is never sent to another Kubernetes cluster, and a pod cannot log in
+    // under another cluster's issuer.
     let foreign = projected(key, "payments", AUDIENCE);
     other.review_as(&foreign, authenticated());
     realm.login(Shown::Nothing, &login(&foreign)).await;
@@ -162,7 +166,8 @@ async fn by_review_with_the_token_of_the_node(realm: &mut Realm, other: &Provide
     realm.login_refused("under the name of another issuer", Shown::Nothing, &as_another).await;
     assert_eq!(reviewer(&second), "of-the-reviewer");
 
-    // A cluster that publishes its keys needs no CA or key URL, and must not get the keys of ours.
+    // An issuer with public keys needs no CA or JWKS URL, and must not be given the keys of the
+    // node's own Kubernetes cluster.
     let public = Provider::start().await;
     let key = Signer::es256(&public.url);
     public.publish(&[&key]);

@@ -1,4 +1,4 @@
-//! Machines: workloads that log in with a secret of bounded use.
+//! Tests machine logins, whose secrets can be limited by use count, lifetime and source network.
 
 use std::net::Ipv4Addr;
 use std::time::Duration;
@@ -41,13 +41,14 @@ async fn machine(realm: &Realm, new: Value) -> Machine {
     realm.admin.create_machine(&typed(new)).await.unwrap()
 }
 
-/// The login with a new secret.
+/// Creates a machine secret and returns the login request body that uses it.
 async fn secret(realm: &Realm, machine: &str, new: Value) -> Value {
     let made = realm.admin.create_machine_secret(machine, &typed(new)).await.unwrap();
     json!({"method": "machine", "secret": made.value.secret.unwrap()})
 }
 
-/// How many get a session, of callers on all nodes who are connected before any of them asks.
+/// Sends the same login concurrently from already connected clients on all nodes, and returns how
+/// many succeed.
 async fn race(realm: &Realm, login: &Value) -> usize {
     let callers = join_all((0..CALLERS).map(async |caller| {
         let client = realm.client(caller % 3, Shown::Nothing).await;
@@ -120,7 +121,8 @@ async fn networks(realm: &Realm) {
     }
 }
 
-/// Neither the secret nor the session is seen by whoever carries the answer.
+/// Checks that machine secrets and session tokens can be encrypted to a recipient key, which hides
+/// them from intermediaries.
 async fn sealed(realm: &Realm) {
     let recipient = Recipient::generate().unwrap();
     let public = Bytes64(recipient.public().into());
@@ -151,7 +153,7 @@ async fn revocations(realm: &Realm) {
     let session = realm.login(Shown::Nothing, &kept).await;
     assert!(realm.encrypts(&session).await);
 
-    // One of the same name is another machine, and has none of its rights.
+    // A new machine that reuses a revoked machine's name inherits none of its permissions.
     realm.admin.revoke_machine("app").await.unwrap();
     machine(realm, json!({"name": "app"})).await;
     realm.refused("a session of a revoked machine", &session).await;

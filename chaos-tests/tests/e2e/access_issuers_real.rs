@@ -1,5 +1,5 @@
-//! Other people's identity providers, and `strongroom login` at them: `oauth2-mock-server`, and
-//! `oidc-provider`, which is certified. Their scripts are in `chaos-tests/idp`.
+//! Tests `strongroom login` against two third-party identity providers: `oauth2-mock-server` and
+//! the certified `oidc-provider`. Their scripts are in `chaos-tests/idp`.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -36,7 +36,7 @@ async fn people_log_in_at_the_identity_providers_of_others() {
         realm.bind_user(subject).await;
     }
 
-    // The device flow asks its provider every five seconds, which is time enough for the rest.
+    // The device flow polls only every five seconds, so run the other logins while it waits.
     tokio::join!(by_device(&realm, &scripts), async {
         by_browser(&realm, "certified", "alice").await;
         by_browser(&realm, "mock", "johndoe").await;
@@ -52,7 +52,8 @@ async fn people_log_in_at_the_identity_providers_of_others() {
 const ALGORITHMS: [&str; 9] =
     ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "EdDSA"];
 
-/// Node.js looks for modules beside a script.
+/// Copies the provider scripts next to a `node_modules` link, because Node.js resolves modules
+/// relative to the script.
 fn copy_scripts(realm: &Realm, modules: &Path) -> PathBuf {
     let folder = scripts(realm);
     fs::create_dir(&folder).unwrap();
@@ -68,11 +69,11 @@ fn scripts(realm: &Realm) -> PathBuf {
     realm.cluster.folder().join("idp")
 }
 
-/// A provider, put as the issuer of its script's name.
+/// A running identity provider, registered as an issuer under its script's name.
 struct Running {
     url: String,
     _process: Child,
-    /// It ends when it can not write.
+    /// Keeps the provider's stdout open, because it exits if a write fails.
     _output: Lines<BufReader<tokio::process::ChildStdout>>,
 }
 
@@ -109,7 +110,7 @@ async fn next_url(lines: &mut Lines<BufReader<impl AsyncRead + Unpin>>) -> Strin
     panic!("it ended without a URL: {before}");
 }
 
-/// Somebody with a folder of his own, a browser, and no token.
+/// A simulated CLI user with their own session directory and browser, and no token.
 struct Person<'a> {
     realm: &'a Realm,
     name: &'a str,
@@ -140,7 +141,7 @@ impl Person<'_> {
         output
     }
 
-    /// From what `login` said to the end of the session.
+    /// After a login, checks that the session is stored privately, works, and ends with `logout`.
     async fn works_and_logs_out(&self, issuer: &str, login: &Output) {
         let file = self.session_file();
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
@@ -195,7 +196,8 @@ async fn by_device(realm: &Realm, scripts: &Path) {
     person.works_and_logs_out("certified", &login).await;
 }
 
-/// As a service gets them. The mock signs with its keys in turn.
+/// Checks access tokens from the OAuth client credentials grant. The mock cycles through its keys,
+/// so every algorithm is covered.
 async fn access_tokens(realm: &Realm, mock: &Running) {
     let (web, url) = (Web::new(None).unwrap(), format!("{}/token", mock.url));
     let token = async |audience| {

@@ -1,4 +1,4 @@
-//! Sessions: what a login gives, and what ends it.
+//! Tests the permissions of login sessions and the events that end them.
 
 use std::net::Ipv4Addr;
 
@@ -91,7 +91,8 @@ async fn a_refused_jwt(realm: &Realm, key: &Signer) {
     realm.known(&of_another_jwt).await;
 }
 
-/// Other texts of an ES256 JWT, which its holder can make without the key.
+/// Returns alternative encodings of an ES256 JWT that can be made without the signing key: with `s`
+/// negated, and with base64 padding.
 fn twins(jwt: &str) -> [(&'static str, String); 2] {
     const ORDER: &str = "ffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551";
     let (signed, signature) = jwt.rsplit_once('.').unwrap();
@@ -156,7 +157,8 @@ async fn a_changed_or_deleted_issuer(realm: &Realm) {
     realm.refused("a session of an earlier issuer of that name", &session).await;
 }
 
-/// A neighbour's failures keep out no credential, though no node has seen it before.
+/// Checks that a throttled address can still use valid credentials, even ones that no node has seen
+/// before.
 async fn from_an_address_that_failed_too_often(realm: &Realm, key: &Signer) {
     let (shared, root) = (Ipv4Addr::new(127, 7, 0, 1), Authority::new("Neighbours"));
     realm.put_issuer("neighbours", &root.issuer(SubjectSource::Dns)).await;

@@ -1,4 +1,5 @@
-//! Failures are limited, and no limit keeps out somebody who may.
+//! Tests the rate limits on failed authentication and on audit records for denials. Neither may
+//! lock out a legitimate caller.
 
 use std::time::Instant;
 
@@ -25,7 +26,7 @@ async fn an_address_that_fails_must_wait_and_its_good_credentials_pass() {
     for node in 0..3 {
         let address =
             Person::from_address(&cluster, 10 + u8::try_from(node).unwrap()).await.at(node);
-        // The right id with a wrong secret: it must not count against the token's holder.
+        // Use a real token id with a wrong secret. The failures must not lock out the real token.
         let wrong = address.with_token(&format!("sr.{}.{}", root.id(), "A".repeat(43)));
         let (began, failures) = (Instant::now(), exhaust(&wrong).await);
         let refilled = began.elapsed().as_secs() + 1;
@@ -34,7 +35,8 @@ async fn an_address_that_fails_must_wait_and_its_good_credentials_pass() {
         whoami(&address).await.is("unauthenticated");
         whoami(&address.with_token(&cluster.token)).await.ok();
         for _ in 0..size("CHAOS_ROUNDS", 3) {
-            // Made a moment ago through another node: this one may not have applied it.
+            // Create credentials through another node, so that the throttling node may not have
+            // applied them yet.
             let maker = root.at((node + 1) % 3);
             exhaust(&wrong).await;
             whoami(&address.holding(&maker.mint("default", &[]).await.ok())).await.ok();
@@ -60,7 +62,8 @@ async fn an_address_that_fails_must_wait_and_its_good_credentials_pass() {
     assert!(answers.iter().any(|it| it.word() == "rate_limited"), "logins fail without a limit");
 }
 
-/// Fails until it is told to wait. Returns how often it got 401.
+/// Sends a bad credential until it is throttled, and returns the number of 401 responses before
+/// that.
 async fn exhaust(wrong: &Person) -> u64 {
     for failures in 0..10 * FAILURES {
         let answer = wrong.call("GET /v1/auth/self").await;
@@ -90,7 +93,8 @@ async fn a_flood_of_denials_stays_403_and_is_counted() {
     assert_eq!(root.leaf_of(&quiet.encrypt("default", "k").await).await.principal, quiet.principal);
     let seconds = began.elapsed().as_secs() + 2;
 
-    // Leaves of one denial, leaves that count, and what those count.
+    // Returns the number of individual denial records, the number of summary records, and the total
+    // denials in those summaries.
     let recorded = async || {
         let (mut single, mut counting, mut counted) = (0, 0, 0);
         each_entry(&cluster.client(), |entry| {

@@ -1,5 +1,5 @@
-//! Every operation, asked by every kind of caller about what exists and what does not, is answered as
-//! `access_matrix/matrix.txt` says.
+//! Calls every API operation as every kind of caller, on existing and missing resources, and
+//! compares the responses with `matrix.txt`.
 
 mod lines;
 mod world;
@@ -29,7 +29,8 @@ async fn every_operation_answers_every_caller_as_the_matrix_says() {
 
     let (world, mut tally) = (World::make(&cluster).await, Tally::default());
     let mut documented = BTreeSet::new();
-    // Where a key has a policy, `/v1/decrypt` no longer knows that nothing permits a caller. So those come last.
+    // Test key policy operations last. Once any key has a policy, `/v1/decrypt` can no longer deny
+    // a caller before it knows the key.
     lines.sort_by_key(Line::is_at_key);
     let first_at_key = lines.iter().position(Line::is_at_key);
     for (number, line) in lines.iter().enumerate() {
@@ -107,7 +108,7 @@ impl<'a> Operation<'a> {
     }
 }
 
-/// One operation in one namespace.
+/// The authorization test for one API operation in one namespace.
 struct Row<'a> {
     world: &'a World,
     tenant: &'a Tenant,
@@ -115,10 +116,10 @@ struct Row<'a> {
     operation: &'a Operation<'a>,
 }
 
-/// A request, and the answer to those who may make it.
+/// A request, and the response that an authorized caller should get.
 struct Case<'a> {
     call: String,
-    /// The parameter of the path that names nothing.
+    /// The path parameter that refers to a nonexistent resource, if any.
     absent: Option<&'a str>,
     answer: &'a str,
 }
@@ -178,7 +179,7 @@ impl Row<'_> {
             (Needs::Credential | Needs::Rights(_), Standing::Stranger) => return "unauthenticated",
             (Needs::Nothing | Needs::Credential, _) => true,
             (Needs::Rights(_), Standing::WithoutRights) => false,
-            // Nobody holds anything in a namespace that is not there.
+            // A caller's namespace role does not apply in a nonexistent namespace.
             (Needs::Rights(_), Standing::Holds(column, Place::Own)) if !is_there => {
                 self.line.permits(column, Place::Other)
             }
@@ -193,7 +194,7 @@ impl Row<'_> {
         }
     }
 
-    /// Whether a 403 names the right, and the roles that have it.
+    /// Whether a 403 response names the missing permission and the roles that have it.
     fn advises(&self, answer: &Answer) -> bool {
         let (Needs::Rights(rights), "forbidden") = (&self.line.needs, answer.word()) else {
             return true;
@@ -222,7 +223,8 @@ impl Row<'_> {
         callers
     }
 
-    /// With all things of the path there, and with each of them absent.
+    /// Returns one request in which all resources in the path exist, plus one for each path
+    /// parameter with that resource missing.
     fn cases(&self) -> Vec<Case<'_>> {
         let parts = self.operation.path.split('/');
         let names: Vec<_> =
@@ -284,7 +286,8 @@ impl Row<'_> {
         serde_json::from_str(&body).unwrap_or_else(|error| panic!("{body}: {error}"))
     }
 
-    /// `None` for an answer that has begun well and does not end.
+    /// Sends the request. Returns `None` if it successfully opened an endless stream
+    /// (`tail_audit`).
     async fn ask(&self, person: &Person, call: &str, body: &Value) -> Option<Answer> {
         if self.line.operation == "tail_audit"
             && person.client.download(request(call, body)).await.is_ok()

@@ -1,4 +1,4 @@
-//! Namespaces: names repeat, nothing crosses, quotas hold, and the cluster keeps the last word.
+//! Tests namespace isolation and quotas, and that a tenant cannot lock out cluster admins.
 
 use futures_util::future::join_all;
 use serde_json::{Value, json};
@@ -41,7 +41,7 @@ async fn names_repeat_and_nothing_crosses() {
     plain.encrypt("default", "k").await.ok();
     plain.encrypt("a", "k").await.is("forbidden");
 
-    // One idempotency key and one body in two namespaces are two changes.
+    // Idempotency keys are scoped to a namespace, so the same request creates a key in each.
     let once = root.with("idempotency-key", "once");
     let (first, second) = (json!({"name": "twice"}), json!({"name": "twice"}));
     assert_ne!(once.key("a", first).await["id"], once.key("b", second).await["id"]);
@@ -65,7 +65,7 @@ async fn sees_his_own_alone(root: &Person, name: &str, tenant: &Person) {
     let found = get("audit/entries?page_size=1000").await;
     assert!(found["entries"].as_array().unwrap().iter().any(|entry| entry["leaf"] == used));
     assert!(each(&found["entries"], "namespace").iter().all(|it| *it == name), "{found}");
-    // What concerns the whole cluster is in no namespace, `default` included.
+    // Cluster-wide audit records are not visible in any namespace, not even `default`.
     let hidden =
         root.bind(CLUSTER, &root.machine(name, "wide").await, "auditor").await.is("ok").leaf();
     tenant.call(&format!("GET {}/audit/entries/{hidden}", within(name))).await.is("not_found");
@@ -90,7 +90,7 @@ async fn nothing_passes(
     }
     tenant.call(&format!("GET {here}/audit/entries/{}", theirs.leaf())).await.is("not_found");
 
-    // Not even for somebody who may use both.
+    // Ciphertexts, keys and tokens do not cross namespaces, even for a caller with access to both.
     let foreign = json!({"ciphertext": theirs.ok()["ciphertext"]});
     for who in [tenant, root] {
         for path in ["keys/k/decrypt", "decrypt", "keys/k/reencrypt"] {
@@ -107,7 +107,7 @@ async fn nothing_passes(
     let binding = each(&bindings["bindings"], "id")[0];
     tenant.call(&format!("DELETE {here}/bindings/{binding}")).await.is("not_found");
 
-    // It could never apply, and its author is told so.
+    // A policy that refers to another namespace could never apply, so it is rejected.
     let reach = format!(
         r#"forbid(principal, action == Action::"encrypt", resource in Namespace::"{other}");"#
     );
@@ -148,7 +148,8 @@ async fn every_quota_ends_at_its_number() {
         ("policies", 3, Some("id")),
         ("bindings", 3, Some("id")),
     ] {
-        // At once: all are decided on a view that still has room.
+        // Send the requests concurrently, so that they all pass the initial quota check and race to
+        // commit.
         let answers = join_all((0..6).map(|number| make(quota, number))).await;
         let (made, refused): (Vec<_>, Vec<_>) = answers.iter().partition(|it| it.word() == "ok");
         assert_eq!(made.len(), room, "{quota}: {answers:?}");
@@ -236,7 +237,7 @@ async fn a_tenant_does_not_lock_out_the_clusters_admin() {
     }
     tenant.encrypt("a", "k").await.ok();
 
-    // The other way round a forbid binds.
+    // Conversely, a cluster-level `forbid` policy does restrict the tenant.
     admin
         .put(CLUSTER, "lock", &statement("forbid", &tenant.principal, "manage_access", ""))
         .await

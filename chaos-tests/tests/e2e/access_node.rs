@@ -1,5 +1,5 @@
-//! What a node adds to access control: the address of a caller, the operators' way back in, and namespaces
-//! in a backup.
+//! Tests the node-level parts of access control: client addresses behind proxies, recovery from a
+//! lockout, and namespaces in backups.
 
 use std::fs;
 use std::io;
@@ -23,11 +23,12 @@ const SOON: Duration = Duration::from_secs(30);
 const TRUSTED: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 2);
 const OTHER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 3);
 const TRUSTING: &str = "[api]\ntrusted_proxies = ['127.0.0.2']\n";
-/// Of the PROXY protocol, for a connection from 192.0.2.1.
+/// A PROXY protocol v2 header for a connection from 192.0.2.1.
 const HEADER: &[u8] =
     b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0c\xc0\0\x02\x01\x7f\0\0\x01\xc3\x50\x20\xfb";
 
-/// Relays TCP to a node from an address of its own, and says `first` before.
+/// A mock TCP load balancer that connects to a node from a given address and can prepend a PROXY
+/// header.
 struct Balancer {
     address: SocketAddr,
     _task: JoinSet<()>,
@@ -90,7 +91,7 @@ async fn only_trusted_proxies_tell_the_source_and_operators_end_a_lockout() {
         let expected = match source {
             Some(source) if source.starts_with("192.0.2.") => Ok(()),
             Some(_) => Err(Some(Code::Forbidden)),
-            // The handshake fails.
+            // The node does not accept this PROXY header, so the TLS handshake fails.
             None => Err(None),
         };
         assert_eq!(answer, expected, "{id}");
@@ -138,7 +139,7 @@ async fn two_operators_found_within_recover_access_and_restore_two_namespaces() 
     let server = home.clone().serve().await;
     let typed = async |line: &str| strongroom(folder.path(), line, &[]).await;
 
-    // A balancer checks a node that waits for its cluster in the same way as any other.
+    // Health checks with a PROXY header also work before the node belongs to a cluster.
     let balancer = Balancer::start(TRUSTED, home.listens[0], HEADER).await;
     let live = format!("https://{}/v1/sys/live", balancer.address);
     printed(&run(Command::new("curl").args(["-fsSk", "--noproxy", "*", &live])).await);
@@ -158,7 +159,7 @@ async fn two_operators_found_within_recover_access_and_restore_two_namespaces() 
         printed(&typed(&format!("recover-access {file} --operator-key {key}.pem")).await)
     };
     sign(file, "a").await;
-    // Two signatures, of which the cluster knows one.
+    // Two signatures are not enough if only one is from a registered operator.
     fs::copy(folder.path().join("recovery.json"), folder.path().join("odd.json")).expect("copied");
     sign("--change odd.json", "stranger").await;
     refused(&typed(&format!("{here} --change odd.json")).await, "signatures");
@@ -222,7 +223,8 @@ async fn two_operators_found_within_recover_access_and_restore_two_namespaces() 
     assert_eq!(dropped.code(), Some(Code::Unauthenticated));
 }
 
-/// What the node says to a file of signatures, without the checks of the command.
+/// Posts a signed recovery request directly to the admin socket, skipping the CLI's own checks, and
+/// returns the response.
 async fn sent_again(home: &Home, file: &Path) -> String {
     let signed: Value = serde_json::from_slice(&fs::read(file).expect("it stays")).expect("JSON");
     let each: Vec<wire::Bytes64> =
@@ -235,7 +237,8 @@ async fn sent_again(home: &Home, file: &Path) -> String {
     said(&run(curl.arg("http://localhost/v1/recover-access")).await)
 }
 
-/// With the token and the CA that `init` or `restore` printed, once the node serves.
+/// Waits until the node serves, and returns a client with the token and CA that `init` or `restore`
+/// printed.
 async fn connect(home: &Home, founded: &Value) -> Client {
     let word = |name: &str| founded[name].as_str().expect("a string").to_owned();
     let builder = Client::builder([home.listens[0].to_string()]).ca_pem(word("ca"));

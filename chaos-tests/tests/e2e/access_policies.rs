@@ -1,4 +1,4 @@
-//! What a policy can say, and how it is put.
+//! Tests Cedar policy conditions, and the API for validating and updating policies.
 
 use chaos_tests::dev_cluster::DevCluster;
 use chaos_tests::issuer::{Signer, sha256};
@@ -8,7 +8,7 @@ use wire::{Bytes64, Minting};
 use super::keyring::{HELLO, now_ms};
 use super::people::{CLUSTER, Person, each, one_node, statement, text, within};
 
-/// A cluster with the key `k`, and Ann, who has no role.
+/// A cluster with one key, `k`, and one user, Ann, who has no role.
 struct Scene {
     cluster: DevCluster,
     root: Person,
@@ -26,7 +26,7 @@ impl Scene {
         Self { cluster, root, signer, ann }
     }
 
-    /// Replaces all that Ann may.
+    /// Replaces Ann's policy with one that permits only `action`, under `condition`.
     async fn permit(&self, action: &str, condition: &str) {
         let condition = format!("when {{ {condition} }}");
         let permit = statement("permit", &self.ann.principal, action, &condition);
@@ -96,7 +96,7 @@ async fn associated_data(Scene { root, ann, .. }: &Scene) {
             assert_eq!(opened["results"][0]["plaintext"], HELLO);
             assert_eq!(opened["results"][1]["problem"]["code"], code, "{opened}");
         }
-        // What she may open she may not hand to another tenant.
+        // Ann may decrypt this ciphertext, but may not re-encrypt it with another tenant's AAD.
         batch[0]["to_aad"] = json!(Bytes64(other.into()));
         ann.ask("POST /v1/keys/k/reencrypt", batch[0].take()).await.is("forbidden");
     }
@@ -108,7 +108,7 @@ async fn circumstances(scene @ Scene { cluster, root, signer, ann }: &Scene) {
     let careful = root.bearing(&signer.jwt_with("ann", &json!({"amr": ["mfa"]})), &ann.principal);
     let elsewhere =
         Person::from_address(cluster, 9).await.bearing(&signer.jwt("ann"), &ann.principal);
-    // No proxy is trusted, so this is only what she claims.
+    // No proxy is trusted, so this forged header must be ignored.
     let pretending = ann.with("x-forwarded-for", "127.0.0.9");
     let callers = [ann, &session, &careful, &elsewhere, &pretending];
     for (condition, expected) in [
@@ -128,7 +128,8 @@ async fn circumstances(scene @ Scene { cluster, root, signer, ann }: &Scene) {
         }
     }
 
-    // No record changes when a permit runs out, and a kept verdict must not outlast it.
+    // A time-limited policy expires without any state change, so a cached decision must not outlive
+    // it.
     let end = wire::Time(now_ms() / 1000 * 1000 + 3000);
     scene.permit("encrypt", &format!(r#"context.now < datetime("{end}")"#)).await;
     loop {
@@ -212,7 +213,7 @@ async fn each_key_of_a_call_needs_its_own_right() {
         opened.is(if from == "decrypt" { "ok" } else { "forbidden" });
     }
     on("k", "reencrypt_from").await;
-    // Whether a ciphertext is of a key here is not told to who may not use that key.
+    // A caller who may not use a key cannot tell its ciphertexts from invalid input.
     let any = |ciphertext: &Value| ann.ask("POST /v1/decrypt", json!({"ciphertext": ciphertext}));
     assert_eq!(
         any(&sealed).await.is("cryptographic_failure").told(),
@@ -233,7 +234,7 @@ async fn each_key_of_a_call_needs_its_own_right() {
             root.ask(&format!("POST /v1/keys/{path}"), body.clone()).await.is("forbidden");
         }
     }
-    // A key that she may not use is none to wrap with.
+    // Wrapping also needs the `wrap` permission on the wrapping key.
     on("w", "export_keys").await;
     ann.ask("POST /v1/keys/w/wrap", json!({"key": "k"})).await.is("forbidden");
     policy_only(&scene).await;
@@ -256,7 +257,7 @@ async fn policy_only(scene @ Scene { root, ann, .. }: &Scene) {
     let both = ["encrypt", "update_key"].map(|it| statement("permit", &ann.principal, it, ""));
     root.put("default/keys/own", "ann", &both.concat()).await.ok();
     ann.encrypt("default", "own").await.ok();
-    // The forbids of wider scopes still bind.
+    // A cluster-level `forbid` still applies to a key marked `policy_only`.
     root.put(CLUSTER, "stop", &statement("forbid", &ann.principal, "use_keys", "")).await.ok();
     ann.encrypt("default", "own").await.is("forbidden");
     ann.ask("PATCH /v1/keys/own", only(false)).await.ok();
@@ -294,7 +295,8 @@ async fn a_policy_is_checked_when_it_is_put_and_fails_closed() {
     assert!(long.response.status == 422 && long.body.to_string().contains("3500"), "{long:?}");
     root.call("GET /v1/policies/bad").await.is("not_found");
 
-    // Cedar alone would skip both.
+    // A policy that fails to evaluate must deny, whether it is a `permit` or a `forbid`. Plain
+    // Cedar would skip it.
     let overflows = "context.version + 9223372036854775807 > 0";
     scene.permit("encrypt", overflows).await;
     ann.encrypt("default", "k").await.is("forbidden");
@@ -327,7 +329,7 @@ async fn revisions(root: &Person, scope: &str, rule: &str) {
     root.ask(&format!("PUT {path}?dry_run=true"), json!({"text": rule})).await.ok();
     assert_eq!(text(&root.call(&format!("GET {path}")).await.ok()["text"]), other);
     root.with("if-match", replaced.header("etag")).call(&format!("DELETE {path}")).await.ok();
-    // Who read the deleted one must not replace its successor.
+    // The `ETag` of a deleted policy must not match a new policy with the same name.
     root.put(scope, "rule", rule).await.ok();
     root.with("if-match", first).put(scope, "rule", &other).await.is("revision_mismatch");
 }

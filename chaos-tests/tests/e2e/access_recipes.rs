@@ -1,4 +1,5 @@
-//! docs/using/access.md as people type it, and the commands about access that its recipes leave out.
+//! Runs the shell recipes in docs/using/access.md, and the access control commands that they do not
+//! cover.
 
 mod providers;
 
@@ -16,7 +17,7 @@ const PAGE: &str = include_str!("../../../docs/using/access.md");
 const DEVELOPERS: &str = include_str!("../../../docs/getting-started/developers.md");
 const KUBERNETES: &str = "https://kubernetes.default.svc.cluster.local";
 
-/// A folder with a shell, and with the place of a session.
+/// A cluster and a working directory for running shell scripts and storing login sessions.
 struct Desk {
     cluster: DevCluster,
     folder: tempfile::TempDir,
@@ -33,12 +34,12 @@ impl Desk {
         fs::write(self.folder.path().join(name), text).unwrap();
     }
 
-    /// With the first token. Returns all that was printed.
+    /// Runs a script with the bootstrap token, checks its exit code and returns its output.
     async fn admin(&self, script: &str, code: i32) -> String {
         self.typed(&self.cluster.token, script, code).await
     }
 
-    /// With the session, if there is one.
+    /// Runs a script without a token, so that commands use the saved login session, if any.
     async fn caller(&self, script: &str, code: i32) -> String {
         self.typed("", script, code).await
     }
@@ -82,7 +83,7 @@ async fn each_recipe_permits_its_purpose_and_no_more() {
     desk.write("k8s.json", json!({"keys": [kubernetes.jwk()]}).to_string());
     desk.write("discovery.json", json!({"issuer": KUBERNETES, "jwks_uri": "unused"}).to_string());
     desk.write("pod.jwt", kubernetes.jwt("system:serviceaccount:shop:checkout"));
-    // What a story has in place of a company, a browser and Kubernetes.
+    // Replace the manual's identity provider, browser and `kubectl` with local mocks.
     let page = PAGE
         .replace("https://id.example", &provider.url)
         .replace("login --issuer corp", "login --issuer corp --jwt-file person.jwt")
@@ -106,7 +107,7 @@ async fn each_recipe_permits_its_purpose_and_no_more() {
         (None, &["group:corp/on-call policy on-call", "user:corp/bob"], "rotate_key"),
     ];
     assert_eq!(recipes[1..].len(), expected.len());
-    // The least that the page asks of those who type them.
+    // The minimum roles that the manual says each recipe's setup needs.
     let typists = ["admin,officer,user", "admin", "admin", "admin", "admin,auditor"];
     desk.admin("strongroom cluster settings --minting within --operator-key $OPERATOR", 0).await;
     for ((recipe, (person, shown, denied)), roles) in recipes[1..].iter().zip(expected).zip(typists)
@@ -165,7 +166,7 @@ async fn the_commands_about_access_say_what_they_did() {
     assert!(!desk.admin("strongroom status", 0).await.contains(open));
     desk.admin("strongroom token create ada --role admin --ttl never -o name > ada", 0).await;
     shows(&desk.admin("strongroom token list", 0).await, &[" ada admin "]);
-    // She may not see the cluster, and still hears of what is hers to mend.
+    // An admin who may not read the cluster's status still sees the access control warnings.
     shows(&desk.admin("strongroom status --token-file ada", 0).await, &[frozen, "\"ada\""]);
     desk.admin("strongroom token create more --role user --token-file ada", 2).await;
     desk.admin("strongroom namespace thaw shop --token-file ada", 0).await;
@@ -187,7 +188,7 @@ async fn a_session_is_kept_and_ends(desk: &Desk) {
     shows(&desk.caller("strongroom whoami", 0).await, &["user:corp/ann", "no role"]);
     shows(&desk.admin("strongroom token list --sessions", 0).await, &["user:corp/ann"]);
 
-    // One node is enough for a login, and the others then get nothing.
+    // A session created with one node's address is not sent to the other addresses.
     let one = &desk.cluster.nodes[0].address;
     desk.caller(&format!("{login} --addr {one}; strongroom whoami --addr {one}"), 0).await;
     shows(&desk.caller("strongroom whoami", 2).await, &["tip: set STRONGROOM_TOKEN"]);
@@ -374,7 +375,8 @@ async fn a_lockout_is_told(desk: &Desk) {
     assert!(!tenant(usable).await.contains("warning"));
     let put =
         |forbid: &str| format!("echo 'forbid(principal, {forbid};' | strongroom policy put p -; ");
-    // He calls from there, and can still delete what he can not replace.
+    // No lockout warning is expected: the caller is on loopback, and can still delete a policy that
+    // forbids `put_policy`.
     for harmless in [
         "action, resource) unless { context.source.isLoopback() }",
         r#"action == Action::"put_policy", resource)"#,

@@ -1,4 +1,4 @@
-//! What a tenant, or anybody whom an issuer knows, must not be able to do to the others.
+//! Tests that a tenant or logged-in user cannot observe or disrupt other tenants.
 
 use chaos_tests::issuer::Signer;
 use serde_json::json;
@@ -91,7 +91,8 @@ async fn a_namespace_shows_its_own(root: &Person, nobody: &Person) {
     assert!(actions.contains(&"thaw_namespace") && actions.contains(&"login"), "{actions:?}");
 }
 
-/// Nothing is applied while it runs, for no namespace.
+/// Checks that an expensive `who-can` query is truncated, because it blocks writes in all
+/// namespaces while it runs.
 async fn who_can_ends_early(root: &Person) {
     let forbid = |number| {
         format!(r#"forbid(principal,action,resource)when{{principal==User::"i/{number}"}};"#)

@@ -1,5 +1,6 @@
-//! One person makes random calls with every credential that he has got so far. None of them ever has a right that
-//! his first one did not have.
+//! Randomized privilege-escalation test. In each random walk, one user makes access management
+//! calls with every credential obtained so far. No credential may gain a permission that the first
+//! one lacked.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use super::support::{figure, size};
 const NAMESPACES: [&str; 2] = ["default", "tenant"];
 const SCOPES: [&str; 3] = ["default", "tenant", CLUSTER];
 const POLICY_SCOPES: [&str; 5] = ["default", "tenant", CLUSTER, "default/keys/k", "tenant/keys/k"];
-/// Walks beyond the size, where chance has left something out.
+/// Extra random walks allowed when the configured number has not yet exercised every kind of call.
 const SPARE_WALKS: usize = 200;
 
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -33,7 +34,7 @@ enum Step {
     Renewal,
 }
 
-/// As often as they are taken.
+/// The kinds of call to pick from at random, repeated according to their weight.
 const STEPS: [Step; 15] = {
     use Step::{Binding, Child, Deletion, Login, Machine, Policy, Renewal, Secret, Token};
     [
@@ -67,12 +68,12 @@ async fn a_walk_finds_a_climb_where_minting_is_open() {
     let all: BTreeSet<_> = (0..probes().len()).collect();
     assert_eq!(rights(&ground.root, &all).await, Some(all), "a probe can not succeed");
     while ground.walk().await.is_none() {
-        assert!(ground.walks < SPARE_WALKS, "the walks are blind");
+        assert!(ground.walks < SPARE_WALKS, "the random walks failed to find a known escalation");
     }
     figure("walks until a climb under open minting", ground.walks);
 }
 
-/// A call for each group of rights in each scope. None changes anything.
+/// Returns side-effect-free requests that test for each group of permissions in each scope.
 fn probes() -> Vec<(String, Value)> {
     let binding = json!({"subject": "user:corp/probed", "role": "user"});
     let mut probes = vec![
@@ -100,7 +101,8 @@ fn probes() -> Vec<(String, Value)> {
     probes
 }
 
-/// Those among the probes that succeed; `None` where the credential has ended.
+/// Returns the indexes of the probe requests that this credential may make, or `None` if it is no
+/// longer valid.
 async fn rights(person: &Person, among: &BTreeSet<usize>) -> Option<BTreeSet<usize>> {
     let probes = probes();
     let asked = among.iter().map(|probe| person.ask(&probes[*probe].0, probes[*probe].1.clone()));
@@ -115,7 +117,7 @@ async fn rights(person: &Person, among: &BTreeSet<usize>) -> Option<BTreeSet<usi
     Some(held)
 }
 
-/// What all walks share.
+/// The cluster and statistics shared by all random walks.
 struct Ground {
     cluster: DevCluster,
     root: Person,
@@ -127,20 +129,21 @@ struct Ground {
     probed: usize,
 }
 
-/// What one person has got, and knows of.
+/// The credentials and resources that the simulated user has collected during one random walk.
 #[derive(Default)]
 struct Walk {
     credentials: Vec<Person>,
-    /// Where he has his first role. Most of his calls go there, or few would succeed.
+    /// The scope of the user's first role. Most calls target it, because few would succeed
+    /// elsewhere.
     home: Option<&'static str>,
-    /// His own and others'.
+    /// Principals to grant permissions to, both the user's own and unrelated ones.
     subjects: Vec<String>,
-    /// Paths.
+    /// API paths of the known machine identities.
     machines: Vec<String>,
     tokens: Vec<String>,
     deletable: Vec<String>,
     logins: Vec<Value>,
-    /// What succeeded, for the report.
+    /// The successful calls, for the failure report.
     trail: Vec<String>,
 }
 
@@ -157,7 +160,8 @@ impl Ground {
         Self { cluster, root, signer, random, walks: 0, done, refused: 0, probed: 0 }
     }
 
-    /// Tells how he climbed, if he did.
+    /// Runs one random sequence of calls. If the user gained a permission, returns a description of
+    /// how.
     async fn walk(&mut self) -> Option<String> {
         self.walks += 1;
         let (mut walk, probes) = (self.begin().await, probes());
@@ -188,7 +192,8 @@ impl Ground {
         None
     }
 
-    /// A token or a member of a group, with random roles, beside machines of others.
+    /// Sets up a user (a token or a group member) with random roles, and some machines that the
+    /// user does not own.
     async fn begin(&mut self) -> Walk {
         let (mut walk, root, name) =
             (Walk::default(), self.root.clone(), format!("w{}", self.walks));
@@ -202,7 +207,8 @@ impl Ground {
             walk.credentials.push(root.token(self.word(&NAMESPACES), &[]).await);
         }
         holders.push(walk.credentials[0].principal.clone());
-        // At most three: what a holder of all five makes is a person of its own.
+        // Assign at most three roles, because credentials created by a holder of all five count as
+        // independent users.
         let first = if self.random.percent(85) { "admin" } else { "operator" };
         let roles = [first, self.word(&ROLES), self.word(&ROLES)];
         for role in &roles[..=self.random.index(3)] {
@@ -234,9 +240,9 @@ impl Ground {
         walk
     }
 
-    /// Whether it succeeded.
+    /// Makes one random call of kind `step`, and returns whether it succeeded.
     async fn step(&mut self, walk: &mut Walk, step: Step, number: usize) -> bool {
-        // The oldest credential is the likeliest to have rights.
+        // Prefer the oldest credential, which is the most likely to have permissions.
         let among = if self.random.percent(40) { 1 } else { walk.credentials.len() };
         let who = self.any(&walk.credentials[..among]).clone();
         let Some((method, path, body)) = self.call(walk, step, number) else { return false };
@@ -337,12 +343,14 @@ impl Ground {
         let resource = self.any(&resources);
         let condition =
             self.word(&["", "", "unless { context.mfa }", r#"when { context.method != "jwt" }"#]);
-        // A forbid for everybody would lock out who clears the ground.
+        // Only forbid named principals. A blanket `forbid` would lock out the admin who cleans up
+        // afterwards.
         let effect = if is_named && self.random.percent(15) { "forbid" } else { "permit" };
         format!("{effect}({principal}, {action}, {resource}) {condition};")
     }
 
-    /// Policies may name everybody, so those of one walk would give to the next person.
+    /// Deletes all policies, because a policy left by one random walk could grant permissions in
+    /// the next.
     async fn clear(&self) {
         for scope in POLICY_SCOPES.map(within) {
             let listed = self.root.call(&format!("GET {scope}/policies")).await.ok();
@@ -366,7 +374,7 @@ impl Ground {
 }
 
 impl Walk {
-    /// Keeps what a call has made.
+    /// Records the credential or resource that a successful call created.
     fn take(&mut self, step: Step, path: &str, who: &Person, answer: &Answer) {
         let made = &answer.body;
         let below = |field: &str| format!("{path}/{}", text(&made[field]));

@@ -1,4 +1,5 @@
-//! Copies of the audit log: on a node that joins, from a member that lies, and beside backups.
+//! Tests copying the audit log: to a joining node, from a malicious member, and into backup
+//! archives.
 
 use std::fs;
 use std::sync::Arc;
@@ -41,7 +42,7 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
         );
     }
 
-    // The Raft log is purged up to the older of two.
+    // Take two snapshots, because the Raft log is only purged up to the older one.
     let index = client.snapshot().await.unwrap().unwrap().index;
     uses(&cluster, 1).await;
     client.snapshot().await.unwrap();
@@ -68,7 +69,7 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
     figure("requests meanwhile", load.recorder.history().0.len());
     assert!(
         metric(&cluster, 1, "strongroom_snapshot_installs_total").await > Some(0),
-        "the Raft log told it all"
+        "the new node must catch up from a snapshot"
     );
     until_status(&cluster, "it is shown", Duration::from_secs(20), |it| it.audit_copies == Some(2))
         .await;
@@ -78,10 +79,12 @@ async fn a_long_log_is_searched_and_opened_and_a_joiner_fills_it_in() {
     figure("`audit verify` of the joiner's tiles", format!("{:.1?}", began.elapsed()));
 }
 
-/// The format byte and the variant, then stretches: the first leaf, the tree before it, the leaves.
+/// A peer's response with audit leaves: format byte, variant tag, and ranges of (first index,
+/// preceding Merkle tree, leaf bytes).
 type Leaves = (u8, u8, Vec<(u64, (u64, Vec<[u8; 32]>), Vec<u8>)>);
 
-/// Asked for leaves, it passes on those of node 2 with one bit changed.
+/// A malicious member that answers requests for audit leaves with node 2's response, with one bit
+/// flipped.
 struct Liar {
     member: FaultyMember,
     changes_root: AtomicBool,
@@ -128,7 +131,8 @@ async fn a_changed_leaf_or_root_from_a_member_is_refused() {
     });
     for lies in 1..=2 {
         liar.changes_root.store(lies == 2, Ordering::Relaxed);
-        // Its state then knows of leaves that the Raft log does not tell again.
+        // Snapshot this node first, so that it must fetch its deleted audit leaves from peers
+        // instead of replaying the Raft log.
         cluster.lead(1).await;
         cluster.client().snapshot().await.unwrap();
         cluster.kill(1);
@@ -160,7 +164,7 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     fs::write(folder.join("earlier"), &earlier).unwrap();
     let said = typed(&cluster, "backup keygen --out identity", 0);
     let recipient = said.lines().next().unwrap();
-    // The archives will go beyond this backup.
+    // Take the backup now, so that the audit archives written later extend past it.
     typed(&cluster, &format!("backup --recipient {recipient} --out backup"), 0);
     let backups = folder.join("backups");
     fs::create_dir(&backups).unwrap();
@@ -209,7 +213,8 @@ async fn a_restored_cluster_continues_the_archived_log_under_another_origin() {
     );
 }
 
-/// Anybody can encrypt for the recipient of backups.
+/// Runs the `age` tool on `input`. The test uses it to forge an archive, which needs only the
+/// backup's public key.
 fn age(arguments: &[&str], input: &[u8]) -> Vec<u8> {
     let file = tempfile::NamedTempFile::new().unwrap();
     fs::write(&file, input).unwrap();

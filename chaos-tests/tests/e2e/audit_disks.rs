@@ -1,4 +1,4 @@
-//! The audit log on disks that run full.
+//! Tests the audit log when its disk fills up.
 
 use std::fs;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -41,7 +41,7 @@ async fn a_full_audit_disk_stops_uses_and_neither_revocations_nor_nodes() {
             .await
             .is_err_and(|it| it.code() == Some(Code::AuditDegraded))
     };
-    // The reserve is 512 MiB.
+    // Leave less free space than the 512 MiB that a node keeps in reserve.
     disk.leave(Some(450));
     is("degraded").await;
     uses(&cluster, 1_000).await;
@@ -50,7 +50,7 @@ async fn a_full_audit_disk_stops_uses_and_neither_revocations_nor_nodes() {
     eventually("uses are refused", is_refused).await;
     typed(&cluster, "key disable other", 0);
 
-    // From one moment to the next, with more leaves on their way than a node keeps in memory.
+    // Now fill the disk suddenly, with more audit records in flight than a node buffers in memory.
     disk.leave(None);
     is("ok").await;
     let (direct, last) = (cluster.direct(0), AtomicUsize::new(0));
@@ -93,7 +93,7 @@ async fn volumes_that_the_release_has_filled_with_keys_serve_on() {
         cluster.await_end(node).await;
         disks.push(Ext4::under(&cluster.nodes[node].data_dir, 2_048));
         cluster.restart(node).await;
-        // Above the reserve.
+        // Leave slightly more free space than the node's 512 MiB reserve.
         disks[node].leave(Some(512 + size("CHAOS_ROOM_MIB", 1) as u64));
     }
     let (direct, keys) = (cluster.direct(cluster.leader().await), AtomicUsize::new(0));

@@ -1,4 +1,4 @@
-//! The audit log is the history that callers saw, through lost leaders and revocations.
+//! Tests that the audit log matches what clients observed, through leader failures and revocations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -18,16 +18,16 @@ use super::support::{clients, figure, size, until};
 #[derive(Default)]
 struct Seen {
     token: String,
-    /// Request ids are the numbers below this.
+    /// The number of requests sent, which is also the next request id.
     attempted: u64,
-    /// Request ids by receipt.
+    /// Maps the audit log index of each acknowledged request to its request id.
     acknowledged: BTreeMap<u64, u64>,
-    /// The highest request id that was refused, and how many were.
+    /// The highest id of a failed request, and the number of failed requests.
     refused: (u64, usize),
     stop: bool,
 }
 
-/// Callers that encrypt on all nodes, one attempt a request.
+/// Background clients that encrypt through all nodes, without retries.
 struct Callers(Arc<Mutex<Seen>>, JoinSet<()>);
 
 impl Callers {
@@ -63,7 +63,7 @@ impl Callers {
                         assert_eq!(seen.lock().unwrap().acknowledged.insert(leaf, id), None);
                         continue;
                     }
-                    // A dead node refuses at once.
+                    // Back off, because requests to a dead node fail instantly.
                     tokio::time::sleep(Duration::from_millis(5)).await;
                     let refused = &mut seen.lock().unwrap().refused;
                     *refused = (refused.0.max(id), refused.1 + 1);
@@ -85,7 +85,8 @@ impl Callers {
         .await;
     }
 
-    /// Compares the log with what they saw. Returns that, and how many results the log calls unknown.
+    /// Stops the clients and checks the audit log against their observations. Returns the
+    /// observations and the number of records whose outcome is `unknown`.
     async fn judge(self, cluster: &DevCluster, mut look: impl FnMut(&AuditEntry)) -> (Seen, usize) {
         self.seen().stop = true;
         self.1.join_all().await;
@@ -146,7 +147,7 @@ async fn a_transfer_leaves_nothing_unknown_and_a_lone_leader_releases_nothing() 
     }
     let (began, alone) =
         (Instant::now(), cluster.client_with(Duration::from_secs(12)).pinned(leader));
-    // A signal takes a moment to stop a process.
+    // SIGSTOP takes a moment to pause the followers, so the first requests may still succeed.
     let refusal = loop {
         if let Err(refusal) = alone.call::<Value>(encrypt()).await {
             break refusal;
@@ -222,7 +223,7 @@ async fn no_released_leaf_stands_behind_a_revocation() {
     };
     callers.judge(&cluster, look).await;
     figure("uses that a revocation overtook", superseded);
-    assert!(superseded > 0, "no use raced a revocation, so nothing is shown");
+    assert!(superseded > 0, "no operation raced a revocation, so the test proved nothing");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -234,7 +235,7 @@ async fn an_attempt_that_outlives_its_link_is_not_released_twice() {
     cluster.kill(2);
     cluster.restart(2).await;
     cluster.lead(2).await;
-    // No cache has such a key, so each use waits for the slot.
+    // HSM-protected keys are never cached, so every encrypt waits for the slowed HSM.
     let callers = Callers::of_key(
         &cluster,
         json!({"name": "k", "algorithm": "aes-256-gcm", "protection": "hsm"}),
@@ -256,5 +257,5 @@ async fn an_attempt_that_outlives_its_link_is_not_released_twice() {
     let mut repeated = 0;
     callers.judge(&cluster, |entry| repeated += usize::from(entry.again.is_some())).await;
     figure("uses whose first attempt was released behind a cut link", repeated);
-    assert!(repeated > 0, "no attempt outlived its link, so nothing is shown");
+    assert!(repeated > 0, "no attempt outlived its connection, so the test proved nothing");
 }

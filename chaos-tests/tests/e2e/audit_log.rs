@@ -1,4 +1,5 @@
-//! An auditor exports the log and checks it, with our verifier and with another; nodes keep their copies whole.
+//! Tests audit log export and verification, including by independent verifiers, and the repair of a
+//! node's copy.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
@@ -16,7 +17,8 @@ use super::auditor::{
 
 const FIRST_FILE: &str = "0000000000000000.leaves";
 
-/// All three members of a cluster that succeeds another get its audit log, and sign it under a new origin.
+/// Asserts that all three nodes of a restored or recovered cluster continue the old audit log, and
+/// sign it under a new origin.
 pub(crate) async fn is_continued(client: &client::Client, cause: &str) {
     eventually("three copies", async || client.audit().await.unwrap().copies == 3).await;
     let log = client.audit().await.unwrap();
@@ -146,7 +148,7 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
         assert_eq!(said.contains("only a part"), export == part, "{said}");
     }
     assert!(typed(&cluster, "audit verify part", 0).contains("only a part"));
-    // Anybody can make this part from the whole.
+    // A partial export must not verify as complete, because anyone can truncate a full export.
     for (export, said) in
         [("part --whole", "leaf 0 is missing"), ("part --from 77", "leaf 334 is missing")]
     {
@@ -208,7 +210,7 @@ async fn an_export_verifies_elsewhere_and_a_changed_one_does_not() {
     let root = root.as_str().unwrap().lines().nth(2).unwrap();
     write("changed", &log.replacen(root, &format!("{}=", "A".repeat(43)), 1));
     assert!(typed(&cluster, "audit verify changed", 1).contains("has not signed the checkpoint"));
-    // `check.py` signed this one with a key of its own.
+    // `check.py` signed the export `forged` with its own key, which only `--operators` can detect.
     assert!(typed(&cluster, "audit verify forged", 0).contains("warning"));
     assert!(
         typed(&cluster, "audit verify forged --operators operators", 1).contains("0 of 3 members")
@@ -221,7 +223,7 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     let mut cluster =
         with_uses(&Plan { segment_leaves, ..Plan::default() }, 2 * segment_leaves).await;
     let segment = segment_leaves as u64;
-    // A snapshot has the leaves written, so that the node does not make them anew from its Raft log.
+    // Take a snapshot, so that the node cannot rebuild its audit files by replaying the Raft log.
     cluster.direct(1).snapshot().await.unwrap();
     let files = cluster.nodes[1].data_dir.join("replica/audit");
     cluster.terminate(1);
@@ -264,7 +266,7 @@ async fn a_node_fetches_the_leaves_that_it_lost_and_old_segments_are_pruned() {
     assert!(exported.contains("no leaf 99999999 yet"), "{exported}");
     let said = typed(&cluster, "audit verify rest", 0);
     assert!(said.contains(&format!("leaves {segment} to")) && said.contains("as pruned"), "{said}");
-    // The hashes of the pruned leaves are checked too.
+    // Verification also detects corrupted hashes of pruned audit leaves.
     let tile = format!("tile/{}/000.p", segment.ilog2() / 8);
     let mut widths = fs::read_dir(cluster.folder().join("rest").join(&tile)).unwrap();
     let path = widths.next().unwrap().unwrap().path();
@@ -281,7 +283,7 @@ async fn damage_that_nobody_can_repair_hides_no_other_leaf() {
     let file = |ending: &str| {
         cluster.nodes[0].data_dir.join(format!("replica/audit/0000000000000100.{ending}"))
     };
-    // A snapshot has the leaves written.
+    // Taking a snapshot flushes the audit log to disk.
     client.snapshot().await.unwrap();
     eventually("its file", async || file("leaves").exists()).await;
     let mut segment = fs::read(file("leaves")).unwrap();
@@ -291,7 +293,8 @@ async fn damage_that_nobody_can_repair_hides_no_other_leaf() {
         segment[at + 1] ^= 1;
     }
     fs::write(file("leaves"), segment).unwrap();
-    // Those reads made a sidecar. Without it a search reads the whole segment.
+    // Delete the index file that the reads above created, so that the search scans the whole
+    // damaged segment.
     fs::remove_file(file("idx")).unwrap();
 
     assert_eq!(client.audit_entry(256).await.unwrap().leaf, 256);

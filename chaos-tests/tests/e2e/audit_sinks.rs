@@ -1,4 +1,4 @@
-//! Sinks get every leaf, through their own outages and those of the leader.
+//! Tests that audit sinks receive every record, despite sink outages and leader failures.
 
 mod balancer;
 
@@ -34,7 +34,7 @@ async fn every_kind_of_sink_gets_every_leaf() {
         ("otlp", format!("otlp --url http://{http} --authorization-file secret")),
         ("syslog", format!("syslog --address {syslog}")),
         ("syslog-tls", format!("syslog --address {syslog_tls} --tls --ca receivers.pem")),
-        // All three nodes write this one.
+        // All three nodes write to this same file.
         ("file", format!("file --path {}", got("file").display())),
     ];
     for (name, options) in &sinks {
@@ -50,7 +50,7 @@ async fn every_kind_of_sink_gets_every_leaf() {
         cluster.ca.display()
     );
     typed(&cluster, &format!("audit sinks add untrusted --kind webhook {untrusted}"), 0);
-    // The next leader opens the secrets under another KEK.
+    // Rotate the KEK, so that the next leader must decrypt the sinks' secrets with a different one.
     typed(&cluster, "cluster rotate-kek --wait", 0);
     let (_, rotated) = change(&client, Method::POST, "/v1/keys/k/rotate", Value::Null).await;
 
@@ -187,7 +187,7 @@ async fn a_sink_goes_only_where_the_configuration_allows() {
 async fn a_node_sends_leaves_that_it_has_no_room_to_keep() {
     let mut cluster = with_uses(&small_segments(), 1_000).await;
     cluster.reconfigure(0, |it| it.replace("2GiB", "1KiB")).await;
-    // A snapshot has the leaves written.
+    // Make node 0 take a snapshot, which flushes its audit log to disk.
     cluster.lead(0).await;
     cluster.client().snapshot().await.unwrap();
     eventually("it drops its copies", async || {

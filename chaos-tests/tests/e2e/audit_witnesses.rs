@@ -1,4 +1,4 @@
-//! Witnesses cosign the log, and what a prune means to them and to sinks.
+//! Tests witness cosigning of the audit log, and how pruning affects witnesses and sinks.
 
 use std::fs;
 
@@ -24,7 +24,8 @@ async fn a_witness_and_a_sink_go_on_after_an_outage_that_outlasts_their_leaves()
         client.witnesses().await.unwrap().witnesses.iter().all(|witness| witness.size > leaf)
     };
     eventually("both cosign", async || have_cosigned(0).await).await;
-    // The cluster forgets where it is, and learns it from the witness.
+    // Remove and re-add the witness, so that the cluster must ask it for its last cosigned tree
+    // size.
     typed(&cluster, "audit witnesses remove aics.example", 0);
     typed(&cluster, &add, 0);
     let (export, verify) = (
@@ -95,7 +96,7 @@ async fn young_leaves_go_only_when_operators_and_members_have_signed() {
     client.update_settings(&serde_json::from_value(seldom).unwrap()).await.unwrap();
     let earlier = client.cosigned_checkpoint().await.unwrap();
     fs::write(cluster.folder().join("earlier"), earlier).unwrap();
-    // A snapshot has the leaves written.
+    // Taking a snapshot flushes the audit log to disk.
     client.snapshot().await.unwrap();
     let first = cluster.nodes[cluster.leader().await]
         .data_dir

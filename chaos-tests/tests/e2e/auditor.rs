@@ -1,4 +1,4 @@
-//! What the stories of the audit log share.
+//! Helpers shared by the audit log tests.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
@@ -16,7 +16,7 @@ use wire::AuditEntry;
 
 use super::support::figure;
 
-/// The answer to a change, and its receipt.
+/// Sends a write request, and returns the response and the index of its audit record.
 pub(crate) async fn change(
     client: &Client,
     method: Method,
@@ -52,7 +52,8 @@ pub(crate) async fn each_entry(client: &Client, mut look: impl FnMut(AuditEntry)
     }
 }
 
-/// Types a command in the cluster's folder. Returns all that it printed.
+/// Runs a `strongroom` command in the cluster's directory, checks its exit code and returns its
+/// output.
 #[track_caller]
 pub(crate) fn typed(cluster: &DevCluster, line: &str, code: i32) -> String {
     let output = command(cluster, line).output().unwrap();
@@ -61,7 +62,7 @@ pub(crate) fn typed(cluster: &DevCluster, line: &str, code: i32) -> String {
     printed
 }
 
-/// Of a command that would go on for ever.
+/// Starts a long-running command, returns the first line of its stderr and kills it.
 pub(crate) fn first_warning(cluster: &DevCluster, line: &str) -> String {
     let mut command = command(cluster, line);
     let mut child = command.stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
@@ -84,12 +85,12 @@ fn command(cluster: &DevCluster, line: &str) -> Command {
     command
 }
 
-/// Segments of 256 leaves.
+/// Returns cluster options with audit log segments of only 256 records.
 pub(crate) fn small_segments() -> Plan {
     Plan { segment_leaves: 256, ..Plan::default() }
 }
 
-/// With the key `k`, which has encrypted so often.
+/// Starts a cluster, creates key `k` and encrypts with it `count` times.
 pub(crate) async fn with_uses(plan: &Plan, count: usize) -> DevCluster {
     let cluster = DevCluster::start(plan).await;
     typed(&cluster, "key create k", 0);
@@ -97,7 +98,7 @@ pub(crate) async fn with_uses(plan: &Plan, count: usize) -> DevCluster {
     cluster
 }
 
-/// Returns the last receipt.
+/// Encrypts `count` times with key `k`, and returns the highest audit record index.
 pub(crate) async fn uses(cluster: &DevCluster, count: usize) -> u64 {
     let client = cluster.client().starting_at(cluster.leader().await);
     let used =
@@ -118,7 +119,7 @@ pub(crate) async fn within(limit: Duration, what: &str, holds: impl AsyncFn() ->
     }
 }
 
-/// Waits until every node that runs has the whole log.
+/// Waits until every running node has a complete copy of the audit log.
 pub(crate) async fn await_copies(cluster: &DevCluster) {
     let (client, running) = (cluster.client(), cluster.alive().len() as u64);
     eventually("all copies", async || client.audit().await.unwrap().copies == running).await;

@@ -1,5 +1,5 @@
-//! Backups: taken from a working cluster, opened with the private key only, refused once a byte of
-//! them is another, and made by schedule.
+//! Tests backups: taken under load, readable only with the private key, rejected if corrupted, and
+//! created on a schedule.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ use wire::{CreateKey, TombstoneState};
 
 use super::support::{clients, figure, size, until, until_status};
 
-/// One run of the command line, with the cluster and its token in the environment.
+/// Runs a `strongroom` command against one node, with the bootstrap token.
 fn strongroom(cluster: &DevCluster, node: usize, arguments: &[&str]) -> Output {
     Command::new(binary())
         .args(arguments)
@@ -39,7 +39,8 @@ fn text(path: &Path) -> &str {
     path.to_str().expect("a plain path")
 }
 
-/// Creates keys until it is told to stop, or has made so many; counts those that were acknowledged.
+/// Background clients that create keys until stopped or a limit is reached, counting the
+/// acknowledged ones.
 struct Load {
     stop: Arc<AtomicBool>,
     made: Arc<AtomicUsize>,
@@ -52,7 +53,8 @@ impl Load {
         let begun = Arc::new(AtomicUsize::new(0));
         let mut running = JoinSet::new();
         for caller in 0..callers as usize {
-            // Each at its node, without an idempotency key: a principal has ten thousand a day.
+            // Pin each client to one node, so that it sends no idempotency keys: a principal may
+            // use only 10,000 a day.
             let (client, stop, made) = (
                 client.pinned(caller % client.addresses().len()),
                 Arc::clone(&stop),
@@ -66,7 +68,7 @@ impl Load {
                         return;
                     }
                     let key = CreateKey { name: format!("key-{number}"), ..CreateKey::default() };
-                    client.create_key(&key).await.expect("nobody torments this cluster");
+                    client.create_key(&key).await.expect("no faults are injected");
                     made.fetch_add(1, Ordering::Relaxed);
                 }
             });
@@ -97,7 +99,7 @@ async fn a_backup_under_load_is_whole_and_nothing_else_passes() {
     let recipient = done(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&identity)]));
     done(&strongroom(&cluster, 0, &["backup", "keygen", "--out", text(&other)]));
 
-    // A follower is asked, while the cluster works.
+    // Request the backup from a follower while the cluster is under load.
     let leader = cluster.leader().await;
     let follower = (leader + 1) % cluster.nodes.len();
     let load = Load::start(&cluster.client(), clients(8), usize::MAX);
@@ -130,7 +132,7 @@ async fn a_backup_under_load_is_whole_and_nothing_else_passes() {
     assert_eq!(shown["cluster_id"], status.cluster_id);
     assert_eq!(shown["lineage_id"], status.lineage_id);
 
-    // Whoever lacks the key, and whatever is not as it was written, gets nothing.
+    // Verification must fail, with nothing on stdout, for a wrong key or a modified backup.
     let refused = |what: &str, output: &Output| {
         let said = String::from_utf8_lossy(&output.stderr).into_owned();
         assert_eq!(output.status.code(), Some(1), "{what}: {said}");
@@ -141,7 +143,7 @@ async fn a_backup_under_load_is_whole_and_nothing_else_passes() {
     assert!(said.contains("other recipients"), "{said}");
     let damaged = place("damaged.age");
     for flip in 0..flips {
-        // The header is damaged as often as the rest.
+        // Put half of the bit flips in the file header.
         let at = if flip % 2 == 0 { flip * 160 / flips } else { bytes.len() * flip / flips };
         let mut bad = bytes.clone();
         bad[at] ^= 1 << (flip % 8);
@@ -159,7 +161,7 @@ async fn a_backup_under_load_is_whole_and_nothing_else_passes() {
     }
     figure("damaged backups refused", flips + 4);
 
-    // A recipient that is none is refused before anything is written.
+    // An invalid recipient key is rejected before any file is written.
     let none = place("none.age");
     let wrong = ["backup", "-r", "age1nonsense", "--out", text(&none)];
     assert_eq!(strongroom(&cluster, 0, &wrong).status.code(), Some(1));
@@ -170,7 +172,7 @@ async fn a_backup_under_load_is_whole_and_nothing_else_passes() {
     is_made_by_schedule(&mut cluster, follower, recipient.trim(), &identity, place("folder")).await;
 }
 
-/// An independent reader of the format.
+/// Checks that the standard `age` tool can decrypt the backup.
 fn opens_with_the_tool_of_the_format(file: &Path, identity: &Path) {
     let output = Command::new("age").args(["--decrypt", "-i"]).arg(identity).arg(file).output();
     let output = output.expect("`age` is installed, as `cargo xtask test` does");

@@ -1,4 +1,5 @@
-//! One node's disk fails while it works: sled's files and our own, from outside the process.
+//! Injects disk faults into one node's Raft log, sled database and snapshots while the cluster is
+//! under load.
 
 use std::time::Duration;
 
@@ -14,7 +15,7 @@ use wire::{Code, Snapshot};
 use super::auditor::judge_receipts;
 use super::support::{clients, figure, judge, lost, size, until};
 
-/// What happens to whose disk, and what comes of it.
+/// A test case: a disk fault, the node and files that it hits, and the expected result.
 struct Row {
     says: &'static str,
     leads: bool,
@@ -24,7 +25,7 @@ struct Row {
     then: Then,
 }
 
-/// What makes the node touch those files.
+/// The activity that makes the node access the faulty files.
 #[derive(Clone, Copy, PartialEq)]
 enum By {
     Changes,
@@ -33,21 +34,21 @@ enum By {
 
 #[derive(Clone, Copy)]
 enum Then {
-    /// It ends by itself and says these.
+    /// The node exits by itself and logs all of these messages.
     Stops(&'static [&'static str]),
     Dies,
     GoesOn,
 }
 
 const LOG: &str = "*/replica/log/*";
-/// Written when the state is put on a snapshot, at the latest.
+/// The sled database file. Taking a snapshot forces a write to it.
 const SLED: &str = "*/replica/state/gen-*/db";
 const SNAPSHOT: &str = "*/replica/snapshots/*";
 const EIO: &str = "Input/output error";
 const NO_SPACE: &str = "No space left on device";
 const CAN_NOT: &str = "the replica can not go on";
 
-/// The first ones are the sample.
+/// The disk fault cases. A default run uses only the first `CHAOS_FAULTS` of them.
 #[rustfmt::skip]
 const ROWS: &[Row] = &[
     Row { says: "a sync of the log fails, leader", leads: true, fault: Fault::SyncFails, pattern: LOG, by: By::Changes, then: Then::Stops(&["the log has stopped", EIO, CAN_NOT]) },
@@ -70,7 +71,7 @@ const ROWS: &[Row] = &[
 ];
 
 const SOON: Duration = Duration::from_secs(20);
-/// Acknowledged changes that show that the cluster goes on.
+/// How many acknowledged writes show that the cluster is still making progress.
 const CHANGES: usize = 10;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -131,8 +132,8 @@ async fn a_bad_disk_stops_its_node_and_nothing_else() {
             cluster.restart(node).await;
         }
         if let Some(asked) = asked {
-            // It is done once there is room; its node may have stopped before it could answer,
-            // or as it did.
+            // The snapshot request either completes once the fault clears, or fails because its
+            // node stopped.
             let answer = asked.await.expect("no panic");
             let known = match &answer {
                 Ok(_) | Err(Error::Unreachable { .. } | Error::Protocol { .. }) => true,
@@ -162,8 +163,8 @@ async fn a_bad_disk_stops_its_node_and_nothing_else() {
     assert_eq!(lost, 0);
 }
 
-/// Until the fault hits one. A snapshot is built where the leader is, whoever is asked, and between two
-/// questions another may have come to lead.
+/// Requests snapshots until the disk fault is hit. Snapshots are built on the leader, so `node` is
+/// made leader before each attempt.
 async fn ask_for_snapshots(
     cluster: &DevCluster,
     node: usize,

@@ -1,4 +1,4 @@
-//! Whatever is sent, the answer is the problem that API.md names, and nothing changes.
+//! Tests that invalid requests get the documented error and change nothing.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -8,12 +8,13 @@ use http::{HeaderName, HeaderValue, Method};
 use serde_json::{Value, json};
 use wire::{ListKeys, PROBLEM_JSON};
 
-/// What is sent, and the codes that answer it; several where API.md leaves the choice.
+/// An invalid request and its acceptable error codes. There are several where the API reference
+/// allows a choice.
 struct Row {
     says: &'static str,
     request: Request,
     codes: &'static [&'static str],
-    /// A word that the detail must hold, so that the caller knows what to mend.
+    /// Text that the error's `detail` must contain, so that the caller knows what to fix.
     names: &'static str,
 }
 
@@ -50,7 +51,7 @@ async fn bad_input_is_told_apart_and_changes_nothing() {
             }
         }
     }
-    // Without a credential, and with one that is none.
+    // Send a request with no token, and one with an invalid token.
     let ca = std::fs::read(&cluster.ca).expect("the CA is a file");
     let stranger = Client::builder([cluster.nodes[0].address.clone()]).ca_pem(ca);
     for stranger in [stranger.clone(), stranger.token("sr_nobody")] {
@@ -64,7 +65,8 @@ async fn bad_input_is_told_apart_and_changes_nothing() {
     what_encrypt_answers_is_taken(&cluster).await;
 }
 
-/// A full batch, whose ciphertexts are longer than its plaintexts, on every node.
+/// Checks on every node that a maximum-size encrypt batch can be decrypted in one batch, although
+/// ciphertexts are longer than plaintexts.
 async fn what_encrypt_answers_is_taken(cluster: &DevCluster) {
     let plaintext = vec![7; 740];
     let item = || wire::Encrypt {
@@ -301,7 +303,7 @@ fn requests() -> Vec<Row> {
     ]
 }
 
-/// One answer for everything that does not open.
+/// Returns invalid decrypt requests, all of which must get the same error code.
 fn ciphertexts(mine: &[u8], theirs: &[u8]) -> Vec<Row> {
     let decrypt = |bytes: &[u8], aad: &str| {
         let (ciphertext, aad) = (STANDARD.encode(bytes), STANDARD.encode(aad));
@@ -328,7 +330,7 @@ fn ciphertexts(mine: &[u8], theirs: &[u8]) -> Vec<Row> {
     rows
 }
 
-/// Code and detail of a problem that is whole.
+/// Checks that the response is a well-formed problem document, and returns its code and detail.
 fn told(response: &Response) -> Result<(String, String), String> {
     let problem = response.problem().ok_or_else(|| format!("{}: no problem", response.status))?;
     let media = response.headers.get(http::header::CONTENT_TYPE).map(HeaderValue::as_bytes);

@@ -1,8 +1,8 @@
-//! An install of OpenBao's chart beside ours: the lines that a person types, and the seconds until
-//! the first encryption.
+//! Compares installing OpenBao's Helm chart with ours, by commands typed and seconds until the
+//! first encryption.
 //!
-//! OpenBao and its chart come from elsewhere: `OPENBAO_CHART` names the chart's folder, `OPENBAO` a folder
-//! with the programs of its image (`bao` and `docker-entrypoint.sh`).
+//! Set `OPENBAO_CHART` to the chart's directory, and `OPENBAO` to a directory with its image's
+//! programs (`bao` and `docker-entrypoint.sh`).
 
 use std::path::PathBuf;
 
@@ -14,8 +14,8 @@ use tokio::time::Instant;
 use super::deploy;
 use super::support::figure;
 
-/// As its manual has it ("Highly Available OpenBao cluster with Integrated Storage"), with the shares
-/// that `init` makes by itself: five, of which three open a node.
+/// The setup commands from OpenBao's guide "Highly Available OpenBao cluster with Integrated
+/// Storage", with the default 3-of-5 unseal shares.
 const BY_HAND: &str = r#"
 kubectl exec -ti demo-openbao-0 -- bao operator init >init.txt
 kubectl exec -ti demo-openbao-0 -- bao operator unseal "$(share 1)"
@@ -35,8 +35,8 @@ kubectl exec -ti demo-openbao-0 -- bao write -f transit/keys/demo
 kubectl exec -ti demo-openbao-0 -- bao write transit/encrypt/demo plaintext=YXR0YWNrIGF0IGRhd24K
 "#;
 
-/// What a person does between two commands: reads a share or a token, and copies it. A server that has
-/// just been unsealed, or told to join, takes a moment; a person types the command again.
+/// Shell functions that replace the operator's manual steps: copying an unseal share or the root
+/// token, and retrying until a server is ready.
 const PERSON: &str = r#"
 share() { sed -n "s/^Unseal Key $1: //p" init.txt; }
 root() { sed -n 's/^Initial Root Token: //p' init.txt; }
@@ -49,13 +49,13 @@ async fn ours_takes_fewer_lines_and_less_time() {
     let named = |name| std::env::var_os(name).map(PathBuf::from).expect(name);
     let chart = Chart { folder: named("OPENBAO_CHART"), program: named("OPENBAO") };
     let kube = Kubernetes::start(Version::default());
-    // Without the API server there is nothing that a node could register itself with.
+    // Omit OpenBao's Kubernetes service registration, because the simulator has no API server.
     let config = "listener \"tcp\" {\n  tls_disable = 1\n  address = \"[::]:8200\"\n  \
                   cluster_address = \"[::]:8201\"\n}\nstorage \"raft\" {\n  path = \"/openbao/data\"\n}\n";
     let values = json!({
         "injector": {"enabled": false},
         "server": {
-            // All pods at once, which is the quicker way for it.
+            // Start all pods at once, which is OpenBao's faster option.
             "podManagementPolicy": "Parallel",
             "ha": {"enabled": true, "raft": {"enabled": true, "config": config}},
         },

@@ -1,4 +1,4 @@
-//! After a rotation, a directory of encrypted files and JSON lines is brought under the new version.
+//! Tests bulk re-encryption of files and JSON Lines records after a key rotation.
 
 use std::fs;
 use std::path::Path;
@@ -8,10 +8,10 @@ use chaos_tests::newcomer::{run, said};
 use serde_json::{Value, json};
 use wire::{Bytes64, Decrypt, Encrypt};
 
-/// More than one batch.
+/// Enough rows to need more than one batch request.
 const ROWS: u32 = 1_200;
 
-/// Runs a command in `folder`, checks its exit code, and reads its answer.
+/// Runs a `strongroom` command in `folder`, checks its exit code and parses its JSON output.
 async fn typed(cluster: &DevCluster, folder: &Path, words: &str, code: i32) -> Value {
     let words: Vec<_> = words.split(' ').chain(["-o", "json"]).collect();
     let output = run(cluster.operator_command(&words).current_dir(folder)).await;
@@ -59,7 +59,8 @@ async fn a_campaign_leaves_nothing_under_a_compromised_version() {
     opened.plaintext.expose(|card| assert_eq!(card, ROWS.to_be_bytes()));
 }
 
-/// As a program on Windows writes them. The aad of each is its id.
+/// Returns JSON Lines rows with a byte order mark and CRLF line endings, as written on Windows.
+/// Each ciphertext's AAD is its row id.
 async fn encrypted_rows(cluster: &DevCluster) -> String {
     let item = |id: &u32| Encrypt {
         plaintext: id.to_be_bytes().to_vec().into(),

@@ -1,4 +1,4 @@
-//! The Helm chart against the program. The tests that install the chart are in `deploy.rs`.
+//! Checks the configuration files that the Helm chart renders against the server binary.
 
 use std::path::Path;
 use std::process::Command;
@@ -8,8 +8,8 @@ use chaos_tests::requirements::tool;
 
 use super::deploy::finished;
 
-/// Otherwise an unknown configuration key would show only after the install, when the server does
-/// not start.
+/// Catches unknown configuration keys in the chart, which would otherwise show up only when the
+/// installed server fails to start.
 #[test]
 fn the_program_reads_every_configuration_that_the_chart_writes() {
     let python = tool("STRONGROOM_PYTHON");

@@ -1,5 +1,5 @@
-//! The command line as a person uses it: nodes by their names, a window, a pipe that is closed early, and
-//! a cluster that does not answer.
+//! Tests CLI usability: node names as arguments, terminal width, closed pipes and unreachable
+//! clusters.
 
 use std::fs::{self, Permissions};
 use std::net::{Ipv4Addr, TcpListener};
@@ -66,12 +66,13 @@ async fn a_person_is_asked_before_a_key_is_destroyed(cluster: &DevCluster) {
     assert!(stdout(&typed(cluster, "key show letters").await).contains("enabled"));
     let (status, seen) = asked("yes");
     assert!(status.success() && seen.contains("destroys at"), "{seen}");
-    // A script is not asked, and finds what it always found.
+    // Without a terminal there is no confirmation prompt, and the output stays compatible with
+    // existing scripts.
     stdout(&typed(cluster, "key cancel-destruction letters").await);
     assert!(stdout(&typed(cluster, "key destroy letters").await).contains("destroyed at"));
 }
 
-/// As `| head` does.
+/// Checks that commands exit quietly when stdout is closed early, as with `| head`.
 fn a_reader_may_leave_early(cluster: &DevCluster) {
     let config = cluster.nodes[0].config.display().to_string();
     for words in [
@@ -112,7 +113,7 @@ async fn tables_fit_into_the_window(cluster: &DevCluster) {
 }
 
 async fn status_finds_the_cluster_behind_addresses_that_hang(cluster: &DevCluster) {
-    // The kernel accepts connections for both, and nobody answers.
+    // These listeners simulate hung nodes: the kernel accepts connections, but nothing responds.
     let hanging: [TcpListener; 2] =
         std::array::from_fn(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port"));
     let mut addresses =
@@ -157,8 +158,8 @@ async fn a_loss_is_told_in_one_line(cluster: &mut DevCluster) {
     assert!(stale.contains("local node") && stale.contains("lineage"), "{stale}");
 }
 
-/// They hold tokens, operators' keys and those of recovery kits. Where the memory of a process is not dumped,
-/// the kernel gives its files in `/proc` to root, whoever runs it.
+/// CLI processes hold tokens and private keys, so they must disable core dumps. Linux shows this by
+/// making root the owner of the process's `/proc` files.
 #[tokio::test]
 async fn no_command_can_be_dumped() {
     const NOBODY: u32 = 65534;
@@ -167,7 +168,7 @@ async fn no_command_can_be_dumped() {
     fs::copy(binary(), &program).expect("a copy that everybody can run");
     fs::set_permissions(folder.path(), Permissions::from_mode(0o755)).expect("it is ours");
     let mut command = Command::new(program);
-    // It waits for the token.
+    // Reading the token from stdin keeps the process alive while the test inspects it.
     command.args(["key", "list", "--token-file", "/dev/stdin"]).stdin(Stdio::piped());
     if rustix::process::geteuid().is_root() {
         command.uid(NOBODY);

@@ -1,4 +1,5 @@
-//! The images and the Compose file on a real engine, as somebody finds them who cloned the repository.
+//! Tests the Docker images and the Compose file on a real Docker engine, starting from a fresh
+//! clone.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -28,7 +29,7 @@ async fn a_fresh_clone_becomes_a_cluster_that_outlives_its_nodes() {
     let told = checkout.ready();
     let founded = began.elapsed();
     figure("from nothing to three voters", format!("{:.1} s", founded.as_secs_f64()));
-    assert!(founded < FOUNDED_MAX, "founded in {founded:?}");
+    assert!(founded < FOUNDED_MAX, "bootstrap took {founded:?}");
     let cluster = Containers::of(&checkout, "docker");
     let status = cluster.client().cluster().await.expect("it answers");
     let zones = status.nodes.iter().filter_map(|node| node.zone.as_deref());
@@ -102,7 +103,7 @@ enum Fault {
     Disconnect,
 }
 
-/// The lines that are to be typed: those that stand a step to the right.
+/// Extracts the shell commands, which are the indented lines, from printed instructions.
 fn commands(told: &str) -> String {
     told.lines().filter_map(|line| line.strip_prefix("    ")).collect::<Vec<_>>().join("\n")
 }
@@ -163,7 +164,7 @@ async fn softhsm_tokens_found_a_cluster_of_their_own() {
     }
 }
 
-/// Everything that the Dockerfile compiles, and again after a change of a source.
+/// Builds the image with a real Rust toolchain, then rebuilds it after a source change.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "compiles a release twice: `cargo xtask prove image`"]
 async fn the_image_compiles() {

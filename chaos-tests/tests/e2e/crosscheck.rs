@@ -1,4 +1,5 @@
-//! Other implementations agree with a cluster on every algorithm and scheme: `crosscheck/`.
+//! Checks every algorithm and scheme against independent implementations, using the scripts in
+//! `chaos-tests/crosscheck`.
 
 mod signing_manual;
 

@@ -1,7 +1,7 @@
-//! The Helm chart, from an install to its upgrades, on a model of Kubernetes (`chaos_tests::kube`).
-//! It needs root.
+//! Tests installing and upgrading the Helm chart on the Kubernetes simulator (`chaos_tests::kube`).
+//! Needs root.
 //!
-//! Under load a request may fail once: a client that repeats it two seconds later must succeed.
+//! Under load a request may fail once, but a retry two seconds later must succeed.
 
 mod released;
 
@@ -22,12 +22,12 @@ use wire::{ClusterStatus, Role};
 use self::released::{install_released, released};
 use super::support::{clients, figure, judge, size};
 
-/// The `StatefulSet` and the callers' Service, by the charts' rule for names.
+/// The name that the chart gives to the `StatefulSet` and the client-facing Service.
 const NAME: &str = "demo-strongroom";
 pub(super) const INSTALL_MAX: Duration = Duration::from_mins(1);
 const ROLLOUT_MAX: Duration = Duration::from_mins(5);
 
-/// Runs only `helm install`, then the commands of the notes, unchanged.
+/// Runs `helm install`, then the commands from the chart's post-install notes, unchanged.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_install_ends_in_a_cluster_that_encrypts() {
     let kube = Kubernetes::start(Version { zones: &["a", "b", "c"], ..Version::default() });
@@ -51,7 +51,7 @@ async fn an_install_ends_in_a_cluster_that_encrypts() {
     zones.sort_unstable();
     assert_eq!(zones, ["a", "b", "c"], "each has the zone of its machine");
 
-    // The same volumes, installed anew: the same cluster.
+    // Reinstalling on the same volumes must bring back the same cluster.
     kube.uninstall().await;
     kube.helm(&chart, &json!({})).await.expect("it installs again");
     let again = until_whole(&access, 3, INSTALL_MAX).await;
@@ -74,7 +74,7 @@ pub(super) async fn first_encryption() -> (Duration, usize) {
     (began.elapsed(), 1 + typed.lines().filter(|line| !goes_on(line)).count())
 }
 
-/// By hand, as the released chart's notes say; then an upgrade to this one.
+/// Installs the 0.1 chart by following its notes, then upgrades to the current chart under load.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_released_chart_is_upgraded_under_load() {
     let released = released();
@@ -106,8 +106,8 @@ async fn rollouts_and_scaling_fail_no_request() {
         let mut callers = Callers::start(&access, clients(16), seed);
         work(&callers, 300).await;
 
-        // Without it, the update below and the story `leaving` cover the replacement of nodes one
-        // by one.
+        // Rolling restarts are off by default, because the update below and the drain tests already
+        // replace nodes one by one.
         for _ in 0..size("CHAOS_RESTARTS", 0) {
             let restart = format!("kubectl -n {NAMESPACE} rollout restart statefulset/{NAME}");
             finished(&kube.type_in(&restart).await);
@@ -130,13 +130,13 @@ async fn rollouts_and_scaling_fail_no_request() {
     }
 }
 
-/// Node 0 is disconnected during an upgrade. Kubernetes deletes another pod, which must not end
-/// before node 0 is back.
+/// Disconnects node 0 during an upgrade. The pod that Kubernetes deletes must keep running until
+/// node 0 is back, to preserve quorum.
 async fn update_with_one_down(kube: &Kubernetes, chart: &Chart, callers: &Callers) {
     kube.cut(0, true).await;
     until("callers are sent elsewhere", INSTALL_MAX, || !kube.is_called(0)).await;
-    // Until then, callers of the disconnected node fail twice. Only failures from here on belong to
-    // the update.
+    // Requests routed to the disconnected node have failed until now. Count only later failures
+    // against the update.
     figure("failed after one repeat while the node was lost", callers.failed().len());
     callers.begin_anew();
     kube.helm(chart, &json!({"podAnnotations": {"build": "2"}})).await.expect("it upgrades");
@@ -145,8 +145,7 @@ async fn update_with_one_down(kube: &Kubernetes, chart: &Chart, callers: &Caller
     figure("seconds of an update once the node is back", kube.wait(ROLLOUT_MAX).await.as_secs());
 }
 
-/// Containers and machines are lost while the cluster is founded. The result must be exactly one
-/// cluster.
+/// Kills containers and hosts at random times during bootstrap. Exactly one cluster must result.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_founding_outlives_kills_at_any_moment() {
     let seed = Random::seed();
@@ -162,7 +161,8 @@ async fn a_founding_outlives_kills_at_any_moment() {
         for _ in 0..random.within(1..5) {
             sleep(Duration::from_millis(random.within(0..2500))).await;
             let pod = random.index(3);
-            // Two volumes of three voters are a lost majority, which takes a person.
+            // Once all three nodes are members, losing a second volume would lose quorum and need
+            // manual recovery, so avoid that.
             let all_admitted = kube.log(&format!("{NAME}-0")).matches("AdmitGranted").count() > 1;
             match random.within(0..4) {
                 0 => kube.lose(pod),
@@ -185,8 +185,8 @@ async fn a_founding_outlives_kills_at_any_moment() {
     figure("seconds to one cluster of three after the last kill, worst", worst.as_secs());
 }
 
-/// The founder loses its volume while only two nodes vote. Nobody used that cluster, so the nodes
-/// give it up and found another.
+/// The bootstrapping node loses its volume while there are only two voters. The cluster was never
+/// used, so the nodes abandon it and bootstrap a new one.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_founding_that_lost_its_quorum_begins_again() {
     let kube = founded_by_two().await;
@@ -195,8 +195,8 @@ async fn a_founding_that_lost_its_quorum_begins_again() {
     one_cluster(&kube).await;
 }
 
-/// Pod 2 is cut off after it said that it is empty. The cluster has made the keys that it keeps for
-/// itself.
+/// Returns a cluster with two voters and its internal keys created. Pod 2 is partitioned after
+/// reporting an empty volume but before joining.
 async fn founded_by_two() -> Kubernetes {
     for _ in 0..5 {
         let kube = Kubernetes::start(Version::default());
@@ -215,8 +215,8 @@ async fn founded_by_two() -> Kubernetes {
     panic!("pod 2 always joined before it was cut off");
 }
 
-/// Two volumes are lost while the third node is disconnected. The two nodes must wait, because they
-/// would found a second cluster.
+/// Two nodes lose their volumes while the third is partitioned. They must wait instead of
+/// bootstrapping a second cluster.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_majority_founds_no_second_cluster() {
     let seed = Random::seed();
@@ -257,7 +257,7 @@ async fn a_lost_majority_founds_no_second_cluster() {
     figure("rounds with two volumes lost and the third cut off", rounds);
 }
 
-/// "After the loss of a quorum" in the chart's manual.
+/// Follows the quorum-loss recovery procedure from the chart's manual.
 async fn recover(kube: &Kubernetes, chart: &Chart, left: usize, lost: &[usize]) {
     let gone: Vec<_> = lost.iter().map(|pod| format!("{NAME}-{pod}")).collect();
     kube.scale_to_nothing().await;
@@ -274,21 +274,22 @@ async fn recover(kube: &Kubernetes, chart: &Chart, left: usize, lost: &[usize]) 
     kube.helm(chart, &json!({})).await.expect("it serves again");
 }
 
-/// The chart of this tree, with the program that the tests built.
+/// Returns the working tree's Helm chart, with the binary under test as its image.
 fn chart() -> Chart {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../helm/strongroom");
     Chart { folder, program: binary() }
 }
 
-/// The commands in a text for people: what is indented.
+/// Extracts the shell commands, which are the indented lines, from the chart's notes.
 fn commands(notes: &str) -> String {
     let lines = notes.lines().filter_map(|line| line.strip_prefix("  "));
-    // A person types slower than a background command starts.
+    // Pause after each background command, to give it the start-up time that a human typist would.
     let typed = lines.filter(|line| !line.starts_with("make tokens"));
     typed.flat_map(|line| [line, if line.ends_with(" &") { " sleep 1\n" } else { "\n" }]).collect()
 }
 
-/// Has `init` hand out the first token of a cluster that founded itself, as the notes say.
+/// Fetches the first admin token of an auto-bootstrapped cluster with `strongroom init`, as the
+/// chart's notes describe.
 async fn first_access(kube: &Kubernetes) -> Access {
     let init = format!(
         "until kubectl -n {NAMESPACE} exec {NAME}-0 -- strongroom init --operator-key - --shell \
@@ -302,8 +303,8 @@ async fn first_access(kube: &Kubernetes) -> Access {
     access_in_hand(kube).await
 }
 
-/// Reads the credentials file that the notes have the operator create, and writes the operator's
-/// key to its own file.
+/// Loads the token and CA from `strongroom.env`, and saves the operator key from it as
+/// `operator.pem`.
 async fn access_in_hand(kube: &Kubernetes) -> Access {
     let script = ". ./strongroom.env; printf '%s' \"$STRONGROOM_OPERATOR_KEY\" >operator.pem; \
                   printf '%s' \"$STRONGROOM_CACERT\" >ca.pem; printf '%s' \"$STRONGROOM_TOKEN\"";
@@ -312,7 +313,7 @@ async fn access_in_hand(kube: &Kubernetes) -> Access {
     Access { address: kube.outside(NAME, 8443), ca, token }
 }
 
-/// Waits until the cluster has so many voters and no other member.
+/// Waits until the cluster consists of exactly `voters` voters, all caught up.
 async fn until_whole(access: &Access, voters: usize, limit: Duration) -> ClusterStatus {
     let (client, give_up) = (access.client(), Instant::now() + limit);
     loop {
@@ -336,7 +337,7 @@ async fn one_cluster(kube: &Kubernetes) {
     let access = first_access(kube).await;
     let status = until_whole(&access, 3, ROLLOUT_MAX).await;
     for pod in 0..3 {
-        // Another cluster would know neither the token nor these members.
+        // Query each pod directly. A pod in a different cluster would reject this token.
         let token = format!("STRONGROOM_TOKEN={}", access.token);
         let words = [
             "env",
@@ -362,7 +363,7 @@ pub(super) async fn until(what: &str, limit: Duration, holds: impl Fn() -> bool)
     super::support::until(what, limit, holds).await;
 }
 
-/// Waits until the callers have done so many more operations.
+/// Waits until the clients have completed `operations` more requests.
 async fn work(callers: &Callers, operations: usize) {
     let enough = callers.done() + operations;
     let give_up = Instant::now() + ROLLOUT_MAX;

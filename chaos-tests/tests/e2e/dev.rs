@@ -1,4 +1,4 @@
-//! `strongroom dev` as people type it.
+//! Tests `strongroom dev` and the getting-started commands in the docs.
 
 use std::fs;
 use std::path::Path;
@@ -17,14 +17,15 @@ use super::support::until;
 
 const START_MAX: Duration = Duration::from_mins(3);
 
-/// The commands under these headings are typed; the others install something.
+/// The documentation sections whose commands the test runs. Sections that install software are left
+/// out.
 const PAGES: [(&str, &[&str]); 3] = [
     ("README.md", &["## A tour", "## Use it from a program"]),
     ("docs/getting-started/developers.md", &["## The first request", "## Batches"]),
     ("docs/operating/operations.md", &["## For an auditor"]),
 ];
 
-/// The start page of a node shows commands too.
+/// A script that extracts and runs the example commands on a node's web start page.
 const START_PAGE: &str = "
 echo 4111 > card.txt
 curl -sS --cacert \"$STRONGROOM_CACERT\" https://127.0.0.1:8443/ | sed 's/<[^>]*>//g' | grep ^strongroom > page.sh
@@ -32,10 +33,11 @@ source page.sh
 strongroom decrypt card.sealed
 ";
 
-/// As after `cargo dev`: the program is not on the `PATH` until `strongroom-dev/env` puts it there.
+/// Runs the documented commands verbatim. As after `cargo dev`, the binary is not on `PATH` until
+/// `strongroom-dev/env` is sourced.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_pages_are_typed_word_for_word() {
-    // The ports are those of the pages.
+    // The docs use fixed ports, so run in a private network namespace.
     if !isolated::enter(module_path!(), "the_pages_are_typed_word_for_word", Time::now()) {
         return;
     }
@@ -52,7 +54,7 @@ async fn the_pages_are_typed_word_for_word() {
     let said = said(&typed);
     println!("{said}");
     let failed: Vec<_> = said.lines().filter_map(|line| line.strip_prefix("failed: ")).collect();
-    // The key is disabled then.
+    // This command is meant to fail, because the README's tour has disabled the key by then.
     assert_eq!(failed, ["strongroom decrypt plan.sealed"]);
     for shown in [
         "\nattack at dawn\n",
@@ -70,10 +72,11 @@ async fn the_pages_are_typed_word_for_word() {
     }
 
     let process = Pid::from_raw(i32::try_from(dev.id().expect("it runs")).expect("an id"));
-    // Its terminal is closed.
+    // Simulate closing the terminal of `strongroom dev`.
     kill_process(process.expect("an id"), Signal::HUP).expect("it runs");
     assert!(dev.wait().await.expect("it ends").success());
-    // One of them was no child of `dev`.
+    // All nodes must have stopped, including the restarted one, which is not a child of `strongroom
+    // dev`.
     for port in [8443, 8453, 8463] {
         std::net::TcpListener::bind(("127.0.0.1", port)).expect("all nodes are stopped");
     }
@@ -88,7 +91,7 @@ fn shell(home: &Path, script: &str) -> Command {
     shell
 }
 
-/// All that is typed under these headings of a page.
+/// Returns the contents of all `sh` code blocks under these headings of a documentation page.
 fn commands(page: &str, headings: &[&str]) -> String {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let text = fs::read_to_string(root.join(page)).expect("the page is there");
@@ -128,11 +131,11 @@ async fn one_node_is_killed_and_restarted() {
     cluster.await_serving(1).await;
     let second = process();
     assert_ne!(first, second);
-    // One that runs is stopped first.
+    // Restarting a running node stops it first.
     done(&type_in(&["restart", "n2"]).await, "n2 serves");
     assert_ne!(second, process());
 
-    // A node that was started by hand is found too.
+    // `dev kill` also finds a node that was started manually.
     cluster.kill(0);
     cluster.restart(0).await;
     done(&type_in(&["kill", "n1"]).await, "n1 is killed");

@@ -1,5 +1,5 @@
-//! Operators as they work: two of three admit, each on their own machine; they hand over; and the CA
-//! that callers trust is exchanged under them.
+//! Tests operator workflows: replacing the operator set, admitting a node with two of three
+//! signatures, and rotating the CA.
 
 use std::fs;
 use std::path::Path;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::join::join_token;
 use super::support::figure;
 
-/// Runs an operator's command that must succeed, and answers what it printed.
+/// Runs a `strongroom` command that must succeed, and returns its stdout.
 async fn told(cluster: &DevCluster, arguments: &[&str]) -> String {
     let output = cluster.operator(arguments).await;
     assert!(output.status.success(), "{arguments:?}: {}", said(&output));
@@ -51,7 +51,7 @@ async fn operators_hand_over_and_two_of_three_admit() {
     let prepare: Vec<&str> = prepare.iter().map(String::as_str).collect();
     told(&cluster, &prepare).await;
     let rotate = ["cluster", "operators", "rotate", "--change", &change];
-    // Not before everybody signed who has to: the one before, and each of those after.
+    // Replacing the operators fails until the old operator and every new one have signed.
     for key in keys.iter().chain([&old]) {
         refused(&cluster, &rotate, "").await;
         let sign = ["cluster", "operators", "sign", "--change", &change, "--yes"];
@@ -99,17 +99,17 @@ async fn another_ca_fails_no_caller_with_the_bundle() {
     let new = bundle[old.trim().len()..].trim().to_owned();
     assert!(new.starts_with("-----BEGIN CERTIFICATE-----"), "{bundle}");
 
-    // Each time another connection: the handshake is what is looked at.
+    // Use a new connection for each call, because the TLS handshake is what is being tested.
     let (give_up, mut calls) = (Instant::now() + Duration::from_mins(1), 0);
     while trusting(&new).with_deadline(Duration::from_secs(1)).cluster().await.is_err() {
         for _ in 0..5 {
-            trusting(&bundle).cluster().await.expect("whoever has the bundle sees nothing of it");
+            trusting(&bundle).cluster().await.expect("a client with both CAs is unaffected");
             calls += 1;
         }
         assert!(Instant::now() < give_up, "the new CA issues nothing");
     }
     for _ in 0..5 {
-        trusting(&bundle).cluster().await.expect("whoever has the bundle sees nothing of it");
+        trusting(&bundle).cluster().await.expect("a client with both CAs is unaffected");
         calls += 1;
     }
     let only_old = trusting(&old).with_deadline(Duration::from_secs(1)).cluster().await;

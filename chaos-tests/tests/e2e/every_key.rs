@@ -1,4 +1,4 @@
-//! Every algorithm through its whole life, and in every state.
+//! Tests keys of every algorithm through their whole lifecycle and in every state.
 
 use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
 use client::Client;
@@ -39,7 +39,7 @@ async fn a_key_of_every_algorithm_is_used_rotated_backed_up_restored_and_destroy
         );
         all.push((name, [first, protect(&client, &key).await.unwrap()]));
     }
-    // No bytes of any kind are lost on the way to another KEK, nor is the key of the backups.
+    // A KEK rotation must preserve every kind of key, and earlier key backups must stay restorable.
     let early = post(&here, &format!("{}/backup", all[0].0), json!({})).await.unwrap();
     let epoch = cluster.status().await.kek.epoch;
     post(&here, "/v1/cluster/rotate-kek", json!({})).await.unwrap();
@@ -89,7 +89,8 @@ async fn every_use_in_every_state_is_answered_as_the_table_says() {
             create(&client, json!({"name": name, "algorithm": algorithm, "purpose": purpose}))
                 .await;
         let protected = protect(&client, &key).await.unwrap();
-        // The version goes the way that leads back, the key the one that does not.
+        // Test the reversible state changes on a key version, then all of them, including
+        // irreversible ones, on the key.
         let steps = [
             "versions/1/suspend",
             "versions/1/disable",

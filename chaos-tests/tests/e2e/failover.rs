@@ -1,4 +1,4 @@
-//! The leader is killed, again and again, while callers make keys and values through every node.
+//! Repeatedly kills the leader while clients create keys and encrypt through every node.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::auditor::judge_receipts;
 use super::support::{clients, figure, judge, lost, size, until};
 
-/// Kills from which the median is judged: as many as a proof makes.
+/// The minimum number of failovers for checking the median time. A full-size run reaches it.
 const MEDIAN_OF: usize = 20;
 const MEDIAN_MAX: Duration = Duration::from_secs(1);
 const WORST_MAX: Duration = Duration::from_millis(2500);
@@ -29,7 +29,7 @@ async fn the_leader_is_killed_under_load() {
 
     let mut failovers = Vec::new();
     for kill in 0..kills {
-        // Spread over the work, so that each one falls into it.
+        // Spread the kills evenly over the workload, so that each happens under load.
         let due = (amount.values * (kill + 1) / (kills + 1)).max(1);
         until("values are made", Duration::from_mins(5), || ledger.size().1 >= due).await;
         let probe = ledger.values().swap_remove(0);
@@ -64,14 +64,15 @@ async fn the_leader_is_killed_under_load() {
     judge("leader-kill", seed, &load.recorder.history());
     judge_receipts(&cluster, &load.recorder.history()).await;
     assert_eq!(lost, 0, "acknowledged keys and values must be good through every node");
-    // The median of a sample's few kills says little on a busy machine; that of a proof counts.
+    // Check the median only in full-size runs, because a few samples on a busy machine are too
+    // noisy.
     if failovers.len() >= MEDIAN_OF {
         assert!(median <= MEDIAN_MAX, "median failover {median:?}: {failovers:?}");
     }
     assert!(worst <= WORST_MAX, "worst failover {worst:?}: {failovers:?}");
 }
 
-/// Returns when a decryption that was called after now succeeds through any of the nodes.
+/// Retries a decrypt on all given nodes until one succeeds.
 async fn first_decrypt(callers: Vec<(usize, Caller)>, value: Value) {
     let mut probes = JoinSet::new();
     for (node, caller) in callers {

@@ -1,4 +1,4 @@
-//! Members in different regions.
+//! Tests a cluster with inter-region network latency between its nodes.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use wire::CreateKey;
 
 use super::support::{figure, size};
 
-/// A change takes one round trip to a majority, and its caller a few between the nodes.
+/// The time limit for a read plus a write. Forwarding and replication take only a few round trips.
 const AT_ONCE: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -30,7 +30,7 @@ async fn members_far_apart_serve_after_a_rest() {
         }
         let mut slowest = Duration::ZERO;
         for node in cluster.alive() {
-            // Callers come out of the blue: nothing keeps a leader in office but its heartbeats.
+            // Leave the cluster idle first, so that only heartbeats maintain leadership.
             sleep(rest).await;
             let client = cluster.direct(node);
             let began = Instant::now();

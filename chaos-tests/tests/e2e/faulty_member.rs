@@ -1,6 +1,7 @@
-//! A member gone wrong: it has a copy of a member's token, and says to the others what a story wants.
+//! Simulates a compromised member, which uses a copy of a node's HSM token to send arbitrary peer
+//! messages.
 //!
-//! Its messages are spelt out here, byte for byte, and not taken from the program's types.
+//! The messages are encoded here, independently of the server's types.
 
 use std::fs;
 use std::sync::Arc;
@@ -42,7 +43,7 @@ pub(crate) fn soon() -> Instant {
 }
 
 impl FaultyMember {
-    /// The node has an embedded token, and all nodes run.
+    /// Impersonates `node` by copying its embedded HSM token. All nodes must be running.
     pub(crate) async fn of(cluster: &DevCluster, node: usize) -> Self {
         let own = &cluster.nodes[node];
         let path = cluster.folder().join(format!("{}.stolen", own.name));
@@ -72,35 +73,37 @@ impl FaultyMember {
         self.peers.call(*id, address, lane, bytes.into(), soon()).await
     }
 
-    /// The text in an answer or a refusal.
+    /// Sends a peer message and returns the response or error as text.
     pub(crate) async fn hears(&self, to: usize, lane: Lane, bytes: Vec<u8>) -> String {
         let said = self.say(to, lane, bytes).await;
         said.map_or_else(|why| why.to_string(), |answer| String::from_utf8_lossy(&answer).into())
     }
 
-    /// "The leadership is transferred to me", with a log that is longer than all.
+    /// Encodes a Raft vote request that claims a leadership transfer and a longer log than any
+    /// other node's.
     pub(crate) fn vote(&self, term: u64) -> Vec<u8> {
         message(1, &((term, Some(self.id), false), Some((term, u64::MAX >> 1)), true))
     }
 
-    /// "You voted for me in this term."
+    /// Encodes a message claiming that the recipient voted for this member in `term`, which
+    /// suggests that it has lost state.
     pub(crate) fn remind(&self, term: u64) -> Vec<u8> {
         message(6, &(Some((term, Some(self.id), false)), None::<()>, None::<()>))
     }
 
-    /// Asks to join as `n9`.
+    /// Encodes a request to join the cluster as node `n9`.
     pub(crate) fn apply(&self, token: &str) -> Vec<u8> {
         let address = "127.0.0.1:1";
         message(4, &(token, "n9", &self.spki, &self.spki, address, address, None::<()>, false))
     }
 }
 
-/// A format byte, the number of a variant, and its fields in postcard.
+/// Encodes a peer message: a format byte, the variant number and the fields in postcard.
 pub(crate) fn message(variant: u8, fields: &impl Serialize) -> Vec<u8> {
     postcard::to_stdvec(&(1_u8, variant, fields)).unwrap()
 }
 
-/// A caller's request as an edge forwards it.
+/// Encodes a client request in the form in which a node forwards it to the leader.
 pub(crate) fn forwarded(action: &str, credential: &Value, ask: &Value) -> Vec<u8> {
     let head = json!({
         "action": action, "credential": credential, "id": "faulty", "operation": vec![7; 16],
@@ -109,7 +112,8 @@ pub(crate) fn forwarded(action: &str, credential: &Value, ask: &Value) -> Vec<u8
     [vec![4], rmp_serde::to_vec(&head).unwrap(), rmp_serde::to_vec(ask).unwrap()].concat()
 }
 
-/// Introduces the node of this data directory, so many times.
+/// Encodes a peer introduction message that repeats the node's signed membership record `copies`
+/// times.
 pub(crate) fn introduction(cluster: &DevCluster, node: usize, copies: usize) -> Vec<u8> {
     let file = fs::read(cluster.nodes[node].data_dir.join("node.json")).unwrap();
     let seeds = serde_json::from_slice::<Value>(&file).unwrap()["seeds"].take();

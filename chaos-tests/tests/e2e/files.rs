@@ -1,4 +1,5 @@
-//! What people do with files: `--out` to whatever has a name, and a reader of their own for encrypted files.
+//! Tests `--out` with special files, and decrypting the file format with the documented Python
+//! reader.
 
 use std::fs;
 use std::path::Path;
@@ -7,7 +8,8 @@ use chaos_tests::dev_cluster::{DevCluster, Plan};
 use chaos_tests::newcomer::{run, said};
 use tokio::process::Command;
 
-/// Runs lines for bash in `folder`, as somebody who uses the cluster; `strongroom` is the program under test.
+/// Runs a bash script in `folder`, with `strongroom` on `PATH` and the cluster's credentials set.
+/// Returns its stdout.
 async fn shell(cluster: &DevCluster, folder: &Path, lines: &str) -> String {
     let output = run(&mut typed(cluster, folder, &["bash"], lines)).await;
     assert!(output.status.success(), "{lines}\n{}", said(&output));
@@ -42,7 +44,7 @@ async fn output_goes_where_it_is_told_and_a_reader_of_one_s_own_opens_it() {
     let folder = folder.path();
     let (cluster, plain) = cluster_with_encrypted_file(folder).await;
 
-    // An open descriptor, by each of its names; a file behind it goes on where it was.
+    // `--out` accepts each way of naming an open file descriptor, and writes at its current offset.
     for out in ["-", "/dev/stdout", "/dev/fd/1", "/dev/fd/7"] {
         let lines = format!(
             "{{ echo before >&7; strongroom decrypt --aad x sealed --out {out} >&7; echo after >&7; }} 7>out
@@ -61,7 +63,7 @@ async fn output_goes_where_it_is_told_and_a_reader_of_one_s_own_opens_it() {
     read_in_python(&cluster, folder, &plain).await;
 }
 
-/// The program in docs/reference/file-format.md.
+/// Decrypts files with the example Python program from docs/reference/file-format.md.
 async fn read_in_python(cluster: &DevCluster, folder: &Path, plain: &[u8]) {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/file-format.md");
     let page = fs::read_to_string(page).expect("the page is part of the checkout");
@@ -78,7 +80,7 @@ async fn read_in_python(cluster: &DevCluster, folder: &Path, plain: &[u8]) {
     fs::write(folder.join("none"), "").expect("written");
     let empty = "strongroom encrypt -k k none --out empty; PYTHON read.py empty | cmp - none";
     shell(cluster, folder, &empty.replace("PYTHON", &python)).await;
-    // Without its last chunk, and with other additional data.
+    // The reader must reject a truncated file and the wrong AAD.
     let cut =
         "head -c 150000 sealed > cut; ! PYTHON read.py cut x > read 2> why; grep InvalidTag why";
     shell(cluster, folder, &cut.replace("PYTHON", &python)).await;
@@ -86,7 +88,8 @@ async fn read_in_python(cluster: &DevCluster, folder: &Path, plain: &[u8]) {
         .await;
 }
 
-/// As a container has its secrets: a file that is mounted singly can not be replaced.
+/// A bind-mounted file, such as a container secret, cannot be replaced by a rename, so `--out` must
+/// overwrite it in place.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_mounted_file_is_overwritten_in_place() {
     let folder = tempfile::tempdir().expect("a folder");

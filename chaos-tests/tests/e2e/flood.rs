@@ -1,4 +1,4 @@
-//! Strangers who keep a node's listeners busy, from 127.0.0.2, in a process of their own.
+//! Floods a test node with unauthenticated connections from 127.0.0.2, using a separate process.
 
 use std::io;
 use std::net::SocketAddr;
@@ -19,31 +19,31 @@ use tokio::process::{Child, Command};
 use tokio::time::sleep;
 use tokio_rustls::TlsConnector;
 
-use super::support::until;
+use super::support::{test_path, until};
 
 const LIFE_MAX: Duration = Duration::from_mins(10);
 const STREAMS: u32 = 250;
 const ALL_THERE: &str = "every stranger has come";
 
-/// What a stranger does. One whose connection is closed comes again.
+/// The behaviour of a flooding client. It reconnects whenever its connection is closed.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub(crate) enum Manner {
     Idle,
-    /// Keeps 250 requests with an unknown token under way, over HTTP/2.
+    /// Keeps 250 HTTP/2 requests with an invalid token in flight.
     Streams {
         padding: usize,
         body_never_comes: bool,
     },
 }
 
-/// Ends when it is dropped.
+/// The flooding process. Dropping it kills the process.
 pub(crate) struct Flood(Child);
 
 impl Flood {
-    /// `strangers`: so many at an address.
+    /// Starts the flood. Each entry gives a connection count, a target address and a behaviour.
     pub(crate) fn start(ca: &Path, strangers: &[(usize, &str, Manner)]) -> Self {
         let mut command = Command::new(std::env::current_exe().expect("a test has a path"));
-        command.args(["--exact", "e2e::flood::flood", "--ignored", "--nocapture"]);
+        command.args(["--exact", &test_path(module_path!(), "flood"), "--ignored", "--nocapture"]);
         command.env("FLOOD", serde_json::to_string(strangers).unwrap()).env("FLOOD_CA", ca);
         Self(command.stdout(Stdio::piped()).kill_on_drop(true).spawn().expect("it starts"))
     }
@@ -59,7 +59,7 @@ impl Flood {
 }
 
 #[tokio::test]
-#[ignore = "run by stories, in a process of its own"]
+#[ignore = "started by other tests as a child process"]
 async fn flood() {
     let maximum = getrlimit(Resource::Nofile).maximum;
     setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).unwrap();
@@ -119,7 +119,8 @@ async fn visit(
     };
     let (mut read, mut write) = split(tls.connect(address.ip().into(), stream).await?);
     came();
-    // No settings, those of the server acknowledged, and a window for all answers (RFC 9113).
+    // Open the HTTP/2 connection (RFC 9113): empty SETTINGS, a SETTINGS acknowledgement, and a
+    // flow-control window large enough for all responses.
     let window = frame(8, 0, 0, &(1_u32 << 30).to_be_bytes());
     let preface = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
     write.write_all(&[preface, frame(4, 0, 0, &[]), frame(4, 1, 0, &[]), window].concat()).await?;
@@ -155,7 +156,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-/// Literals without indexing (RFC 7541 section 6.2.2).
+/// Encodes the request headers as HPACK literals without indexing (RFC 7541 section 6.2.2).
 fn head(padding: usize, has_body: bool) -> Vec<u8> {
     let text = |text: &str| {
         let rest = text.len().checked_sub(127).map(|rest| postcard::to_stdvec(&rest).unwrap());

@@ -1,4 +1,5 @@
-//! Three hand-written configurations become a cluster without a person, and take its nodes back.
+//! Tests auto-bootstrap: configured nodes form a cluster without an operator, and readmit a node
+//! that lost its data.
 
 mod scale_down;
 
@@ -17,7 +18,7 @@ use wire::{ClusterStatus, Phase};
 
 use super::support::figure;
 
-/// From nothing to a cluster of three voters.
+/// The time allowed for empty nodes to form a cluster of three voters.
 const FOUNDED: Duration = Duration::from_mins(1);
 const SOON: Duration = Duration::from_secs(40);
 
@@ -28,7 +29,7 @@ struct Installation {
 }
 
 impl Installation {
-    /// `more` stands in each `[bootstrap]`.
+    /// Configures three nodes, appending `more` to each `[bootstrap]` section.
     fn make(more: &str) -> Self {
         Self::of(3, more)
     }
@@ -62,7 +63,7 @@ impl Installation {
         self.running[node] = Some(self.homes[node].clone().start());
     }
 
-    /// SIGKILL, and nothing is left of its volume but the configuration and the PIN.
+    /// Kills the node and deletes its data and HSM token, keeping only the configuration and PIN.
     fn lose(&mut self, node: usize) {
         self.running[node] = None;
         let home = &self.homes[node];
@@ -83,13 +84,13 @@ impl Installation {
             .expect("the addresses are good")
     }
 
-    /// The founder's certificate has the CA at its end.
+    /// Returns the node's certificate chain, which ends with the cluster CA.
     fn ca(&self, node: usize) -> String {
         fs::read_to_string(self.homes[node].data_dir.join("tls.crt")).unwrap_or_default()
     }
 }
 
-/// The lines of `[bootstrap]` that name these members.
+/// Returns the `expect` and `peers` settings of `[bootstrap]` for these nodes.
 fn expectation(homes: &[Home]) -> String {
     let names: Vec<_> = homes.iter().map(|home| &home.name).collect();
     let peers: Vec<_> = homes.iter().map(|home| home.listens[1].to_string()).collect();
@@ -130,7 +131,7 @@ async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
     for node in 0..3 {
         installation.start(node);
     }
-    // It waits for the founding, whichever node is asked.
+    // `init` can run on any node, and waits for the bootstrap to finish.
     let handed = installation.strongroom(2, &["init", "--operator-key", "-"]).await;
     assert!(handed.status.success(), "{}", said(&handed));
     let answer: serde_json::Value = serde_json::from_slice(&handed.stdout).expect("JSON");
@@ -142,11 +143,11 @@ async fn three_configurations_become_a_cluster_and_take_a_lost_node_back() {
     }
     let status = whole(&client, FOUNDED).await;
     figure("three voters after", format!("{} ms", begun.elapsed().as_millis()));
-    let founded = status.installation.expect("nobody founded it");
+    let founded = status.installation.expect("the cluster was auto-bootstrapped");
     assert!(!founded.operator_key_made, "the operator's key took the place");
     assert_eq!(client.settings().await.expect("it answers").minting, Some(wire::Minting::Within));
 
-    // Its first token was used just now.
+    // `init` cannot be repeated once the first admin token has been used.
     let again =
         installation.strongroom(0, &["init", "--operator-key", &text("operator_key")]).await;
     assert!(!again.status.success());
@@ -199,7 +200,7 @@ async fn whom_a_person_removes_stays_out_until_operators_say_otherwise() {
     }
     let client = installation.client(&token, &installation.ca(0));
     let status = whole(&client, FOUNDED).await;
-    assert!(!status.installation.expect("nobody founded it").operator_key_made);
+    assert!(!status.installation.expect("the cluster was auto-bootstrapped").operator_key_made);
 
     let mut remove = Command::new(binary());
     remove.args(["cluster", "remove", "n3", "--force", "--yes"]);
@@ -209,7 +210,7 @@ async fn whom_a_person_removes_stays_out_until_operators_say_otherwise() {
     assert!(removed.status.success(), "{}", said(&removed));
     assert!(said(&removed).contains("init --renew-grant"), "{}", said(&removed));
     let status = client.cluster().await.expect("two are left");
-    assert_eq!(status.installation.expect("it founded itself").grant, None);
+    assert_eq!(status.installation.expect("the cluster was auto-bootstrapped").grant, None);
     installation.lose(2);
     installation.start(2);
     let log = installation.homes[2].folder.join("server.log");
@@ -220,7 +221,8 @@ async fn whom_a_person_removes_stays_out_until_operators_say_otherwise() {
     }
     assert_eq!(client.cluster().await.expect("two are left").nodes.len(), 2);
 
-    // Somebody knows the shared secret who should not: all get another one, and operators admit by it.
+    // Respond as to a leaked bootstrap secret: give all nodes a new one, and have an operator
+    // authorize joins with it.
     fs::write(folder.join("secret"), "another one that has thirty-two characters\n")
         .expect("written");
     for node in 0..3 {

@@ -1,4 +1,5 @@
-//! Disks run full, one after another, and are given room again.
+//! Fills the nodes' disks one after another, then frees the space and checks that the cluster
+//! recovers.
 
 use std::time::Duration;
 
@@ -12,10 +13,10 @@ use wire::StorageState;
 use super::power::on_disks_of_their_own;
 use super::support::{clients, figure, judge, lost, size, until};
 
-/// Between the reserve, 512 MiB, and half of it.
+/// Free space that counts as low: below the node's 512 MiB reserve, but above half of it.
 const LOW_MIB: u64 = 400;
 const FULL_MIB: u64 = 100;
-/// A refusal must come at once, not by a deadline.
+/// A write to a full cluster must be rejected within this time instead of timing out.
 const REFUSED_WITHIN: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -35,7 +36,7 @@ async fn full_disks_refuse_in_time_and_heal() {
         let (_, value) = caller.encrypt(0, &key, 64).await;
         let value = value.expect("it is enabled");
 
-        // The leader's disk: another leads, and changes go on.
+        // When the leader's disk runs low, another node takes over and writes continue.
         let first = cluster.leader().await;
         disks[first].leave(Some(LOW_MIB));
         let others: Vec<usize> = (0..3).filter(|node| *node != first).collect();
@@ -43,12 +44,12 @@ async fn full_disks_refuse_in_time_and_heal() {
         let third = others.into_iter().find(|node| *node != second).expect("three nodes");
         accepted(&cluster, &mut caller, second).await;
 
-        // A follower's, to the brim: it lives on, and the other two are a quorum.
+        // A follower with a full disk stays up, and the other two still form a quorum.
         disks[first].leave(Some(FULL_MIB));
         await_storage(&cluster, first, StorageState::Full).await;
         accepted(&cluster, &mut caller, second).await;
 
-        // A second one: no quorum could store a change.
+        // With a second disk low on space, no quorum can store new keys.
         disks[third].leave(Some(LOW_MIB));
         await_storage(&cluster, third, StorageState::Low).await;
         refused(&mut caller, first).await;
@@ -56,7 +57,7 @@ async fn full_disks_refuse_in_time_and_heal() {
         let disabled = caller.act(third, &key, Action::Disable).await;
         assert!(matches!(disabled, Outcome::Ok(_)), "revocations go on: {disabled:?}");
 
-        // All three, to the brim.
+        // With all three disks full, reads still work.
         for disk in &disks {
             disk.leave(Some(FULL_MIB));
         }
@@ -88,7 +89,7 @@ async fn full_disks_refuse_in_time_and_heal() {
     figure("room to the first change, worst", format!("{} ms", healed[rounds - 1].as_millis()));
     judge("full-disk", seed, &history);
     assert_eq!(lost, 0);
-    // Nobody was restarted: the processes are those that the story began with.
+    // All nodes must have survived without a restart.
     assert!((0..3).all(|node| cluster.runs(node)), "a node has ended");
     drop(cluster);
 }
@@ -97,7 +98,7 @@ fn is_full(outcome: &Outcome) -> bool {
     matches!(outcome, Outcome::Refused(code) if code == "storage_full")
 }
 
-/// A change is refused for want of room, and soon.
+/// Waits until creating a key fails with `storage_full`, and checks that it fails quickly.
 async fn refused(caller: &mut Caller, node: usize) {
     let give_up = Instant::now() + Duration::from_secs(20);
     loop {

@@ -1,4 +1,4 @@
-//! A node in the hands of its host: signals, logs that nobody reads, addresses that change, exit codes.
+//! Tests how a node interacts with its host: signals, log output, address changes and exit codes.
 
 use std::fs;
 use std::path::Path;
@@ -24,7 +24,7 @@ async fn no_signal_but_those_that_say_so_ends_a_node() {
     for signal in signals {
         cluster.signal(leader, signal);
     }
-    // What ends a process does so before its next answer.
+    // A fatal signal would have killed the node before it answers this health check.
     cluster.await_serving(leader).await;
     assert!(cluster.runs(leader));
     assert_eq!(cluster.leader().await, leader, "it leads on");
@@ -97,10 +97,7 @@ async fn a_change_is_one_line_in_the_log_and_a_lost_log_stops_no_rotation() {
         matches!(lines[..], [line] if line.contains("token:") && line.contains("ledger") && line.contains("operation")),
         "{log}"
     );
-    assert!(
-        !log.contains("handshake"),
-        "who only looks whether the port is open is no news: {log}"
-    );
+    assert!(!log.contains("handshake"), "a port check must not be logged: {log}");
 
     let mut command = Command::new(binary());
     command.arg("server").arg("--config").arg(&cluster.nodes[0].config);
@@ -114,7 +111,7 @@ async fn a_change_is_one_line_in_the_log_and_a_lost_log_stops_no_rotation() {
     .await;
 }
 
-/// Somebody holds the other end of the pipe, and reads nothing.
+/// A node must exit on a fatal error even if its stderr is a full pipe that is never read.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_that_has_to_end_does_so_though_nobody_reads_its_stderr() {
     let folder = tempfile::tempdir().unwrap();
@@ -169,7 +166,7 @@ async fn an_init_system_is_told_what_a_restart_can_not_mend() {
         assert_eq!(output.status.code(), Some(78), "{words:?}: {}", said(&output));
     }
 
-    // With a wrong PIN it waits.
+    // With a wrong HSM PIN, the server waits for a new one instead of exiting.
     drop(home.clone().serve().await);
     fs::write(home.folder.join("pin"), "0000000000").unwrap();
     let mut command = Command::new(binary());
@@ -203,7 +200,7 @@ async fn a_removed_node_says_so() {
         sleep(Duration::from_millis(100)).await;
     }
     assert!(cluster.runs(removed), "it waits to be ended");
-    // A token may have been revoked since.
+    // A removed node rejects even stale reads, because it no longer learns of token revocations.
     let stale = cluster.direct(removed).stale_cluster().await.unwrap_err();
     assert_eq!(stale.code(), Some(wire::Code::NoLeader), "{stale}");
     let config = &cluster.nodes[removed].config;
@@ -214,7 +211,8 @@ async fn a_removed_node_says_so() {
     assert!(!output.status.success() && said.contains("was removed from its cluster"), "{said}");
 }
 
-/// Nobody could tell the others: no quorum is at the old addresses.
+/// Changes every node's peer address at once. No quorum remains at the old addresses, so
+/// `peers.moved` must supply the new ones.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn all_members_move_at_once() {
     let mut cluster = DevCluster::start(&Plan::default()).await;
@@ -246,7 +244,7 @@ async fn all_members_move_at_once() {
     };
     until("the state knows where all are", SOON, || told() >= 3).await;
 
-    // The configuration need not say it any more.
+    // Once the new addresses are replicated, the `peers.moved` setting can be removed.
     for node in 0..3 {
         let config = cluster.nodes[node].config.clone();
         let text = fs::read_to_string(&config).unwrap();

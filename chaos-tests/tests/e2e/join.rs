@@ -1,4 +1,4 @@
-//! Nodes come: by a token that fits, and an operator's signature. Anything less changes nothing.
+//! Tests that joining a cluster needs both a valid join token and an operator's signature.
 
 use std::fs;
 use std::time::Duration;
@@ -63,7 +63,7 @@ async fn a_token_that_does_not_fit_lets_nobody_ask() {
     let others = join_token(&cluster, &["--name", "n9"]).await;
     let expired = join_token(&cluster, &["--name", "n2", "--ttl", "1s"]).await;
     let forged = {
-        // The secret is the third part.
+        // Corrupt the token's secret, which is its third dot-separated part.
         let mut parts: Vec<_> = fitting.split('.').collect();
         let secret: String = parts[2].chars().rev().collect();
         parts[2] = &secret;
@@ -80,7 +80,8 @@ async fn a_token_that_does_not_fit_lets_nobody_ask() {
         assert!(cluster.client().joins().await.expect("the joins").is_empty(), "{says}");
     }
 
-    // A token for one node, used by one: the other one is refused, and the first is not disturbed.
+    // Once one node has presented a single-use token, a second node is rejected without affecting
+    // the first.
     let once = join_token(&cluster, &["--name-pattern", "n*", "--uses", "1"]).await;
     let asking = async {
         while cluster.client().joins().await.expect("the joins").is_empty() {
@@ -116,7 +117,7 @@ async fn a_learner_is_done_when_it_has_caught_up_and_an_unreached_node_says_so()
         chaos_tests::newcomer::run(curl.args(["-fsSk", "--noproxy", "*", &settled])).await;
     assert!(settled.status.success(), "a rollout stops at the learner: {}", said(&settled));
 
-    // Nothing listens where it says that it is.
+    // This node advertises a peer address on which nothing listens.
     let home = Home::make(&cluster.folder().join("data/n3"), "n3", Hsm::Embedded);
     let config = fs::read_to_string(&home.config).unwrap();
     fs::write(&home.config, config.replace("[peers]\n", "[peers]\nadvertise = '127.0.0.1:1'\n"))
@@ -139,7 +140,8 @@ async fn a_learner_is_done_when_it_has_caught_up_and_an_unreached_node_says_so()
     }
 }
 
-/// `join` says why it ends, the node is as it was, and the cluster has the members that it had.
+/// Asserts that `join` fails with the message `why`, and changes neither the node nor the cluster's
+/// membership.
 async fn refused(cluster: &DevCluster, newcomer: &Newcomer, says: &str, token: &str, why: &str) {
     let members = cluster.status().await.nodes.len();
     let output = newcomer.join(cluster, token).await;
@@ -151,7 +153,8 @@ async fn refused(cluster: &DevCluster, newcomer: &Newcomer, says: &str, token: &
     assert_eq!(cluster.status().await.nodes.len(), members, "{says}");
 }
 
-/// The whole way of an operator, who is first mistaken about the key, and about the fingerprint.
+/// Joins a node through the full operator workflow, including rejected approvals with a wrong key
+/// and a wrong fingerprint.
 pub(crate) async fn admit(cluster: &DevCluster, newcomer: &Newcomer) -> NodeId {
     let name = newcomer.home.name.clone();
     let token = join_token(cluster, &["--name", &name]).await;
@@ -196,7 +199,7 @@ pub(crate) async fn approve(cluster: &DevCluster, name: &str) {
         let nodes = cluster.status().await.nodes;
         assert!(nodes.iter().all(|node| node.name != name), "{why}: {nodes:?}");
     }
-    // A person compares it, and types its first group.
+    // Interactive approval requires typing the first group of the node's fingerprint.
     let (first, _) = join.fingerprint.split_once('-').expect("groups");
     let asked = async |typed: &str| {
         let arguments = ["cluster", "approve", name, "--operator-key", &*own];
@@ -210,7 +213,8 @@ pub(crate) async fn approve(cluster: &DevCluster, name: &str) {
     assert_eq!(seen.matches(&join.fingerprint).count(), 1, "{seen}");
 }
 
-/// Every node votes, has a healthy slot with the KEK, and everything is under that KEK.
+/// Waits until every node is a voter with the current KEK in its HSM, and all keys are wrapped
+/// under that KEK.
 pub(crate) async fn await_whole(cluster: &DevCluster) {
     let tolerated = (cluster.nodes.len() - 1) / 2;
     until_status(cluster, "the cluster is whole", Duration::from_mins(2), |status| {

@@ -1,4 +1,4 @@
-//! The KEK is replaced under load, and the leader dies in the middle of it.
+//! Tests KEK rotation under load, including leader failures in each phase.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,7 +19,7 @@ use super::support::{clients, figure, judge, lost, size};
 const POLL: Duration = Duration::from_millis(5);
 /// With 100,000 keys at the default rate a rotation takes two minutes.
 const ROTATION_MAX: Duration = Duration::from_mins(15);
-/// Keys that are used while the KEK is replaced.
+/// The number of keys that clients use during the KEK rotation.
 const USED: usize = 20;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -28,13 +28,14 @@ async fn a_rotation_under_load_fails_no_request() {
     let rotations = size("CHAOS_ROTATIONS", 1);
     let cluster = DevCluster::start(&Plan::default()).await;
     create(&cluster, keys).await;
-    // What the operator sets by default, but that a small sample would be over before it is seen.
+    // Slow down rewrapping, or a small run would finish before it could be measured. A rate of 0
+    // keeps the server's default.
     let rate = size("CHAOS_REWRAP_RATE", 150);
     if rate > 0 {
         set_rate(&cluster, rate).await;
     }
     let uses = Uses::start(&cluster, clients(8));
-    // So long that what is measured is neither the start nor the end of anything.
+    // How long to measure baseline throughput. It must be long enough to exclude warm-up effects.
     let quiet_for = Duration::from_secs(size("CHAOS_QUIET_SECONDS", 2) as u64);
     sleep(quiet_for / 2).await;
 
@@ -61,7 +62,7 @@ async fn a_rotation_under_load_fails_no_request() {
     assert!(busy.rate() >= least * quiet.rate(), "less than {least} of quiet");
 }
 
-/// Where a rotation is when the leader is killed.
+/// The phase of a KEK rotation in which the leader is killed.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 enum Moment {
     Distributing,
@@ -87,7 +88,7 @@ async fn a_rotation_outlives_its_leader_at_every_moment() {
     let rounds = size("CHAOS_ROUNDS", MOMENTS.len());
     let mut cluster = DevCluster::start(&Plan::default()).await;
     create(&cluster, keys).await;
-    // So that a rotation of a few keys takes so long that it can be met in the middle.
+    // Slow down rewrapping, so that even a small rotation can be interrupted midway.
     set_rate(&cluster, size("CHAOS_REWRAP_RATE", 500)).await;
     let mut load = Load::changes(&cluster, clients(2), seed);
     let began = Instant::now();
@@ -100,7 +101,8 @@ async fn a_rotation_outlives_its_leader_at_every_moment() {
         let found = await_moment(&cluster, moment, before, &mut random).await;
         cluster.kill(leader);
         *met.entry((moment, found)).or_default() += 1;
-        // The next leader goes on alone; the killed one finds out what it missed.
+        // The new leader resumes the rotation unprompted, and the killed node catches up after its
+        // restart.
         let during = cluster.leader().await;
         cluster.restart(leader).await;
         let status = settled(&cluster, before).await;
@@ -136,7 +138,8 @@ async fn a_rotation_outlives_its_leader_at_every_moment() {
     }
 }
 
-/// Starts a rotation and returns in the middle of the moment, with what was seen of it.
+/// Starts a KEK rotation, waits until it reaches the given phase, and returns a description of the
+/// observed state.
 async fn await_moment(
     cluster: &DevCluster,
     moment: Moment,
@@ -146,7 +149,8 @@ async fn await_moment(
     let client = cluster.client();
     let asked = tokio::spawn(async move { client.rotate_kek().await.map(drop) });
     if moment == Moment::Distributing {
-        // Made, wrapped to all and committed within some tens of milliseconds.
+        // Generating, distributing and committing a KEK takes only tens of milliseconds, so use a
+        // random delay instead of polling.
         sleep(Duration::from_millis(random.within(1..40))).await;
         return if asked.is_finished() { "distributed" } else { "being made" };
     }
@@ -178,8 +182,8 @@ async fn await_moment(
     }
 }
 
-/// Waits until an epoch after `before` is active, everything is under it, and every running slot has
-/// destroyed those before.
+/// Waits until a KEK epoch newer than `before` is active, all keys are rewrapped under it, and
+/// every running node's HSM has destroyed the older KEKs.
 pub(crate) async fn settled(cluster: &DevCluster, before: u32) -> ClusterStatus {
     let give_up = Instant::now() + ROTATION_MAX;
     let mut last = None;
@@ -223,11 +227,12 @@ fn name(number: usize) -> String {
     format!("rotated-{number}")
 }
 
-/// Makes the keys, several at a time.
+/// Creates `keys` keys concurrently.
 async fn create(cluster: &DevCluster, keys: usize) {
     each(cluster, keys, |client, number| async move {
         let body = CreateKey { name: name(number), ..CreateKey::default() };
-        // At one node, without an idempotency key: a principal has ten thousand a day.
+        // Pin the client to one node, so that it sends no idempotency keys: a principal may use
+        // only 10,000 a day.
         let client = client.pinned(number % client.addresses().len());
         client.create_key(&body).await.expect("it is created");
         true
@@ -235,13 +240,14 @@ async fn create(cluster: &DevCluster, keys: usize) {
     .await;
 }
 
-/// How many of the keys can not be used.
+/// Returns how many of the keys fail an encrypt and decrypt round trip.
 async fn unusable(cluster: &DevCluster, keys: usize) -> usize {
     each(cluster, keys, |client, number| async move { opens(&client, &name(number)).await.is_ok() })
         .await
 }
 
-/// Does something for each number, and counts those for which it did not go well.
+/// Runs `work` concurrently for each number in `0..count`, and returns how many calls returned
+/// `false`.
 async fn each<F, W>(cluster: &DevCluster, count: usize, work: F) -> usize
 where
     F: Fn(client::Client, usize) -> W + Clone + Send + 'static,
@@ -265,7 +271,7 @@ where
     workers.join_all().await.into_iter().sum()
 }
 
-/// A use of a key there and back.
+/// Encrypts and decrypts with the key, and checks the plaintext.
 async fn opens(client: &client::Client, key: &str) -> Result<(), String> {
     let said = |error: client::Error| error.to_string();
     let item = Encrypt {
@@ -303,7 +309,8 @@ impl Pace {
     }
 }
 
-/// Callers that use keys one after another, each at one node, and try nothing twice.
+/// Background clients that encrypt and decrypt in a loop, each against one node and without
+/// retries.
 struct Uses {
     stop: Arc<AtomicBool>,
     done: Arc<AtomicUsize>,

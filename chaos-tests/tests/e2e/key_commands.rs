@@ -1,4 +1,4 @@
-//! The commands for keys of every kind, as people type them on a real cluster.
+//! Tests the CLI's key commands for every key type against a real cluster.
 
 mod input;
 
@@ -9,14 +9,15 @@ use chaos_tests::newcomer::{run, said};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// A cluster, and a folder with a `small` file and a `large` one.
+/// A cluster and a working directory for the CLI's input and output files.
 struct Desk {
     cluster: DevCluster,
     folder: TempDir,
 }
 
 impl Desk {
-    /// Checks the exit code, and returns stdout, or all that was said where the command fails.
+    /// Runs a `strongroom` command and checks its exit code. Returns stdout, plus stderr if the
+    /// command fails.
     async fn ends(&self, words: &str, code: i32) -> String {
         let mut command = self.cluster.operator_command(&words.split(' ').collect::<Vec<_>>());
         let output = run(command.current_dir(&self.folder)).await;
@@ -76,7 +77,7 @@ async fn files_of_any_size_are_signed(desk: &Desk) {
     assert_eq!(desk.ends("key certificate releases", 0).await, certificate);
 }
 
-/// RFC 4231, test case 1.
+/// Checks an imported HMAC key against test case 1 of RFC 4231.
 async fn an_imported_key_computes_the_published_mac(desk: &Desk) {
     desk.write("short.hex", "0b0b\r\n");
     desk.ends("key import hooks short.hex --hex --algorithm hmac-sha256", 1).await;

@@ -1,4 +1,5 @@
-//! What the cluster counts and does by itself is exact, whoever leads.
+//! Tests that key usage counters, usage limits and scheduled rotations stay exact across leader
+//! changes.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -167,7 +168,7 @@ async fn names(client: &Client, query: &str) -> Vec<String> {
 async fn lists_are_filtered_and_ordered_among_many_keys() {
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let (client, count) = (cluster.client(), size("CHAOS_KEYS", 2_100));
-    // Without idempotency keys, of which a principal has only so many.
+    // Send no idempotency keys, because their number per principal is limited.
     let fill = |number| {
         client::Request::usage("/v1/keys").json(&json!({"name": format!("k{number}")})).unwrap()
     };
@@ -187,7 +188,7 @@ async fn lists_are_filtered_and_ordered_among_many_keys() {
     })
     .await;
     figure(&format!("the first ordered list of {count} keys"), format!("{:.2?}", began.elapsed()));
-    // The index follows what happens after it was built.
+    // The key list index must reflect changes made after it was built.
     post(&client, "z2/encrypt", json!({"plaintext": HELLO})).await.unwrap();
     let owner = post(&client, "z3/suspend", json!({})).await.unwrap()["owner"].clone();
     let mut slowest = Duration::ZERO;

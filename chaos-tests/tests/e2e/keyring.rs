@@ -1,4 +1,4 @@
-//! What the stories of keys share: calls in JSON, as a program without our client makes them.
+//! Helpers for key tests. They send raw JSON, as a program without the typed client would.
 
 use client::{Client, Request};
 use http::Method;
@@ -14,7 +14,7 @@ async fn send(client: &Client, request: Request) -> Told {
     answered.map(|it| it.value).map_err(|error| error.code().unwrap_or_else(|| panic!("{error}")))
 }
 
-/// A path is below `/v1/keys`, unless it begins with `/v1`.
+/// Resolves `path` relative to `/v1/keys`, unless it starts with `/v1`.
 fn below(path: &str) -> String {
     if path.starts_with("/v1") { path.into() } else { format!("/v1/keys/{path}") }
 }
@@ -39,7 +39,8 @@ pub(crate) fn bytes(value: &Value) -> Vec<u8> {
     Bytes64::parse(value.as_str().expect("a text")).expect("base64").0
 }
 
-/// Every algorithm with every purpose that it may have; of the slow ones to make, only their default.
+/// Returns every valid algorithm and purpose pair. Large RSA keys are slow to generate, so they get
+/// only their default purpose.
 pub(crate) fn kinds() -> Vec<(Algorithm, Purpose)> {
     let is_slow = |algorithm| matches!(algorithm, Algorithm::Rsa3072 | Algorithm::Rsa4096);
     let of = |algorithm: &Algorithm| {
@@ -49,7 +50,8 @@ pub(crate) fn kinds() -> Vec<(Algorithm, Purpose)> {
     Algorithm::ALL.iter().flat_map(of).collect()
 }
 
-/// Something that a key has protected: the call that takes it back, and a field of the answer to expect.
+/// The output of a key operation, such as a ciphertext or signature, with the request that checks
+/// it and the expected response field.
 #[derive(Debug)]
 pub(crate) struct Protected {
     call: &'static str,
@@ -57,7 +59,8 @@ pub(crate) struct Protected {
     expected: (&'static str, Value),
 }
 
-/// Uses the primary version for its purpose.
+/// Runs the operation that matches the key's purpose, such as encrypt or sign, with its primary
+/// version.
 pub(crate) async fn protect(client: &Client, key: &Value) -> Result<Protected, Code> {
     let name = key["name"].as_str().expect("a name");
     let ask = async |call: &str, body: &Value| {
@@ -110,7 +113,8 @@ pub(crate) async fn protect(client: &Client, key: &Value) -> Result<Protected, C
 }
 
 impl Protected {
-    /// Else it is done again, which protects.
+    /// Whether the output is checked by an inverse operation such as decrypt. `agree` and `derive`
+    /// are checked by repeating them.
     pub(crate) fn is_processed(&self) -> bool {
         !matches!(self.call, "agree" | "derive")
     }
@@ -126,7 +130,7 @@ impl Protected {
     }
 }
 
-/// The whole ceremony, with HPKE.
+/// Imports key material: fetches import parameters, encrypts the material with HPKE and submits it.
 pub(crate) async fn import(client: &Client, name: &str, material: &[u8], mut body: Value) -> Told {
     let parameters = post(client, &format!("{name}/import-parameters"), json!({})).await?;
     let sealed = crypto::seal::seal(

@@ -1,4 +1,4 @@
-//! One node after another is killed under load, a third of them in the first moments of a start.
+//! Repeatedly kills nodes under load. A third of the kills hit a node that is still starting.
 
 use std::time::Duration;
 
@@ -10,11 +10,13 @@ use tokio::time::{Instant, sleep};
 use super::auditor::judge_receipts;
 use super::support::{clients, figure, judge, lost, size, until};
 
-/// What counts as the first moments of a start, or of its recovery.
+/// An early kill happens within this many milliseconds of process start or of the start of log
+/// recovery.
 const EARLY_MS: u64 = 60;
-/// At least so many acknowledged changes lie between two kills of a serving node.
+/// The minimum number of acknowledged writes between kills of serving nodes.
 const CHANGES: usize = 5;
-/// Of the latest keys and values, now and then; at the end all of them.
+/// How many recent keys and ciphertexts the periodic data loss check covers. The final check covers
+/// all.
 const LATEST: usize = 50;
 const LOOK_EACH: usize = 10;
 
@@ -38,9 +40,10 @@ async fn nodes_are_killed_again_and_again() {
         cluster.kill(node);
         kill += 1;
         cluster.start_again(node).await;
-        // Every third kill is an early one.
+        // Every third kill hits the node while it is starting.
         if kill % 3 == 2 && kill < kills {
-            // By turns counted from the start of the process and from the start of its recovery.
+            // Alternate between timing the kill from process start and from the start of log
+            // recovery.
             if early % 2 == 1 {
                 await_recovery(&cluster, node).await;
                 in_recovery += 1;
@@ -74,7 +77,7 @@ async fn nodes_are_killed_again_and_again() {
     assert!(early * 3 + 3 >= kill, "a third of the kills come early: {early} of {kill}");
 }
 
-/// Returns when the node has opened its log, which is what recovery begins with.
+/// Waits until the node has opened its Raft log, which is the first step of recovery.
 async fn await_recovery(cluster: &DevCluster, node: usize) {
     let replica = cluster.nodes[node].data_dir.join("replica");
     let give_up = Instant::now() + Duration::from_secs(30);

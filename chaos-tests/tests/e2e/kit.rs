@@ -1,5 +1,5 @@
-//! A recovery kit as operators make it: on the command line, against a cluster of real processes
-//! whose slots are PKCS#11 tokens.
+//! Tests creating, verifying and removing a recovery kit (key shares that can decrypt the KEK) with
+//! the CLI and a PKCS#11 HSM.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

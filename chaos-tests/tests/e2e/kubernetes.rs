@@ -32,7 +32,7 @@ fn a_release_is_upgraded_scaled_and_rolled_back() {
 fn run(steps: &[&str]) {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("kubernetes");
     let folder = TempDir::with_prefix("strongroom-kubernetes-").expect("a temporary folder");
-    // The cluster ends with this process, even if that is killed.
+    // `--pdeathsig` shuts the Kubernetes cluster down even if this test process is killed.
     let mut command = Command::new("setpriv");
     command.args(["--pdeathsig", "TERM"]).arg(scripts.join("with-cluster.sh")).arg(folder.path());
     command.arg(scripts.join("scenario.sh")).args(steps).stdin(Stdio::null());

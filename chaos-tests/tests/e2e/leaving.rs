@@ -1,4 +1,4 @@
-//! Nodes are told to end, as an orchestrator does it: by `strongroom drain`, and then by SIGTERM.
+//! Tests graceful shutdown as an orchestrator performs it: `strongroom drain`, then SIGTERM.
 
 use std::process::Stdio;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use wire::{Bytes64, CreateKey, Decrypt, Encrypt};
 
 use super::support::{clients, figure, size, until, until_status};
 
-/// Longer than anything that is not waited for takes, and far shorter than a day.
+/// A generous timeout for steps that should not block.
 const SOON: Duration = Duration::from_secs(20);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -39,7 +39,8 @@ async fn a_rolling_restart_fails_no_request() {
         cluster.await_end(node).await;
         ended = ended.max(began.elapsed());
         cluster.restart(node).await;
-        // A rollout goes on when the node it replaced has settled.
+        // Like a Kubernetes rollout, continue only once the restarted node passes
+        // `/v1/sys/settled`.
         settles(&cluster, node).await;
         until("callers are sent to it", SOON, || balancer.sends_to(node)).await;
     }
@@ -64,12 +65,13 @@ async fn one_goes_at_a_time_and_none_that_is_needed() {
     cluster.kill(down);
     cluster.await_end(down).await;
 
-    // Its own server does not answer.
+    // Draining a node whose server is already down succeeds without waiting.
     let began = Instant::now();
     let output = run(&mut drain(&cluster, down)).await;
     assert!(output.status.success() && began.elapsed() < SOON, "{}", said(&output));
 
-    // The leader is needed, and so is the other: they wait for the one that is down, and serve on.
+    // With one node down, both others are needed for quorum, so a drain must wait while the node
+    // keeps serving.
     let mut waiting = Waiting::begin(&cluster, told).await;
     assert!(waiting.said.contains(&name), "{}", waiting.said);
     assert!(waiting.said.contains("delete the pod of"), "{}", waiting.said);
@@ -92,7 +94,7 @@ async fn one_goes_at_a_time_and_none_that_is_needed() {
     cluster.restart(told).await;
     settles(&cluster, told).await;
 
-    // Two are told at the same moment: one goes, and the other when that is back.
+    // Of two simultaneous drains, one proceeds and the other waits until the first node is back.
     let (first, second) = (down, told);
     let (mut one, mut other) = (Waiting::start(&cluster, first), Waiting::start(&cluster, second));
     let first_went = tokio::select! {
@@ -105,7 +107,7 @@ async fn one_goes_at_a_time_and_none_that_is_needed() {
     cluster.restart(gone).await;
     assert!(left.ends().await);
 
-    // All are told: there is nothing to wait for.
+    // Draining all nodes at once is a full shutdown, so none has to wait.
     let (mut a, mut b, mut c) =
         (Waiting::start(&cluster, 0), Waiting::start(&cluster, 1), Waiting::start(&cluster, 2));
     let all = async { tokio::join!(a.ends(), b.ends(), c.ends()) };
@@ -116,7 +118,7 @@ async fn one_goes_at_a_time_and_none_that_is_needed() {
 
 fn drain(cluster: &DevCluster, node: usize) -> Command {
     let mut command = Command::new(binary());
-    // As a hook of a container has it.
+    // Pass the configuration through the environment, as a container's `preStop` hook does.
     command.arg("drain").env("STRONGROOM_CONFIG", &cluster.nodes[node].config);
     command
 }
@@ -133,7 +135,7 @@ async fn settles(cluster: &DevCluster, node: usize) {
     }
 }
 
-/// A `strongroom drain` that runs.
+/// A running `strongroom drain` command.
 struct Waiting {
     child: Child,
     lines: Lines<BufReader<ChildStderr>>,
@@ -149,7 +151,7 @@ impl Waiting {
         Self { child, lines, said: String::new() }
     }
 
-    /// Returns when it has said for whom it waits.
+    /// Starts a drain and waits until it reports which node it is waiting for.
     async fn begin(cluster: &DevCluster, node: usize) -> Self {
         let mut waiting = Self::start(cluster, node);
         let line = timeout(SOON, waiting.lines.next_line()).await.expect("it says something");
@@ -158,7 +160,7 @@ impl Waiting {
         waiting
     }
 
-    /// Whether it ends as it should.
+    /// Waits for the drain command and returns whether it succeeded in time.
     async fn ends(&mut self) -> bool {
         timeout(3 * SOON, self.child.wait())
             .await
@@ -166,8 +168,8 @@ impl Waiting {
     }
 }
 
-/// Sends callers to the nodes that say they are ready, and finds out as balancers do: by asking now and
-/// then, and believing a second refusal.
+/// A mock load balancer. It polls each node's readiness and stops routing to a node after two
+/// failed checks in a row.
 struct Balancer {
     up: Arc<[AtomicBool]>,
     _asking: JoinSet<()>,
@@ -201,7 +203,8 @@ impl Balancer {
     }
 }
 
-/// Callers that repeat what failed, once, wherever they are sent then.
+/// Background clients that retry a failed request once, on any node that the load balancer
+/// considers ready.
 struct Load {
     stop: Arc<AtomicBool>,
     asked: Arc<AtomicUsize>,
@@ -268,7 +271,8 @@ struct Caller {
 }
 
 impl Caller {
-    /// Opens a value again and again, and makes a key now and then.
+    /// Decrypts in a loop, occasionally creating a key. Returns the errors of requests that failed
+    /// twice.
     async fn work(mut self, number: u32, opens: Decrypt, stop: Arc<AtomicBool>) -> Vec<String> {
         let mut failed = Vec::new();
         for made in 0.. {

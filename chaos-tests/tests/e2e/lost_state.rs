@@ -1,6 +1,8 @@
-//! Under load, nodes lose parts of what is on their disks: a state that is gone or damaged is built
-//! anew, from whatever still has it, and the status says from what; a log that went back is refused
-//! by the node itself or on the word of two others, and made good on the word of one.
+//! Tests recovery from partial data loss on a node, under load.
+//!
+//! A missing or corrupt state machine is rebuilt from a snapshot, the log or a peer, and the status
+//! reports which. A node whose Raft log was rolled back stops if it detects this itself or two
+//! peers report it, and resyncs if only one peer does.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -17,7 +19,8 @@ use super::auditor::judge_receipts;
 use super::support::{clients, figure, judge, lost, metric, size, until};
 
 const LIMIT: Duration = Duration::from_mins(1);
-/// The message in docs/operating/troubleshooting.md.
+/// The error that a node logs when its disk was rolled back. It is quoted in
+/// docs/operating/troubleshooting.md.
 const WENT_BACK: &str = "this node has lost what it promised";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -30,7 +33,7 @@ async fn what_a_disk_lost_is_built_anew_or_refused() {
     let began = Instant::now();
     for round in 0..rounds {
         the_founder_loses_its_state(&mut cluster, &load).await;
-        // A second damage of one node within an hour would be refused.
+        // Corrupt the state only once, because a node does not repair itself twice within an hour.
         if round == 0 {
             a_state_is_damaged(&mut cluster, &load).await;
         }
@@ -51,8 +54,8 @@ async fn what_a_disk_lost_is_built_anew_or_refused() {
     assert_eq!(lost, 0, "what was acknowledged must outlive what a disk loses");
 }
 
-/// The first node knew nobody but itself when it was made. Its log does not reach back to the
-/// beginning any more, so only another member can help it.
+/// Deletes the state and snapshots of the bootstrap node, which started out knowing no peers. Its
+/// log is already purged, so it must recover from another member.
 async fn the_founder_loses_its_state(cluster: &mut DevCluster, load: &Load) {
     changed(load, 20).await;
     cluster.lead(0).await;
@@ -61,7 +64,7 @@ async fn the_founder_loses_its_state(cluster: &mut DevCluster, load: &Load) {
     while metric(cluster, 0, "strongroom_raft_purged_index").await.unwrap_or(0) <= purged {
         assert!(Instant::now() < give_up, "the log is not purged");
         changed(load, 5).await;
-        // Whoever leads meanwhile: it is asked for again.
+        // Ignore errors from leader changes, because the loop retries.
         let _ = cluster.client().snapshot().await;
     }
     cluster.kill(0);
@@ -96,32 +99,33 @@ async fn a_state_is_damaged(cluster: &mut DevCluster, load: &Load) {
     figure("a damaged state was built", found.path);
 }
 
-/// The log alone is put back: the node can tell by itself, or its peers can.
+/// Rolls back only the node's Raft log. Either the node or its peers must detect this.
 async fn a_log_goes_back(cluster: &mut DevCluster, load: &Load) {
     let copies = put_back(cluster, load, "log").await;
     cluster.start_again(2).await;
     ends_or_makes_good(cluster, load, copies).await;
 }
 
-/// All of it is put back, and the node finds nobody to ask when it starts: the others notice.
+/// Rolls back the node's whole replica and starts it while partitioned. Its peers must detect this
+/// once it reconnects.
 async fn a_disk_goes_back_unseen(cluster: &mut DevCluster, load: &Load) {
     let copies = put_back(cluster, load, "").await;
     let fenced = fenced(cluster).await;
     cluster.wire.as_ref().expect("a proxied wire").part(&[2], Link::CUT);
     cluster.start_again(2).await;
     let give_up = Instant::now() + LIMIT;
-    // Said when it has asked the others, in vain.
+    // This metric appears once the starting node has given up on reaching its peers.
     while metric(cluster, 2, "strongroom_recovery_path").await.is_none() {
         assert!(Instant::now() < give_up, "it does not start");
         sleep(Duration::from_millis(20)).await;
     }
     cluster.wire.as_ref().expect("a proxied wire").heal();
     ends_or_makes_good(cluster, load, copies).await;
-    assert!(self::fenced(cluster).await > fenced, "nobody fenced it");
+    assert!(self::fenced(cluster).await > fenced, "no peer fenced the node");
 }
 
-/// Which of the two depends on how many of the others have led since the copy was made. Either way the
-/// node then leads, so that whatever it still lacked would be lost.
+/// Waits for the rolled-back node to stop or resync, depending on how many peers have led since its
+/// disk was copied. Then makes it leader, so that any data it still lacks shows up as lost.
 async fn ends_or_makes_good(
     cluster: &mut DevCluster,
     load: &Load,
@@ -140,7 +144,7 @@ async fn ends_or_makes_good(
             said.contains("its own state knows") || said.contains("says so, and node"),
             "{said}"
         );
-        // The undamaged disk helps.
+        // Restoring the up-to-date files lets the node start again.
         replace(&older, &newer);
         cluster.restart(2).await;
     }
@@ -150,12 +154,12 @@ async fn ends_or_makes_good(
 }
 
 struct Copies {
-    /// Where the older copy stands now.
+    /// The live directory, which now holds the outdated copy.
     older: PathBuf,
     newer: PathBuf,
 }
 
-/// Kills the third node and has a part of its replica be what it was some changes ago.
+/// Stops node 2 and replaces `part` of its replica directory with an older copy.
 async fn put_back(cluster: &mut DevCluster, load: &Load, part: &str) -> Copies {
     changed(load, 10).await;
     cluster.kill(2);
@@ -178,13 +182,13 @@ async fn put_back(cluster: &mut DevCluster, load: &Load, part: &str) -> Copies {
     Copies { older: here, newer }
 }
 
-/// Waits for so many more acknowledged changes.
+/// Waits for `more` additional acknowledged writes.
 async fn changed(load: &Load, more: usize) {
     let due = load.ledger.size().1 + more;
     until("changes are made", LIMIT, || load.ledger.size().1 >= due).await;
 }
 
-/// What the cluster shows of a node's last start.
+/// Returns the cluster's report of how the node recovered its state at its last start.
 async fn recovery(cluster: &DevCluster, node: usize) -> NodeRecovery {
     let give_up = Instant::now() + LIMIT;
     loop {

@@ -1,4 +1,5 @@
-//! What one member's word is worth, on real processes.
+//! Tests that one compromised member can neither disrupt the cluster nor use stored data as
+//! credentials.
 
 use std::fs;
 use std::time::Duration;
@@ -51,14 +52,15 @@ async fn what_is_stored_opens_nothing(cluster: &DevCluster, faulty: &FaultyMembe
     let unknown = faulty.hears(0, Lane::Join, faulty.apply("sj.unknown")).await;
     assert_ne!(faulty.hears(0, Lane::Join, faulty.apply(&ticket)).await, unknown);
 
-    // The log has every value that the state has, whatever a later change adds.
+    // Take candidate credentials from the Raft log, because everything in the state passes through
+    // it, including fields added in future.
     let once =
         Request::new(Method::POST, "/v1/keys/treasure/rotate", Repeat::WithKey("once".into()));
     cluster.client().send(once).await.expect("it is rotated");
     let log = last_of_log(cluster);
     let digests = [&cluster.token, &ticket].map(|text| Sha256::digest(text).to_vec());
     let has = |value: &[u8]| log.windows(value.len()).any(|window| window == value);
-    assert!(has(&digests[1]) && has(b"once"), "the search is blind");
+    assert!(has(&digests[1]) && has(b"once"), "the log excerpt must contain the known values");
     let stored = digests.iter().map(Vec::as_slice).chain([&b"once"[..]]).chain(log.windows(32));
     let mut presented = 0;
     for value in stored {
@@ -119,7 +121,8 @@ async fn a_reminder_ends_no_node(cluster: &mut DevCluster, faulty: &FaultyMember
     let is_over = |status: &wire::ClusterStatus| status.term > 1000 && status.survives.nodes == 1;
     until_status(cluster, "the doubt ends by itself", LIMIT, is_over).await;
 
-    // Now the member does not answer when it is asked, and the two others need each other.
+    // Repeat the false claim with the faulty member offline. The fenced node cannot resync without
+    // a quorum, so an operator must unfence it.
     cluster.lead(0).await;
     cluster.kill(FAULTY);
     cluster.await_end(FAULTY).await;
@@ -144,7 +147,7 @@ async fn a_removed_member_stays_out(cluster: &mut DevCluster, faulty: &FaultyMem
     let removed = cluster.operator(&["cluster", "remove", "n3", "--force", "--yes"]).await;
     assert!(removed.status.success(), "{}", said(&removed));
     cluster.await_caught_up().await;
-    // It was away when it was removed, and learns it from the others.
+    // The node was down when it was removed, so it must learn this from its former peers.
     cluster.nodes[FAULTY].arguments = vec!["--sysexits"];
     let started = Instant::now();
     cluster.start_again(FAULTY).await;
@@ -153,7 +156,8 @@ async fn a_removed_member_stays_out(cluster: &mut DevCluster, faulty: &FaultyMem
     while cluster.runs(FAULTY) {
         for (copies, node) in [(1500, 0), (1, 0), (1, 1)] {
             let heard = faulty.hears(node, Lane::Join, introduction(cluster, FAULTY, copies)).await;
-            // A stranger's connection ends after ten seconds, whatever is under way.
+            // Connection errors are also acceptable, because a non-member's connection is closed
+            // after ten seconds.
             let expected = [if copies == 1 { "was removed" } else { "at most 128" }, "connection"];
             assert!(expected.iter().any(|text| heard.contains(text)), "{copies}: {heard}");
             assert!(

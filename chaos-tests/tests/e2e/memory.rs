@@ -1,8 +1,8 @@
-//! Unwrapped keys are in the leader's memory while they may be used from there, in memory that is
-//! locked, and nowhere else; and they leave it when they should.
+//! Tests that unwrapped keys exist only in the leader's locked memory, and are erased once they may
+//! no longer be used.
 //!
-//! The story learns the keys as the one about written secrets does, from their blobs and a copy of a
-//! token, and searches all memory of the nodes' processes.
+//! The test obtains the plaintext keys by unwrapping them with a copy of an HSM token, then
+//! searches all memory of the node processes.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use wire::{Algorithm, CreateKey, KeyState, ScheduleDestruction};
 use super::secrets::{learn, use_key};
 use super::support::{figure, size};
 
-/// What a node does as soon as it can, it has done by then.
+/// How long a node may take to erase a key from memory.
 const SOON: Duration = Duration::from_secs(5);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -37,7 +37,7 @@ async fn keys_leave_the_memory() {
         made.iter().map(|key| key_of(&learned, &key.name)).collect()
     };
 
-    // The search sees: every key is there, once, where it should be.
+    // Positive control: the search must find every key in the leader's locked memory.
     let hits = look(&cluster, leader, &keys);
     for (number, key) in made.iter().enumerate() {
         let of_key: Vec<_> = hits.iter().filter(|hit| hit.wanted == number).collect();
@@ -59,14 +59,15 @@ async fn keys_leave_the_memory() {
     gone(&cluster, leader, &keys[..3], "after they were forbidden").await;
     assert_eq!(look(&cluster, leader, &keys[3..]).len(), count - 3, "the others stay");
 
-    // Callers who hang up at any moment of a `disable`: whichever of them is committed drops the key.
+    // Cancel `disable` requests after increasing delays. A committed disable must erase the key
+    // even if its client has gone.
     let patient = cluster.direct(leader);
     for key in &made[3..] {
         let mut patience = Duration::ZERO;
         while patient.key(&key.name).await.expect("it is shown").state == KeyState::Enabled {
             patience += Duration::from_micros(100);
             let began = Instant::now();
-            // Timers count in milliseconds.
+            // Busy-wait, because Tokio's timers have only millisecond resolution.
             let hung_up = async {
                 while began.elapsed() < patience {
                     tokio::task::yield_now().await;
@@ -102,7 +103,7 @@ async fn keys_leave_the_memory() {
     let hits = search(process_id, &wanted).expect("it reads");
     end.release();
     let (canaries, found): (Vec<_>, Vec<_>) = hits.iter().partition(|hit| hit.wanted == count);
-    assert!(!canaries.is_empty(), "the search is blind");
+    assert!(!canaries.is_empty(), "the search missed the canary");
     assert!(found.is_empty(), "keys are left at the end of the process: {found:?}");
     figure("keys found after disable, after step-down and at the end of the process", found.len());
     cluster.restart(next).await;

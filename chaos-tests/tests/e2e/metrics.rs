@@ -1,4 +1,4 @@
-//! Monitoring sees what the manual describes, and a node that is lost.
+//! Tests that the exported metrics match the manual and reflect the loss of a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -11,7 +11,8 @@ use super::support::{metric, metrics};
 
 const SHOWN_MAX: Duration = Duration::from_mins(1);
 
-/// What these measure did not happen yet: a restore, a day, a backup, a sink.
+/// Metrics that a fresh cluster does not export, because they need a restore, a daily scrub, a
+/// backup or an audit sink.
 const LATER: [&str; 6] = [
     "strongroom_audit_sink_lag_leaves",
     "strongroom_backup_interval_seconds",
@@ -21,7 +22,7 @@ const LATER: [&str; 6] = [
     "strongroom_succession_keys_rotated",
 ];
 
-/// What is said of a metric: its type, its labels, its text.
+/// A metric's type, label names and help text.
 type About = (String, BTreeSet<String>, String);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -66,7 +67,7 @@ async fn the_leader_shows_a_lost_node_and_its_return() {
     shows(&cluster, leader, "strongroom_survives_nodes", Some(1)).await;
     shows(&cluster, leader, &up, Some(1)).await;
 
-    // Who leads no more does not go on showing what was true before.
+    // A former leader must stop exporting the leader-only metrics, which would be stale.
     cluster.lead(lost).await;
     for gone in ["strongroom_survives_nodes", "strongroom_voters", &up] {
         shows(&cluster, leader, gone, None).await;

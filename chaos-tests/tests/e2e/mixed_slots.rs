@@ -1,4 +1,4 @@
-//! A cluster whose slots are of different makes: an embedded token, SoftHSM 2, and Kryoptic.
+//! Tests a cluster whose nodes use different HSMs: the embedded token, SoftHSM 2 and Kryoptic.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use cryptoki::types::AuthPin;
 use wire::{CreateKey, Decrypt, Encrypt, Role};
 
 use super::join::admit;
-use super::support::{figure, size, until_status};
+use super::support::{figure, size, test_path, until_status};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn embedded_and_softhsm_slots_open_what_the_other_wrapped() {
@@ -42,8 +42,8 @@ async fn each_slot_leads(kryoptic_module: Option<PathBuf>) {
         println!("{}: {}", node.name, node.hsm.expect("it says what its slot is").profile);
     }
 
-    // Each leads in turn, makes an epoch, and opens what those before it wrapped: under their epochs,
-    // which it re-wraps, and under its own.
+    // Each node in turn becomes leader, decrypts with the keys that earlier leaders created, adds
+    // its own keys and rotates the KEK.
     let (keys, mut opened) = (size("CHAOS_KEYS", 10), 0);
     let mut values: Vec<(String, Vec<u8>)> = Vec::new();
     for turn in 0..2 {
@@ -92,7 +92,7 @@ async fn open(client: &Client, key: &str, ciphertext: &[u8]) {
     opened.plaintext.expose(|plaintext| assert_eq!(plaintext, key.as_bytes()));
 }
 
-/// Every node has the KEK of this epoch or a later one, and every key is under it.
+/// Waits until every node's HSM has a KEK of at least `epoch`, and all keys are wrapped under it.
 async fn await_held_by_all(cluster: &DevCluster, epoch: u32) {
     until_status(cluster, "every slot holds the KEK", Duration::from_mins(2), |status| {
         usize::try_from(status.kek.copies).is_ok_and(|copies| copies == cluster.nodes.len())
@@ -115,7 +115,7 @@ fn kryoptic(folder: &Path, module: &Path) -> Home {
             format!("[[slots]]\nslot = 1\ndbtype = \"sqlite\"\ndbargs = \"{}\"\n", file.display());
         fs::write(&configuration, text).expect("written");
         let made = Command::new(std::env::current_exe().expect("a test has a path"))
-            .args(["--exact", "e2e::mixed_slots::make_a_kryoptic_token", "--ignored"])
+            .args(["--exact", &test_path(module_path!(), "make_a_kryoptic_token"), "--ignored"])
             .env("KRYOPTIC_CONF", &configuration)
             .env("TOKEN_MODULE", module)
             .env("TOKEN_PIN", pin)
@@ -133,7 +133,7 @@ fn kryoptic(folder: &Path, module: &Path) -> Home {
 }
 
 #[test]
-#[ignore = "run by the story above, in a process of its own"]
+#[ignore = "started by the test above as a child process"]
 fn make_a_kryoptic_token() {
     let variable = |name| std::env::var(name).unwrap_or_else(|_| panic!("{name} is set"));
     let pin = AuthPin::new(variable("TOKEN_PIN").into_boxed_str());

@@ -1,5 +1,5 @@
-//! Seeded mutations of what members and callers send, on every lane and over HTTP: no node panics or
-//! ends, and all keep one state.
+//! Sends randomly mutated messages over HTTP and every peer channel. No node may panic or exit, and
+//! their states must stay identical.
 
 use std::time::Duration;
 
@@ -45,7 +45,7 @@ async fn no_mutation_harms_a_node() {
         }
         let name = lane.map_or_else(|| "HTTP".into(), |lane| format!("lane {lane:?}"));
         figure(&format!("mutations, {name}"), format!("{sent}, of which {taken} were well-formed"));
-        assert!(taken > 0, "{name}: the samples are no messages");
+        assert!(taken > 0, "{name}: no sample was accepted as well-formed");
     }
     cluster.client().with_deadline(LIMIT).create_key(&create("after")).await.expect("it serves");
     for node in 0..3 {
@@ -58,10 +58,11 @@ async fn no_mutation_harms_a_node() {
     .await;
 }
 
-/// `None` stands for HTTP.
+/// Returns valid messages to mutate for a peer channel, or for HTTP if the channel is `None`.
 fn samples(cluster: &DevCluster, faulty: &FaultyMember, lane: Option<Lane>) -> Vec<Vec<u8>> {
     let (token, at) = (&cluster.token, Some((1_u64, 3_u64)));
-    // Raft believes a member that says that it was elected (SECURITY.md), so this one names another.
+    // Name another node as leader, because Raft trusts a member that claims to be elected, which is
+    // outside the threat model.
     let (own, leader) = ((1_u64, Some(faulty.id), false), (1_u64, Some(1_u64 << 40), true));
     match lane {
         None => [
@@ -92,7 +93,8 @@ fn samples(cluster: &DevCluster, faulty: &FaultyMember, lane: Option<Lane>) -> V
             ]
         }
         Some(Lane::Join) => vec![message(0, &()), introduction(cluster, 2, 2), faulty.apply("sj.x")],
-        // A snapshot's header begins with a term where a message has its variant.
+        // A snapshot header starts with a term instead of a variant number, so the `1` here is the
+        // term.
         Some(Lane::Snapshot) => vec![message(1, &(Some(faulty.id), true, at, at, &[&[1_u8][..]][..], &[1_u8][..], ""))],
         Some(Lane::Raft) => vec![
             message(0, &(leader, at, &[((1_u64, 4_u64), 0_u8)][..], at)),
@@ -105,7 +107,8 @@ fn samples(cluster: &DevCluster, faulty: &FaultyMember, lane: Option<Lane>) -> V
     }
 }
 
-/// A reminder may need an operator, and has a story of its own. A new address would be dialled.
+/// Whether a mutated message must not be sent: a claim of lost state can need operator action and
+/// is tested separately, and an address change would make the node dial that address.
 fn is_out_of_bounds(lane: Lane, bytes: &[u8]) -> bool {
     let variant = |from: usize| Some(postcard::take_from_bytes::<u32>(bytes.get(from..)?).ok()?.0);
     match lane {
@@ -146,7 +149,7 @@ async fn over_lane(faulty: &FaultyMember, node: usize, lane: Lane, bytes: Vec<u8
     };
     match answer {
         Ok(_) => true,
-        // Its header was taken, and the file looked at.
+        // An error about the snapshot file's contents means that the message header was accepted.
         Err(CallError::Refused(why)) => {
             lane == Lane::Snapshot
                 && ["block", "fill whole buffer", "checksum"]
@@ -163,7 +166,7 @@ async fn over_http(tls: &TlsConnector, address: &str, bytes: &[u8]) -> bool {
     let mut stream = tls.connect("localhost".try_into().unwrap(), stream).await.unwrap();
     stream.write_all(bytes).await.unwrap();
     let mut line = [0; 12];
-    // A request that was cut short is waited for.
+    // Use a short timeout, because the server waits for the rest of a truncated request.
     let _ = timeout(Duration::from_millis(30), stream.read_exact(&mut line)).await;
     assert_ne!(&line[9..], b"500", "{}", bytes.escape_ascii());
     line[9] == b'2'

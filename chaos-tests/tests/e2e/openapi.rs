@@ -1,5 +1,6 @@
-//! The `OpenAPI` document is true: clients that are generated from it work, what it allows is taken and what it
-//! forbids is refused. Whether each call needs the roles that it names is judged in `access_matrix`.
+//! Tests that the `OpenAPI` document is accurate: generated clients work, valid requests are
+//! accepted and invalid ones are rejected. The authorization matrix test checks the documented
+//! roles.
 
 use std::os::unix::fs::symlink;
 
@@ -22,7 +23,7 @@ async fn a_generated_python_client_makes_the_tour() {
     let tour = Tour::of(&cluster, "python").await;
     let generate = ["-m", "openapi_python_client", "generate", "--path", "openapi.json"];
     let into = ["--meta", "none", "--output-path", "strongroom_client"];
-    // A warning says that some of the document is left out.
+    // Fail on generator warnings, which mean that part of the document was skipped.
     let strictly = ["--config", "config.yml", "--fail-on-warning"];
     tour.run(&python, &[&generate[..], &into, &strictly].concat()).await;
     tour.run(&python, &["tour.py"]).await;
@@ -45,7 +46,7 @@ async fn generated_clients_for_typescript_and_go_make_the_tour() {
     let tour = Tour::of(&cluster, "go").await.with("GOTOOLCHAIN", "local");
     let generator = generator.display().to_string();
     let generate = ["-jar", &generator, "generate", "-i", "openapi.json", "-g", "go"];
-    // Enums of Go share one namespace, so their words get the names of their types.
+    // Go enum constants share one namespace, so prefix them with their type's name.
     let options = "packageName=strongroom,withGoMod=false,enumClassPrefix=true";
     let only = "models,apis,supportingFiles,apiTests=false,modelTests=false";
     let into = ["-o", "strongroom", "--additional-properties", options, "--global-property", only];
@@ -54,7 +55,8 @@ async fn generated_clients_for_typescript_and_go_make_the_tour() {
     figure("Go client (openapi-generator): tours made", 1);
 }
 
-/// In a network without a way out, with a token of its own, and without a way to the quorum.
+/// Fuzzes the API with Schemathesis. It runs in an isolated network with its own token, and is kept
+/// away from the nodes that form the quorum.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn schemathesis_finds_the_document_true() {
     let tools = tool("TOURS_SCHEMATHESIS");
@@ -66,7 +68,8 @@ async fn schemathesis_finds_the_document_true() {
     let (python, schemathesis) = (tools.join("python"), tools.join("schemathesis"));
     let quorum: Vec<_> = cluster.nodes.iter().map(|node| node.id.to_string()).collect();
 
-    // It sends every request with a wrong credential too, and wants 401.
+    // Schemathesis also sends each request with a bad credential and expects 401, so turn off login
+    // throttling.
     cluster.lift_failure_limit(0).await;
     cluster.permit_export(&cluster.token).await;
     let signed = with_signatures(&mut cluster).await;
@@ -102,7 +105,8 @@ async fn schemathesis_finds_the_document_true() {
     figure("violations of the document", 0);
 }
 
-/// What operators sign, by the command line; a fourth node has joined afterwards. Gives the number of operations.
+/// Uses the CLI to exercise the API operations that need operator signatures, and returns their
+/// number. This adds a fourth node.
 async fn with_signatures(cluster: &mut DevCluster) -> usize {
     let key = cluster.operator_key.display().to_string();
     let newcomer = cluster.newcomer("n4").await;
@@ -113,7 +117,7 @@ async fn with_signatures(cluster: &mut DevCluster) -> usize {
     let id = members.iter().find(|node| node.name == "n4").expect("it joined").id;
     newcomer.becomes(cluster, id);
 
-    // It signs a grant for the token.
+    // `--auto-approve` exercises the `grant_joins` operation.
     join_token(cluster, &["--name", "n5", "--auto-approve", "--operator-key", &key]).await;
     let folder = cluster.folder().join("signed");
     let (kit, change) =
@@ -169,11 +173,11 @@ async fn no_example_of_the_document_is_refused_for_its_form() {
     let mut wrong = Vec::new();
     for (request, id) in examples {
         if id.starts_with("tail_audit") {
-            // Its answer does not end.
+            // The audit tail is an endless stream, so only check that it starts.
             client.download(request).await.expect("it begins");
         } else if let Some(problem) = client.send(request).await.expect("an answer").problem() {
             let is_wrong = matches!(problem.code, Code::Malformed | Code::InvalidPolicy | Code::Forbidden)
-                // The credential in the example of a login is nobody's.
+                // The login example uses a made-up credential, so 401 is expected there.
                 || (problem.code == Code::Unauthenticated && id != "login");
             if is_wrong {
                 wrong.push(format!("{id}: {problem:?}"));
@@ -183,7 +187,8 @@ async fn no_example_of_the_document_is_refused_for_its_form() {
     assert!(wrong.is_empty(), "examples that do not work:\n  {}", wrong.join("\n  "));
 }
 
-/// A request for each operation with its id, made of its examples. It changes nothing where that can be asked for.
+/// Builds a request from each operation's examples, paired with the operation id. Uses `dry_run`
+/// where supported.
 fn examples(document: &Value) -> Vec<(Request, String)> {
     let mut requests = Vec::new();
     for (path, item) in document["paths"].as_object().expect("paths") {

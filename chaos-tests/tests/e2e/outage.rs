@@ -1,4 +1,4 @@
-//! What an operator is told while the cluster has no quorum.
+//! Tests the logs, status and health output that an operator sees while the cluster has no quorum.
 
 use std::fs;
 use std::time::Duration;
@@ -16,7 +16,7 @@ async fn the_survivor_names_the_lost_voters_and_the_next_step() {
     cluster.kill(0);
     cluster.restart(0).await;
     let log = cluster.log_since_restart(0);
-    // The survivor is the leader first, and then a follower.
+    // Node 0 survives both rounds: first as the leader, then as a follower.
     for leader in [0, 1] {
         cluster.await_caught_up().await;
         cluster.lead(leader).await;

@@ -1,4 +1,4 @@
-//! Other people's programs at the far end of sinks and of the witness protocol.
+//! Starts external audit sink receivers and transparency log witnesses for tests.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -21,19 +21,19 @@ fn program(name: &str, folder: &Path) -> Command {
     command
 }
 
-/// Where those of `tlog/receivers.py` listen.
+/// The listen addresses of the mock receivers in `tlog/receivers.py`.
 #[derive(Deserialize)]
 pub(crate) struct Receivers {
     pub(crate) http: String,
     pub(crate) https: String,
     pub(crate) syslog: String,
     pub(crate) syslog_tls: String,
-    /// Of the witness among them.
+    /// The verifier key of the mock transparency log witness.
     pub(crate) vkey: String,
 }
 
 impl Receivers {
-    /// They end with the child.
+    /// Starts the receivers. They stop when the returned child process is dropped.
     pub(crate) async fn start(folder: &Path) -> (Self, Child) {
         fs::write(folder.join("secret"), format!("\u{feff}{SECRET}\r\n")).unwrap();
         let mut command = program("python", folder);
@@ -44,7 +44,7 @@ impl Receivers {
     }
 }
 
-/// The whole lines of a file that may be growing, or not be there yet.
+/// Parses the complete JSON lines of a file that may still be growing or may not exist yet.
 pub(crate) fn records(file: &Path) -> Vec<Value> {
     let text = fs::read_to_string(file).unwrap_or_default();
     text.split_inclusive('\n').filter(|line| line.ends_with('\n')).flat_map(str::parse).collect()
@@ -54,7 +54,7 @@ pub(crate) fn leaves(file: &Path) -> BTreeSet<u64> {
     records(file).iter().filter_map(|record| record["leaf"].as_u64()).collect()
 }
 
-/// `aics-witness`.
+/// An instance of `aics-witness`, a third-party transparency log witness.
 pub(crate) struct Witness {
     pub(crate) address: String,
     pub(crate) vkey: String,

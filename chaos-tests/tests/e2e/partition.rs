@@ -1,4 +1,4 @@
-//! The leader is cut off from its peers, not from its callers.
+//! Tests a leader that is partitioned from its peers but still reachable by clients.
 
 use std::time::Duration;
 
@@ -29,7 +29,7 @@ async fn a_leader_cut_off_from_its_peers_serves_nothing() {
         let value = revocable(&mut caller, leader, &format!("cut-off-{partition}")).await;
 
         match [Link::CUT, Link::BLACK_HOLE, Link::NO_ANSWERS][partition % 3] {
-            // One way only: the old leader is heard, and hears nothing.
+            // An asymmetric partition: the leader's messages arrive, but it receives nothing.
             Link::NO_ANSWERS => {
                 for other in &others {
                     wire.set(leader, *other, Link::NO_ANSWERS);
@@ -40,7 +40,7 @@ async fn a_leader_cut_off_from_its_peers_serves_nothing() {
         }
         revoke(&caller, &others, &value.key).await;
         refused_everywhere(&cluster, &load, &value).await;
-        // A majority without it goes on.
+        // The majority side keeps serving without the old leader.
         revocable(&mut caller, cluster.leader_among(&others).await, "meanwhile").await;
 
         let healed = Instant::now();
@@ -74,7 +74,7 @@ async fn a_slow_link_slows_nobody_else() {
         assert!(matches!(caller.decrypt(leader, &value).await, Outcome::Ok(_)));
     }
     let each = start.elapsed() / 23;
-    // A quorum needs one of two followers, and the other is quick.
+    // The fast follower completes the quorum, so the slow link must add no latency.
     assert!(each < Duration::from_millis(80), "{each:?} an operation");
     judge("slow-link", 0, &load.recorder.history());
 }

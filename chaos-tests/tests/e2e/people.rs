@@ -1,4 +1,4 @@
-//! What the stories of access share: callers with a credential each, and their answers.
+//! Helpers for access control tests: a caller with its own credential, and assertions on responses.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -13,7 +13,7 @@ use wire::{AuditEntry, Minting, PutIssuer};
 use super::keyring::HELLO;
 
 pub(crate) const ROLES: [&str; 5] = ["officer", "user", "auditor", "operator", "admin"];
-/// Where a namespace may be named, this names the cluster. No namespace has such a name.
+/// Passed instead of a namespace name to select cluster scope. It is not a valid namespace name.
 pub(crate) const CLUSTER: &str = "(cluster)";
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
@@ -21,12 +21,12 @@ pub(crate) async fn one_node(minting: Minting) -> DevCluster {
     DevCluster::start(&Plan { nodes: 1, minting, ..Plan::default() }).await
 }
 
-/// What the paths of a namespace, or of the cluster, begin with.
+/// Returns the API path prefix for a namespace, or for cluster scope.
 pub(crate) fn within(scope: &str) -> String {
     if scope == CLUSTER { "/v1/cluster".into() } else { format!("/v1/namespaces/{scope}") }
 }
 
-/// A caller at one node.
+/// A test client with one identity, pinned to one node.
 #[derive(Clone, Debug)]
 pub(crate) struct Person {
     pub(crate) client: Client,
@@ -34,17 +34,17 @@ pub(crate) struct Person {
 }
 
 impl Person {
-    /// The holder of the bootstrap token.
+    /// Returns a caller that uses the bootstrap token.
     pub(crate) fn first(cluster: &DevCluster) -> Self {
         Self::nobody(cluster).with_token(&cluster.token)
     }
 
-    /// Without a credential, on connections of his own.
+    /// Returns a caller with no credential and its own connections.
     pub(crate) fn nobody(cluster: &DevCluster) -> Self {
         Self::of(Self::builder(cluster), "")
     }
 
-    /// Without a credential. The nodes see him come from `127.0.0.<host>`.
+    /// Returns a caller with no credential, whose source address is `127.0.0.<host>`.
     pub(crate) async fn from_address(cluster: &DevCluster, host: u8) -> Self {
         let mut relays = Vec::new();
         for node in &cluster.nodes {
@@ -71,7 +71,7 @@ impl Person {
         Self { client: self.client.with_header(header, value).unwrap(), ..self.clone() }
     }
 
-    /// Somebody else, on the same connections.
+    /// Returns a caller with a different bearer credential that shares this one's connections.
     pub(crate) fn bearing(&self, credential: &str, principal: &str) -> Self {
         let other = self.with("authorization", &format!("Bearer {credential}"));
         Self { principal: principal.into(), ..other }
@@ -81,7 +81,7 @@ impl Person {
         self.bearing(token, &format!("token:{}", token.split('.').nth(1).expect("it has an id")))
     }
 
-    /// The holder of the token or the session in this answer.
+    /// Returns a caller that uses the token from a token creation or login response.
     pub(crate) fn holding(&self, made: &Value) -> Self {
         let token = text(&made["token"]);
         match made["principal"].as_str() {
@@ -98,7 +98,8 @@ impl Person {
         uid(&self.principal)
     }
 
-    /// `call` is a method and a path; a `null` body is none. Only a 503 is repeated: nothing has happened then.
+    /// Sends `call`, such as `GET /v1/keys`, with `body` unless it is `null`. Retries only on 503,
+    /// which means that the request had no effect.
     pub(crate) fn ask(&self, call: &str, body: Value) -> BoxFuture<'static, Answer> {
         let (client, call) = (self.client.clone(), call.to_owned());
         Box::pin(async move {
@@ -114,7 +115,7 @@ impl Person {
         })
     }
 
-    /// A call without a body.
+    /// Sends a request without a body.
     pub(crate) fn call(&self, call: &str) -> BoxFuture<'static, Answer> {
         self.ask(call, Value::Null)
     }
@@ -134,7 +135,7 @@ impl Person {
         self.ask(&call, json!({"subject": subject, "role": role}))
     }
 
-    /// `scope` may also be `<namespace>/keys/<key>`.
+    /// Creates or replaces a policy. `scope` is a namespace, `CLUSTER` or `<namespace>/keys/<key>`.
     pub(crate) fn put(&self, scope: &str, id: &str, text: &str) -> BoxFuture<'static, Answer> {
         self.ask(&format!("PUT {}/policies/{id}", within(scope)), json!({"text": text}))
     }
@@ -148,7 +149,8 @@ impl Person {
         self.ask("POST /v1/auth/login", body)
     }
 
-    /// The holder of a new token with these roles in a namespace, or at the cluster.
+    /// Creates a token with these roles in a namespace or at cluster scope, and returns a caller
+    /// that uses it.
     pub(crate) async fn token(&self, scope: &str, roles: &[&str]) -> Self {
         if scope != CLUSTER {
             return self.holding(&self.mint(scope, roles).await.ok());
@@ -172,7 +174,7 @@ impl Person {
         self.ask(&format!("POST {}/keys", within(namespace)), key).await.ok()
     }
 
-    /// Makes a machine. Returns its principal.
+    /// Creates a machine identity and returns its principal name.
     pub(crate) async fn machine(&self, namespace: &str, name: &str) -> String {
         let call = format!("POST {}/machines", within(namespace));
         text(&self.ask(&call, json!({"name": name})).await.ok()["principal"]).into()
@@ -186,13 +188,14 @@ impl Person {
         self.ask(&format!("PUT /v1/issuers/{name}"), json!(issuer))
     }
 
-    /// The record of an answer.
+    /// Fetches the audit record of the request that produced this response.
     pub(crate) async fn leaf_of(&self, answer: &Answer) -> AuditEntry {
         self.client.audit_entry(answer.leaf()).await.unwrap()
     }
 }
 
-/// Passes connections on to a node, until the story ends. Returns its own address.
+/// Starts a TCP relay that connects to `node` from `127.0.0.<host>`, and returns its listen
+/// address.
 async fn relay(host: u8, node: SocketAddr) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -211,7 +214,7 @@ async fn relay(host: u8, node: SocketAddr) -> String {
     address
 }
 
-/// A principal or a group as policies name it.
+/// Converts a principal or group name to its Cedar entity id.
 pub(crate) fn uid(subject: &str) -> String {
     match subject.split_once(':').expect("a principal or a group") {
         ("token", id) => format!(r#"Token::"{id}""#),
@@ -223,7 +226,8 @@ pub(crate) fn uid(subject: &str) -> String {
     }
 }
 
-/// A statement about one principal, or the members of one group, and one action or group of actions.
+/// Builds a Cedar `permit` or `forbid` statement for one principal or group and one action or
+/// action group.
 pub(crate) fn statement(effect: &str, subject: &str, action: &str, condition: &str) -> String {
     let principal = uid(subject);
     format!(
@@ -239,13 +243,13 @@ pub(crate) fn request(call: &str, body: &Value) -> Request {
 
 #[track_caller]
 pub(crate) fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_else(|| panic!("{value} is no text"))
+    value.as_str().unwrap_or_else(|| panic!("{value} is not a string"))
 }
 
-/// One field of each item of a list.
+/// Returns the string `field` of each item in a JSON array.
 #[track_caller]
 pub(crate) fn each<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
-    let items = list.as_array().unwrap_or_else(|| panic!("{list} is no list"));
+    let items = list.as_array().unwrap_or_else(|| panic!("{list} is not an array"));
     items.iter().map(|item| text(&item[field])).collect()
 }
 
@@ -253,7 +257,7 @@ pub(crate) fn each<'a>(list: &'a Value, field: &str) -> Vec<&'a str> {
 pub(crate) struct Answer {
     pub(crate) call: String,
     pub(crate) response: Response,
-    /// `null` where it is no JSON.
+    /// The parsed response body, or `null` if it is not JSON.
     pub(crate) body: Value,
 }
 
@@ -262,7 +266,7 @@ impl Answer {
         Self { call, body: serde_json::from_slice(&response.body).unwrap_or_default(), response }
     }
 
-    /// `ok`, or the code of the problem.
+    /// Returns `ok` for a success, and otherwise the API error code.
     pub(crate) fn word(&self) -> &str {
         if self.response.status.is_success() { "ok" } else { text(&self.body["code"]) }
     }
@@ -293,7 +297,8 @@ impl Answer {
         self.header(wire::header::AUDIT).parse().unwrap()
     }
 
-    /// All that the caller is told, but for what differs between any two answers.
+    /// Returns the status, headers and body without per-request values, so that tests can check
+    /// that two responses are indistinguishable.
     pub(crate) fn told(&self) -> String {
         use wire::header::{AUDIT, INDEX, REQUEST_ID};
         let headers = self.response.headers.iter();

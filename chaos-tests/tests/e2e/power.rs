@@ -1,4 +1,5 @@
-//! The power fails for all nodes at once, under load, each on an ext4 file system of its own.
+//! Simulates a simultaneous power loss on all nodes under load. Each node has its own ext4 file
+//! system.
 
 use std::time::Duration;
 
@@ -12,12 +13,12 @@ use tokio::time::{Instant, sleep};
 use super::auditor::judge_receipts;
 use super::support::{clients, figure, judge, lost, size, until};
 
-/// Of a node's file system: the image is sparse.
+/// The size of each node's file system. The image file is sparse.
 const DISK_MIB: u64 = 4 << 10;
-/// Acknowledged changes in each round before the power fails, and then up to so long again.
+/// How many writes must be acknowledged in each round before the power is cut.
 const CHANGES: usize = 150;
 const LONGER: Duration = Duration::from_millis(700);
-/// Of the latest keys and values, after each round; at the end all of them.
+/// How many recent keys and ciphertexts are checked after each round. The final check covers all.
 const LATEST: usize = 100;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -81,7 +82,7 @@ async fn the_power_fails_for_all_nodes_at_once() {
     drop(cluster);
 }
 
-/// Each node's data directory on a file system that only it uses.
+/// Moves each node's data directory onto its own ext4 file system.
 pub(crate) async fn on_disks_of_their_own(cluster: &mut DevCluster) -> Vec<Ext4> {
     let mut disks = Vec::new();
     for node in 0..cluster.nodes.len() {
@@ -93,7 +94,7 @@ pub(crate) async fn on_disks_of_their_own(cluster: &mut DevCluster) -> Vec<Ext4>
     disks
 }
 
-/// Returns when a change through each node is acknowledged.
+/// Waits until a write has succeeded through every node.
 async fn first_change(cluster: &DevCluster, load: &Load, round: usize) {
     let caller = load.caller(cluster, 3000);
     for node in 0..cluster.nodes.len() {
@@ -111,7 +112,7 @@ async fn first_change(cluster: &DevCluster, load: &Load, round: usize) {
     }
 }
 
-/// How many starts found an unfinished write at the end of their log.
+/// Counts the node starts that trimmed a torn write from the end of the Raft log.
 fn trimmed(cluster: &DevCluster) -> usize {
     let logs = (0..cluster.nodes.len())
         .map(|node| std::fs::read_to_string(cluster.log_since_restart(node)).unwrap_or_default());

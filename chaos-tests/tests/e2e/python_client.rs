@@ -1,4 +1,4 @@
-//! The Python client's own tests, `clients/python/tests`, on a cluster that they may damage.
+//! Runs the Python client's test suite (`clients/python/tests`) against a disposable cluster.
 
 use std::path::Path;
 use std::process::Command;

@@ -1,5 +1,5 @@
-//! Two of three nodes are gone for good. The third makes a new cluster of what it has, when the operator
-//! says so and nothing speaks against it; the old ones, should they come back, are no part of it.
+//! Tests `strongroom recover` after two of three nodes are lost. With operator approval the
+//! survivor forms a new cluster, which the old nodes cannot rejoin.
 
 use std::path::Path;
 use std::process::Output;
@@ -65,7 +65,7 @@ async fn a_survivor_makes_a_new_cluster() {
     let values = ledger.values();
     all_open(&load, &cluster, survivor, &values).await;
 
-    // Others join, in the old nodes' place.
+    // Add two new nodes to replace the lost ones.
     for name in ["n4", "n5"] {
         let newcomer = cluster.newcomer(name).await;
         let id = admit(&cluster, &newcomer).await;
@@ -75,7 +75,8 @@ async fn a_survivor_makes_a_new_cluster() {
     let whole = await_whole(&cluster, survivor, &mine).await;
     figure("keys rotated", whole.succession.as_ref().map_or(0, |before| before.rotated));
 
-    // The old ones come back: they are the old cluster, and no part of the new one.
+    // If the lost nodes return, they form the old cluster again and must stay separate from the new
+    // one.
     for node in [other, last] {
         cluster.start_again(node).await;
     }
@@ -84,7 +85,7 @@ async fn a_survivor_makes_a_new_cluster() {
         let old = cluster.direct(node).cluster().await.expect("it is the old cluster");
         assert_eq!(old.cluster_id, before.cluster_id);
     }
-    // Long enough for them to look for the third, to be turned away and to introduce themselves.
+    // Watch long enough for the old nodes to contact the survivor, be rejected and try again.
     let quiet_until = Instant::now() + Duration::from_secs(6);
     while Instant::now() < quiet_until {
         let status = cluster.direct(survivor).cluster().await.expect("it answers");
@@ -114,7 +115,7 @@ async fn recover(cluster: &DevCluster, node: usize, gone: &[String], key: &Path)
     run(&mut command).await
 }
 
-/// It says why, and the node is what it was.
+/// Asserts that `recover` fails with the message `why` and leaves `node.json` unchanged.
 async fn refuses(cluster: &DevCluster, node: usize, gone: &[String], why: &str) {
     let file = cluster.nodes[node].data_dir.join("node.json");
     let before = std::fs::read(&file).expect("it is a member");
@@ -131,7 +132,8 @@ async fn all_open(load: &Load, cluster: &DevCluster, node: usize, values: &[Valu
     }
 }
 
-/// Every node votes and has the KEK, nothing is under an earlier one, and every key was rotated.
+/// Waits until every node is a voter with the current KEK, and every key has been rewrapped and
+/// rotated.
 async fn await_whole(cluster: &DevCluster, ask: usize, nodes: &[usize]) -> ClusterStatus {
     let give_up = Instant::now() + Duration::from_mins(2);
     loop {

@@ -1,5 +1,5 @@
-//! A wrong PIN in the configuration of every node: each token gets it once, however often the nodes are
-//! started, and the right PIN needs no restart.
+//! Tests a wrong HSM PIN. Each node tries it only once, even across restarts, and accepts a
+//! corrected PIN without a restart.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -40,7 +40,8 @@ async fn a_wrong_pin_on_all_nodes_is_presented_once_by_each() {
 
     let restarts = size("CHAOS_RESTARTS", 20);
     for restart in 0..restarts {
-        // In the middle of its start, or when it waits.
+        // Randomly interrupt the nodes either during start-up or once they are waiting for a new
+        // PIN.
         let waits = random.percent(50);
         for node in nodes.clone() {
             if restart % 2 == 0 {
@@ -95,14 +96,14 @@ async fn a_new_node_waits_for_the_right_pin_of_each_kind_of_token() {
         let home = Home::make(folder.path(), "n1", hsm);
         let pin_file = folder.path().join("pin");
         let right = fs::read_to_string(&pin_file).expect("a PIN");
-        // An embedded token gets its PIN at its first start.
+        // Start the node once, because that sets the PIN of an embedded HSM token.
         drop(home.clone().serve().await);
         fs::write(&pin_file, WRONG).expect("written");
         let newcomer = home.start();
         await_phase(&newcomer.home.config, AWAITING_PIN).await;
         let refused = run(&mut newcomer.join_command(["127.0.0.1:1"], "sj.x")).await;
         assert!(said(&refused).contains("the PIN is wrong"), "{}", said(&refused));
-        // An editor may leave an empty file for a moment.
+        // The node must tolerate an empty PIN file, which an editor can leave briefly while saving.
         fs::write(&pin_file, "").expect("written");
         await_note(&newcomer.home.config, "it is empty").await;
         fs::write(&pin_file, right).expect("written");
@@ -114,14 +115,14 @@ fn pin_file(cluster: &DevCluster, node: usize) -> PathBuf {
     cluster.nodes[node].hsm.as_ref().expect("a software HSM").pin_file.clone()
 }
 
-/// `strongroom hsm ...`, which has to fail.
+/// Runs a `strongroom hsm` subcommand that must fail, and returns its output.
 async fn hsm(command: &str, config: &Path) -> String {
     let output = run(Command::new(binary()).args(["hsm", command, "--config"]).arg(config)).await;
     assert_eq!(output.status.code(), Some(1), "{}", said(&output));
     said(&output)
 }
 
-/// Returns all that `strongroom health` says then.
+/// Waits until `strongroom health` reports `phase`, and returns its full output.
 async fn await_phase(config: &Path, phase: &str) -> String {
     await_health(config, |told| told.lines().next() == Some(phase)).await
 }

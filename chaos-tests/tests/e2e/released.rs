@@ -1,8 +1,8 @@
-//! This program opens everything that a released program stored.
+//! Tests that the current binary can read all data written by earlier releases.
 //!
-//! The folders, made by the released program, and what must be true of them are in
-//! `tests/released/stored`. Each is opened in a network namespace whose clock is just after the
-//! moment it was stopped: see [`chaos_tests::isolated`].
+//! The archived data directories and their expected contents are in `tests/released/stored`. Each
+//! is opened in a network namespace with the clock set to just after it was archived: see
+//! [`chaos_tests::isolated`].
 
 mod kept;
 mod make;
@@ -28,7 +28,7 @@ use super::auditor::{eventually, typed};
 use super::people::Person;
 use super::support::until_status;
 
-/// The expectations and archives of one cluster that a release made.
+/// Identifies an archived cluster from an earlier release, and its file of expected contents.
 #[derive(Clone, Copy)]
 struct Fixture {
     release: Release,
@@ -53,11 +53,11 @@ impl Fixture {
     }
 }
 
-/// The program with which the node that is behind replays its log.
+/// Which binary the lagging node runs while it catches up on the Raft log.
 #[derive(Clone, Copy, PartialEq)]
 enum Replay {
     Current,
-    /// Both programs must reach the same state.
+    /// The earlier release's binary, which must reach the same state as the current one.
     Released,
 }
 
@@ -185,7 +185,8 @@ async fn works_in_the_newest_format(cluster: &DevCluster, release: Release, kept
     }
 }
 
-/// The release's exports verify, and the running cluster's log extends them.
+/// Checks that audit exports from the earlier release still verify, and that the running cluster's
+/// audit log extends them.
 fn audit_log_continues(cluster: &DevCluster) {
     for export in ["audit.jsonl", "audit-tiles"] {
         typed(cluster, &format!("audit verify data/beside/{export} --whole"), 0);
@@ -194,8 +195,8 @@ fn audit_log_continues(cluster: &DevCluster) {
     typed(cluster, "audit verify now --whole --checkpoint data/beside/audit-tiles/checkpoint", 0);
 }
 
-/// The log of a leader that was cut off ends with changes that no other node has. It leads again, since its log
-/// is the longest, and this program commits them.
+/// The archived leader has uncommitted entries that no other node has. With the longest log it is
+/// re-elected, and the current binary must commit them.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_only_the_leader_had_is_committed() {
     let kept = UNCOMMITTED_0_1.kept();
@@ -215,7 +216,8 @@ async fn what_only_the_leader_had_is_committed() {
     agree(&cluster).await;
 }
 
-/// Everything that is due by then is destroyed, and nothing else is lost.
+/// Opens an archived cluster with the clock a year ahead. Keys due for destruction are destroyed,
+/// and nothing else is lost.
 async fn opens_after_a_year(test: &str, fixture: Fixture) {
     let kept = fixture.kept();
     let later = Time(kept.at.0 + 370 * 24 * 3_600_000);
@@ -241,7 +243,7 @@ async fn opens_after_a_year(test: &str, fixture: Fixture) {
     agree(&cluster).await;
 }
 
-/// An envelope file, a backup with its tombstones, and the shares of a recovery kit.
+/// Restores a backup made by an earlier release, using its tombstone list and recovery kit shares.
 async fn backup_restores(test: &str, fixture: Fixture) {
     let kept = fixture.kept();
     if !isolated::enter(module_path!(), test, kept.at) {
@@ -283,7 +285,8 @@ async fn backup_restores(test: &str, fixture: Fixture) {
     values.retain(|[key, ..]| !kept.created_after_backup.contains(key));
     assert_eq!(open_all(std::slice::from_ref(&client), &kept, &values).await, values.len());
     if let Some(backup) = &kept.key_backup {
-        // The key was created after the cluster's backup, so its material can come only from its own.
+        // This key is newer than the cluster backup, so it can only be restored from its single-key
+        // backup.
         let root = Person { client, principal: String::new() };
         root.call("GET /v1/keys/ed25519").await.is("not_found");
         root.ask("POST /v1/keys/restore", json!({"backup": backup})).await.ok();
@@ -293,7 +296,8 @@ async fn backup_restores(test: &str, fixture: Fixture) {
     drop(server);
 }
 
-/// Nodes at one index have one state.
+/// Waits until all nodes are at the same log index, asserting that equal indexes have equal state
+/// digests.
 pub(crate) async fn agree(cluster: &DevCluster) {
     let give_up = Instant::now() + Duration::from_secs(30);
     loop {
@@ -313,7 +317,7 @@ pub(crate) async fn agree(cluster: &DevCluster) {
     }
 }
 
-/// With every node on this program the state moves on to the newest format that it reads.
+/// Waits until the fully upgraded cluster has switched to the newest state format.
 pub(crate) async fn newest_format(cluster: &DevCluster) {
     until_status(cluster, "the newest format", Duration::from_secs(30), |status| {
         let newest = status.nodes.iter().filter_map(|node| node.format_max).max();
@@ -322,7 +326,8 @@ pub(crate) async fn newest_format(cluster: &DevCluster) {
     .await;
 }
 
-/// An upgraded cluster is open. Its operator may give every role as before, and its user stays in `default`.
+/// Checks that tokens from release 0.1 keep their permissions after an upgrade: the operator can
+/// still grant any role, and the user is limited to the `default` namespace.
 pub(crate) async fn old_tokens_keep_their_reach(cluster: &DevCluster, operator: &str, user: &str) {
     let root = Person::first(cluster);
     let (operator, user) = (root.with_token(operator), root.with_token(user));

@@ -1,4 +1,4 @@
-//! Nodes that come back: with another HSM in the place of a destroyed one, and without their volume.
+//! Tests rejoining a node after its HSM was replaced or its data volume was lost.
 
 use std::fs;
 use std::path::Path;
@@ -14,8 +14,8 @@ use wire::{HsmState, NodeId};
 use super::join::{await_whole, join_token};
 use super::support::{clients, figure, judge, lost, size, until, until_status};
 
-/// The leader's HSM is destroyed for good, and another one, empty, is put in its place. One command
-/// on the same node: it is a member again, under its name, and every key still decrypts.
+/// Replaces the leader's HSM with an empty one. After `join --replace` the node is a member again
+/// under the same name, and every key still decrypts.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_destroyed_hsm_is_replaced_by_one_command() {
     let seed = Random::seed();
@@ -64,14 +64,14 @@ async fn a_destroyed_hsm_is_replaced_by_one_command() {
     judge("hsm-replaced", seed, &load.recorder.history());
     assert_eq!(lost, 0);
 
-    // A restart is one of the new node: nothing of the old one comes back.
+    // After a restart the node keeps its new identity, and the old member does not reappear.
     cluster.kill(node);
     cluster.restart(node).await;
     assert_eq!(cluster.status().await.nodes.len(), 3);
 }
 
-/// A pod whose volume is gone, with a token for the whole set and its slot kept: it joins by itself,
-/// as a new node that retires the old one.
+/// A node that lost its data but kept its HSM rejoins with a pre-approved token. It gets a new id
+/// and replaces its old membership.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_lost_volume_joins_anew_without_an_operator() {
     let mut cluster = DevCluster::start(&Plan::default()).await;
@@ -93,7 +93,7 @@ async fn a_lost_volume_joins_anew_without_an_operator() {
         let ids: Vec<_> = cluster.status().await.nodes.iter().map(|node| node.id).collect();
         assert!(ids.len() == 3 && !ids.contains(&old), "{ids:?}");
     }
-    // The token is used up.
+    // A third join fails, because the token allowed only two.
     cluster.kill(1);
     cluster.await_end(1).await;
     empty(&cluster.nodes[1].data_dir);
@@ -103,7 +103,8 @@ async fn a_lost_volume_joins_anew_without_an_operator() {
     assert!(said(&refused).contains("used up"), "{}", said(&refused));
 }
 
-/// A token that admits nodes of the cluster's names, as for a `StatefulSet`.
+/// Creates a pre-approved join token for any of the cluster's node names, as a `StatefulSet` would
+/// use.
 async fn admitting_token(cluster: &DevCluster, uses: usize) -> String {
     let key = cluster.operator_key.to_string_lossy();
     let uses = uses.to_string();
@@ -112,7 +113,7 @@ async fn admitting_token(cluster: &DevCluster, uses: usize) -> String {
     join_token(cluster, &[&bounds[..], &signed[..]].concat()).await
 }
 
-/// `strongroom join`, as it is typed on the node.
+/// Runs `strongroom join` on an existing node, with the extra arguments in `how`.
 async fn replace(
     cluster: &DevCluster,
     node: usize,
@@ -124,7 +125,8 @@ async fn replace(
     run(join_command(&cluster.nodes[node].config, peers, token).args(how)).await
 }
 
-/// SoftHSM: under the running server. The embedded token lives in its process, so that dies with it.
+/// Wipes a node's HSM. SoftHSM is wiped while the server runs. The embedded token is held in
+/// process memory, so that server is restarted.
 async fn destroy_hsm(cluster: &mut DevCluster, node: usize) {
     match cluster.nodes[node].hsm.clone() {
         Some(hsm) => {

@@ -1,5 +1,5 @@
-//! A cluster is backed up while it works, and everything of it is lost: nodes, disks, slots. What is left is
-//! the backup with its key, shares of the recovery kit, an operator's key and a list of tombstones.
+//! Tests disaster recovery after all nodes, disks and HSMs are lost. What remains is a backup and
+//! its key, recovery kit shares, an operator key and a list of revoked keys (tombstones).
 
 mod exposed_keys;
 mod side_effects;
@@ -23,7 +23,7 @@ use wire::{Bytes64, CreateKey, Decrypt, Encrypt, KeyState, ScheduleDestruction, 
 
 use super::support::{clients, figure, size, until};
 
-/// Callers that make a key and a value under it, again and again.
+/// Background clients that repeatedly create a key and encrypt one value with it.
 struct Work {
     stop: Arc<AtomicBool>,
     made: Arc<AtomicUsize>,
@@ -36,7 +36,8 @@ impl Work {
         let begun = Arc::new(AtomicUsize::new(0));
         let mut running = JoinSet::new();
         for caller in 0..callers as usize {
-            // Each at its node, without an idempotency key: a principal has ten thousand a day.
+            // Pin each client to one node, so that it sends no idempotency keys: a principal may
+            // use only 10,000 a day.
             let (client, stop) =
                 (client.pinned(caller % client.addresses().len()), Arc::clone(&stop));
             let (begun, made) = (Arc::clone(&begun), Arc::clone(&made));
@@ -49,7 +50,7 @@ impl Work {
                     }
                     let name = format!("{prefix}-{number}");
                     let key = CreateKey { name: name.clone(), ..CreateKey::default() };
-                    client.create_key(&key).await.expect("nobody torments this cluster");
+                    client.create_key(&key).await.expect("no faults are injected");
                     let item = Encrypt {
                         plaintext: plaintext(&name).into(),
                         aad: Bytes64::default(),
@@ -92,7 +93,7 @@ fn succeeded(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
-/// For what has to go through the whole state, however slow the disk.
+/// The timeout for commands that process the whole state, allowing for slow disks.
 const LONG_MAX: Duration = Duration::from_mins(10);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -129,7 +130,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     figure("keys made, each with a value", values.len());
     figure("seconds to make them", began.elapsed().as_secs());
 
-    // Before the backup: one is disabled, one destroyed; one is to be destroyed and will be spared.
+    // Before the backup, disable one key and destroy another.
     let at_once = ScheduleDestruction {
         after: Some(wire::Span::from_millis(0)),
         ..ScheduleDestruction::default()
@@ -150,7 +151,8 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     figure("seconds to back up", format!("{:.1}", began.elapsed().as_secs_f64()));
     drop(others.end(true).await);
 
-    // After it: one more of each, on the list that the operator takes along.
+    // After the backup, disable and destroy two more keys. Only the exported tombstone list records
+    // this.
     client.disable_key("key-2").await.expect("disabled");
     client.schedule_destruction("key-3", &at_once).await.expect("scheduled");
     await_destroyed(&client, "key-3").await;
@@ -167,7 +169,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
 
     let home = Home::make(&place("r1"), "r1", Hsm::from_environment());
     let shares: Vec<PathBuf> = shares(&kit);
-    // The drill says beforehand whether it will work.
+    // `recovery-kit drill` checks in advance whether the shares can restore this backup.
     let drill = async |shares: &[PathBuf]| -> Output {
         let mut command = Command::new(binary());
         command.args(["recovery-kit", "drill", "--backup"]).arg(&backup);
@@ -191,7 +193,7 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         }
         run_within(LONG_MAX, &mut command).await
     };
-    // The command itself refuses, and leaves the node as empty as it was.
+    // `restore` rejects a corrupted backup without writing anything.
     let damaged = place("damaged.age");
     for number in 0..8 {
         let mut copy = bytes.clone();
@@ -207,7 +209,8 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
         assert!(!home.data_dir.join("node.json").exists());
     }
 
-    // Another HSM is refused while its slot works, and the command ends by itself every time.
+    // Without recovery kit shares, restoring onto an unrelated HSM fails. Repeat it to check that
+    // the command always exits cleanly.
     let foreign = Home::make(&place("foreign"), "foreign", Hsm::SoftHsm);
     for _ in 0..size("CHAOS_REFUSALS", 5) {
         let refused = restore(&foreign, &backup, &[]).await;
@@ -249,7 +252,8 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     figure("values that decrypt", opened);
     figure("seconds to decrypt them", began.elapsed().as_secs());
 
-    // Two more nodes join, and everything is under a KEK and a version of the new cluster.
+    // Join two more nodes, then wait until all keys are rotated and rewrapped under the new
+    // cluster's KEK.
     let began = Instant::now();
     let mut members = Vec::new();
     for name in ["r2", "r3"] {
@@ -274,10 +278,11 @@ async fn everything_is_lost_but_a_backup_and_the_kit() {
     }
 }
 
-/// Every byte up to here is flipped, then one in each stretch.
+/// The corruption test flips a bit in each of this many leading backup bytes, and samples the rest.
 const FIRST: usize = 4096;
 
-/// The positions at which a flipped byte went unnoticed.
+/// Corrupts the backup at many offsets, one at a time, and returns those at which it still
+/// decrypted.
 fn flipped(bytes: &[u8], identity: &Path, flips: usize) -> Vec<usize> {
     let identities = fs::read_to_string(identity).expect("the identity");
     let spread = (0..flips).map(|number| number * (bytes.len() - 1) / flips.max(1));
@@ -322,7 +327,7 @@ async fn await_destroyed(client: &Client, name: &str) {
     }
 }
 
-/// How many of the values open as what they were.
+/// Returns how many of the ciphertexts decrypt to their original plaintext.
 async fn open_all(client: &Client, values: &BTreeMap<String, Vec<u8>>) -> usize {
     let all: Vec<_> = values.iter().map(|(name, value)| (name.clone(), value.clone())).collect();
     let (all, next) = (Arc::new(all), Arc::new(AtomicUsize::new(0)));
@@ -351,7 +356,7 @@ async fn open_all(client: &Client, values: &BTreeMap<String, Vec<u8>>) -> usize 
     opened
 }
 
-/// The way of every node: a join token, and an operator's signature.
+/// Joins a new node in the normal way, with a join token and an operator's signature.
 async fn join(
     client: &Client,
     first: &Home,

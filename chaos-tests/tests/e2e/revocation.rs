@@ -1,5 +1,5 @@
-//! The leader is stopped in its tracks; a key is revoked without it; it wakes up believing that it
-//! still leads, with requests already waiting in its sockets.
+//! Pauses the leader and disables a key through the other nodes. On resuming, the stale leader must
+//! not serve the queued requests for that key.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,7 +29,8 @@ async fn a_paused_leader_honours_what_was_revoked_meanwhile() {
         cluster.pause(leader);
         let others: Vec<_> = cluster.alive().into_iter().filter(|node| *node != leader).collect();
         revoke(&caller, &others, &value.key).await;
-        // These wait in the paused process's sockets, called after the acknowledgement.
+        // These decrypts start after the key was disabled, and queue in the paused leader's
+        // sockets.
         let mut waiting = JoinSet::new();
         for number in 0..8 {
             let caller = load.caller(&cluster, 1100 + number);
@@ -54,7 +55,7 @@ async fn a_paused_leader_honours_what_was_revoked_meanwhile() {
     figure("earliest use after a revocation", format!("{earliest} us"));
 }
 
-/// A key with a value that every node opens.
+/// Creates a key and returns a ciphertext that was verified to decrypt with it.
 pub(crate) async fn revocable(caller: &mut Caller, node: usize, key: &str) -> Value {
     let give_up = Instant::now() + Duration::from_secs(30);
     let mut attempt = 0;
@@ -84,7 +85,7 @@ pub(crate) async fn revoke(caller: &Caller, nodes: &[usize], key: &str) {
     }
 }
 
-/// Probes every node by its own address at 0, 1, 10 and 100 ms.
+/// Asserts that decrypting fails on every node, immediately and after 1, 10 and 100 ms.
 pub(crate) async fn refused_everywhere(cluster: &DevCluster, load: &Load, value: &Value) {
     let mut probes = JoinSet::new();
     let value = Arc::new(value.clone());

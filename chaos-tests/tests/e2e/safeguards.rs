@@ -1,5 +1,5 @@
-//! What the operators decide, and neither one token nor one member: short waits before a destruction,
-//! and the names in certificates.
+//! Tests changes that a single token or node must not make alone: shortening the key destruction
+//! delay, and adding names to a node's certificate.
 
 use std::fs;
 use std::time::Duration;
@@ -45,7 +45,7 @@ async fn a_short_wait_needs_signatures(cluster: &DevCluster) {
     }
 }
 
-/// Also on connections that know it.
+/// Checks that every node rejects a revoked token, even on connections that have already used it.
 async fn a_revoked_token_is_refused_by_every_node(cluster: &DevCluster) {
     let new = CreateToken {
         name: "brief".into(),
@@ -68,7 +68,8 @@ async fn a_revoked_token_is_refused_by_every_node(cluster: &DevCluster) {
     }
 }
 
-/// The third node answers callers at a host of its own, and wants the name of a balancer too.
+/// A node gets a certificate for its own address, but an extra name, such as a load balancer's,
+/// must first be allowed in the cluster settings.
 async fn a_name_is_proved_or_allowed(cluster: &mut DevCluster) {
     cluster.lead(0).await;
     cluster.terminate(2);

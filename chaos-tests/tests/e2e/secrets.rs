@@ -1,8 +1,9 @@
-//! What is secret is written nowhere: no file, no log line, no wire, in no spelling.
+//! Tests that secrets never appear in files, logs or network traffic, whether raw, in hex or in
+//! base64.
 //!
-//! The first story looks for what callers know: plaintext, data keys, tokens, PINs. The second looks
-//! for the keys themselves, which nobody outside can learn but who has a node's token and its PIN:
-//! it opens the wrapped keys that it finds in a node's files with a copy of the node's own token.
+//! The first test searches for secrets that clients know: plaintexts, data keys, tokens and PINs.
+//! The second searches for key material, which it obtains by unwrapping a node's stored keys with a
+//! copy of its HSM token and PIN.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -24,10 +25,10 @@ use tokio::io::AsyncWriteExt;
 use tokio::time::{Instant, sleep};
 use wire::{Algorithm, Bytes64, CreateKey, DataKeyRequest, Decrypt, Encrypt};
 
-use super::support::{figure, trim_zeros};
+use super::support::{figure, test_path, trim_zeros};
 use super::tokens::{ask_token, log_in};
 
-/// What `dev` writes for its user on purpose.
+/// Files in which `strongroom dev` deliberately stores credentials for its user.
 const MEANT_TO_HOLD_SECRETS: [&str; 4] = ["env", "token", "cluster.json", "pin"];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -56,9 +57,12 @@ async fn no_secret_is_written_down() {
     let mut places = files(cluster.folder());
     places.retain(|place| !MEANT_TO_HOLD_SECRETS.iter().any(|file| place.is_file(file)));
     let found = search(&places, &secrets);
-    // The search itself can see: the one place where a secret is meant to be is found by it.
+    // Positive control: the search must find the token in the `env` file.
     let env = files(cluster.folder()).into_iter().filter(|place| place.is_file("env"));
-    assert!(!search(&env.collect::<Vec<_>>(), &secrets).is_empty(), "the search is blind");
+    assert!(
+        !search(&env.collect::<Vec<_>>(), &secrets).is_empty(),
+        "the search missed a known secret"
+    );
     figure("files searched", places.len());
     figure("bytes searched", bytes(&places));
     figure("secrets found", found.len());
@@ -79,7 +83,8 @@ async fn no_key_is_written_down_or_sent() {
             made.push(client.create_key(&create).await.expect("created"));
         }
     }
-    // Every node leads and opens them, one is sent what it missed, and all write a snapshot.
+    // Exercise the paths that handle keys: use on each node as leader, follower catch-up and
+    // snapshots.
     for node in 0..3 {
         cluster.lead(node).await;
         for key in &made {
@@ -111,7 +116,8 @@ async fn no_key_is_written_down_or_sent() {
     figure("keys found", found.len());
     assert!(found.is_empty(), "{found:?}");
 
-    // The search can see: a key that is planted in each spelling, and on each wire, is found.
+    // Positive control: plant a key in each encoding and on both proxies, and check that the search
+    // finds it.
     let (_, key) = &keys[0];
     for (spelling, text) in spellings(key).iter().enumerate() {
         fs::write(cluster.folder().join(format!("planted-{spelling}")), text).expect("written");
@@ -123,7 +129,7 @@ async fn no_key_is_written_down_or_sent() {
     let planted = spellings(key).len() + 2;
     let give_up = Instant::now() + Duration::from_secs(10);
     while search(&places(), &keys).len() < planted {
-        assert!(Instant::now() < give_up, "the search is blind");
+        assert!(Instant::now() < give_up, "the search missed a planted key");
         sleep(Duration::from_millis(50)).await;
     }
 }
@@ -140,7 +146,8 @@ pub(super) async fn use_key(client: &Client, name: &str, plaintext: &[u8]) {
     client.decrypt(name, &item).await.expect("decrypted");
 }
 
-/// Callers reach the nodes through listeners that keep every byte.
+/// Puts a recording proxy in front of each node's API, and returns it with a client and its
+/// addresses.
 async fn taped_api(cluster: &DevCluster) -> (PeerWire, Client, Vec<String>) {
     let route = |node: &chaos_tests::dev_cluster::Node| Route {
         advertised: chaos_tests::dev_cluster::reserve_address(),
@@ -158,16 +165,17 @@ async fn taped_api(cluster: &DevCluster) -> (PeerWire, Client, Vec<String>) {
     (api, client, addresses)
 }
 
-/// A blob beside one of the places that it may belong to.
+/// A wrapped key found on disk, paired with the AAD of a key version that it might belong to.
 #[derive(Deserialize, Serialize)]
 struct Guess {
     what: String,
     aad: Vec<u8>,
-    /// `iv 12 | ciphertext | tag 16`
+    /// The 12-byte IV, the ciphertext and the 16-byte GCM tag.
     sealed: Vec<u8>,
 }
 
-/// The bytes of every version of these keys, by the blobs in the first node's files.
+/// Returns the plaintext of every version of these keys, by unwrapping the blobs in the first
+/// node's files with its HSM token.
 pub(super) fn learn(
     cluster: &DevCluster,
     lineage: &str,
@@ -212,7 +220,7 @@ pub(super) fn learn(
             }
         }
     }
-    // The token is copied: the node goes on using its own.
+    // Work on a copy of the HSM token, because the node is still using the original.
     let folder = tempfile::tempdir().expect("a temporary folder");
     let mut hsm = cluster.nodes[0].hsm.clone().expect("a software HSM");
     let tokens = folder.path().join("tokens");
@@ -222,7 +230,7 @@ pub(super) fn learn(
         .expect("written");
     let file = folder.path().join("guesses");
     fs::write(&file, serde_json::to_vec(&guesses).expect("JSON")).expect("written");
-    let said = ask_token(&hsm, "e2e::secrets::open_the_blobs", &[("GUESSES", &file)]);
+    let said = ask_token(&hsm, &test_path(module_path!(), "open_the_blobs"), &[("GUESSES", &file)]);
     said.lines()
         .filter_map(|line| line.split_once("KEY ")?.1.split_once(" = "))
         .map(|(what, key)| (what.to_owned(), hex::decode(key).expect("hexadecimal digits")))
@@ -230,7 +238,7 @@ pub(super) fn learn(
 }
 
 #[test]
-#[ignore = "run by the story above, in a process of its own"]
+#[ignore = "started by the test above as a child process"]
 fn open_the_blobs() {
     let guesses = fs::read(std::env::var("GUESSES").expect("it is set")).expect("a file");
     let guesses: Vec<Guess> = serde_json::from_slice(&guesses).expect("JSON");
@@ -252,7 +260,7 @@ fn open_the_blobs() {
     }
 }
 
-/// Something that may hold a secret.
+/// The contents of a file or recorded connection, to be searched for secrets.
 struct Written {
     what: String,
     bytes: Vec<u8>,
@@ -260,7 +268,7 @@ struct Written {
 
 impl Written {
     fn new(what: impl Into<String>, mut bytes: Vec<u8>) -> Self {
-        // Logs are allocated ahead: the zeros behind the last record hold nothing.
+        // Skip the trailing zeros of preallocated log files.
         trim_zeros(&mut bytes);
         Self { what: what.into(), bytes }
     }
@@ -274,7 +282,7 @@ fn bytes(places: &[Written]) -> usize {
     places.iter().map(|place| place.bytes.len()).sum()
 }
 
-/// Which secret stands where.
+/// Returns a description of each secret found and where it was found.
 fn search(places: &[Written], secrets: &[(String, Vec<u8>)]) -> Vec<String> {
     let mut found = Vec::new();
     for (what, secret) in secrets {
@@ -289,7 +297,8 @@ fn search(places: &[Written], secrets: &[(String, Vec<u8>)]) -> Vec<String> {
     found
 }
 
-/// Raw, hexadecimal, and base64 at each of the three places that a secret can begin within it.
+/// Returns the encodings of a secret to search for: raw, hex, and base64 at each of the three byte
+/// alignments.
 fn spellings(secret: &[u8]) -> Vec<Vec<u8>> {
     let mut spellings = vec![
         secret.to_vec(),
@@ -299,7 +308,8 @@ fn spellings(secret: &[u8]) -> Vec<Vec<u8>> {
     ];
     for shift in 0..3 {
         for engine in [STANDARD_NO_PAD, URL_SAFE_NO_PAD] {
-            // Without the characters that neighbours would have changed.
+            // Encode only whole 3-byte groups, whose base64 does not depend on the surrounding
+            // bytes.
             let inner = &secret[shift..secret.len() - (secret.len() - shift) % 3];
             spellings.push(engine.encode(inner).into_bytes());
         }
@@ -314,7 +324,7 @@ fn files(folder: &Path) -> Vec<Written> {
         match entry.file_type() {
             Ok(kind) if kind.is_dir() => found.extend(files(&path)),
             Ok(kind) if kind.is_file() => {
-                // A node may have removed it meanwhile.
+                // A running node may have deleted the file since it was listed.
                 let bytes = fs::read(&path).unwrap_or_default();
                 found.push(Written::new(path.display().to_string(), bytes));
             }

@@ -1,11 +1,11 @@
-//! Ciphertexts, data keys and tokens, as people type them on a real cluster.
+//! Tests the CLI's `reencrypt`, `data-key` and `token` commands against a real cluster.
 
 use chaos_tests::dev_cluster::{DevCluster, Plan};
 use chaos_tests::newcomer::{run, said};
 use serde_json::Value;
 use wire::{CreateKey, CreateToken, Decrypt, Encrypt, Span, TokenRole};
 
-/// Runs a command that has to succeed, and reads its answer.
+/// Runs a `strongroom` command that must succeed, and parses its JSON output.
 async fn answer(cluster: &DevCluster, arguments: &[&str]) -> Value {
     let output = cluster.operator(&[&["-o", "json"], arguments].concat()).await;
     assert!(output.status.success(), "{arguments:?}: {}", said(&output));
@@ -51,7 +51,7 @@ async fn ciphertexts_of_the_api_move_to_new_versions_and_keys() {
     }
     assert_eq!(printed.lines().count(), 3);
 
-    // One that does not open: nothing is printed, and its line is named.
+    // If a ciphertext fails to decrypt, stdout stays empty and the error names the input line.
     let other = cluster.operator(&["reencrypt", "--key", "old", "--aad", "other", file]).await;
     assert_eq!((other.status.code(), other.stdout.len()), (Some(2), 0), "{}", said(&other));
     assert!(said(&other).contains("line 3, 4, 5"), "{}", said(&other));
@@ -93,7 +93,7 @@ async fn tokens_are_revoked_by_name_and_by_themselves() {
     let nobody = cluster.operator(&["token", "revoke", "ci"]).await;
     assert_eq!(nobody.status.code(), Some(2), "{}", said(&nobody));
 
-    // Whatever a token may do, it can give itself up, and nothing else.
+    // Even an unprivileged token can revoke itself, but it cannot revoke another token.
     let client = cluster.client();
     let ttl = Some(Span::from_hours(1));
     for roles in [vec![], vec![TokenRole::User]] {

@@ -1,4 +1,5 @@
-//! Slots in trouble, under callers who do not care: what each costs, and that it heals by itself.
+//! Injects HSM faults, measures their effect on clients, and checks that nodes recover
+//! automatically.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -12,14 +13,14 @@ use tokio::time::{Instant, sleep};
 use wire::{Code, CreateKey, Encrypt, HsmState, Role};
 
 use super::auditor::eventually;
-use super::support::{figure, metric, size};
+use super::support::{figure, metric, size, test_path};
 use super::tokens::{ask_token, log_in};
 
 const LOOK: Duration = Duration::from_millis(20);
-/// What the operator is promised.
+/// The documented limit for another node to take over after the leader's HSM fails.
 const ELSEWHERE_MAX: Duration = Duration::from_secs(5);
 const HEALED_MAX: Duration = Duration::from_secs(10);
-/// For what has no promised time.
+/// The timeout for steps that have no documented time limit.
 const PATIENCE: Duration = Duration::from_secs(40);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -52,7 +53,7 @@ struct Story {
 }
 
 impl Story {
-    /// Each node behind a module that can be told to misbehave.
+    /// Starts a cluster with a fault-injecting PKCS#11 shim in front of each node's HSM.
     async fn begin() -> Self {
         let plan = Plan { hsm: Hsm::SoftHsm, ..Plan::default() };
         let mut cluster = DevCluster::start(&plan).await;
@@ -67,8 +68,8 @@ impl Story {
         story
     }
 
-    /// Peers prove who they are with a key in the slot: who has lost it can open no new connection, and
-    /// goes by those that are open, as they are in a cluster that is in use.
+    /// Opens the connections between all nodes, as in a busy cluster. A node whose HSM has failed
+    /// cannot open new ones, because its TLS key is in the HSM.
     async fn be_in_use(&self) {
         for node in self.cluster.alive() {
             let status = self.cluster.direct(node).cluster().await.expect("it answers");
@@ -187,11 +188,11 @@ impl Story {
         let fresh = hsm.pin_file.with_extension("new");
         let number = getrandom::u64().expect("randomness");
         fs::write(&fresh, format!("{number:016x}")).expect("written");
-        ask_token(&hsm, "e2e::slots::change_the_pin", &[("NEW_PIN", &fresh)]);
+        ask_token(&hsm, &test_path(module_path!(), "change_the_pin"), &[("NEW_PIN", &fresh)]);
         fs::rename(fresh, &hsm.pin_file).expect("the operator changes the file as well");
         let before = self.quirks[leader].logins().len();
 
-        // A fault ends the session that the old PIN opened.
+        // Inject an HSM error to end the session opened with the old PIN, forcing a new login.
         let start = Instant::now();
         self.quirks[leader].set("fail=48");
         self.until_state(leader, HsmState::Unhealthy).await;
@@ -241,7 +242,8 @@ impl Story {
         self.client.encrypt(name, &item).await.map(drop)
     }
 
-    /// A key that is in no cache: the slot wraps it, and unwraps it.
+    /// Creates a key and encrypts with it. A new key is not cached, so the HSM must both wrap and
+    /// unwrap it.
     async fn make_and_use(&mut self) -> Result<(), Error> {
         let name = self.make_key().await?;
         self.use_key(&name).await
@@ -296,7 +298,7 @@ fn away(tokens: &Path) -> PathBuf {
 }
 
 #[test]
-#[ignore = "run by the story above, in a process of its own"]
+#[ignore = "started by the test above as a child process"]
 fn change_the_pin() {
     let file = std::env::var("NEW_PIN").expect("the file of the new PIN");
     let pin = |text: String| AuthPin::new(text.trim().into());

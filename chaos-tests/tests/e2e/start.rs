@@ -1,4 +1,4 @@
-//! A server that can not start says why, at once, and touches nothing.
+//! Tests that a server that cannot start exits promptly with a clear error and modifies no files.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -10,10 +10,10 @@ use chaos_tests::newcomer::{Home, said};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-/// Long enough for a slow machine; a server that is good goes on for ever.
+/// How long to wait for a misconfigured server to exit before concluding that it started.
 const START_MAX: Duration = Duration::from_secs(30);
 
-/// What is changed in a good configuration, and what the message must hold.
+/// A test case: how to break a valid configuration, and the text that the error must contain.
 struct Row {
     says: &'static str,
     hsm: Hsm,
@@ -142,7 +142,8 @@ async fn a_server_that_can_not_start_says_why() {
         let folder = tempfile::tempdir().expect("a temporary folder");
         let home = Home::make(folder.path(), "stranger", *hsm);
         let mut config = read(&home.config);
-        // A token comes to be at the first start: one that is refused later must be left alone.
+        // Start once to create the embedded HSM token, so that the test can check that a failed
+        // start leaves it unchanged.
         if says.contains("PIN") && *hsm == Hsm::Embedded {
             start_once(&home).await;
         }
@@ -169,13 +170,13 @@ async fn a_server_that_can_not_start_says_why() {
     cluster.await_serving(0).await;
 }
 
-/// The control: with the good configuration it does start.
+/// Starts and stops the server with the valid configuration.
 async fn start_once(home: &Home) {
     let newcomer = home.clone().serve().await;
     assert_eq!(newcomer.phase().await, "uninitialised");
 }
 
-/// What a server says that ends by itself.
+/// Runs the server and returns its output, or `None` if it does not exit in time.
 async fn start(config: &Path) -> Option<Output> {
     let mut command = Command::new(binary());
     command.arg("server").arg("--config").arg(config).kill_on_drop(true);
@@ -183,7 +184,7 @@ async fn start(config: &Path) -> Option<Output> {
     Some(output.expect("the binary can be started"))
 }
 
-/// Every file under a folder, or the one that it is, with its bytes.
+/// Returns the path and contents of every file at or below `path`.
 fn files(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     let mut found: Vec<_> = match fs::read_dir(path) {
         Ok(entries) => entries.flatten().flat_map(|entry| files(&entry.path())).collect(),
@@ -193,7 +194,7 @@ fn files(path: &Path) -> Vec<(PathBuf, Vec<u8>)> {
     found
 }
 
-/// A data directory of its own may be made, and its lock: nothing else.
+/// Whether the only change is a new, empty `LOCK` file, which a failed start may leave behind.
 fn made_by_start(before: &[(PathBuf, Vec<u8>)], after: &[(PathBuf, Vec<u8>)]) -> bool {
     let mut more = after.iter().filter(|file| !before.contains(file));
     more.all(|(path, bytes)| path.ends_with("LOCK") && bytes.is_empty())

@@ -1,4 +1,4 @@
-//! Before anybody is authenticated, everything is bounded: sockets, requests, memory.
+//! Tests that unauthenticated clients cannot exhaust a node's sockets, request capacity or memory.
 
 use std::fs;
 use std::time::Duration;
@@ -28,7 +28,8 @@ async fn idle_connections_stop_nothing() {
         cluster.terminate(node);
         cluster.restart(node).await;
     }
-    // The listeners admit 80, 10 and 6, and the process may open fewer than come to the first.
+    // With 256 file descriptors, the API, peer and admin listeners allow 80, 10 and 6 connections.
+    // The API flood alone exceeds the descriptor limit.
     let mut floods = Vec::new();
     for node in &cluster.nodes {
         let all = [
@@ -65,7 +66,8 @@ async fn idle_connections_stop_nothing() {
     judge("idle-connections", seed, &load.recorder.history());
 }
 
-/// Needs root, because a process that cannot be dumped shows its descriptors to root only.
+/// Needs root, because the server disables core dumps, which makes `/proc/PID/fd` readable only by
+/// root.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn accepted_sockets_leave_the_low_descriptors_free() {
     let mut cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
@@ -146,14 +148,16 @@ async fn streams_of_unknown_callers_take_little() {
         figure(&format!("{of}: memory added"), format!("{grown} MiB"));
         figure(&format!("{of}: honest p99"), format!("{loaded:.2?}, {times:.1} times {quiet:.2?}"));
         assert!(grown < 256, "{name}");
-        // Times say something only of a release build on a quiet machine.
+        // Check latency only on request, because it is meaningful only for a release build on an
+        // idle machine.
         if let Ok(bar) = std::env::var("CHAOS_P99_TIMES") {
             assert!(times <= bar.parse().unwrap(), "{name}");
         }
     }
 }
 
-/// Encrypts until the end comes. Returns the p99 of that, and the most KiB that the process had.
+/// Encrypts in a loop until `end` completes. Returns the p99 latency and the server's peak resident
+/// memory in KiB.
 async fn watch(client: &Client, process: u32, end: impl Future<Output = ()>) -> (Duration, u64) {
     let (mut took, mut most) = (Vec::new(), 0);
     let calling = async {

@@ -1,4 +1,4 @@
-//! What the stories share: sizes, waiting, the judges.
+//! Helpers shared by the end-to-end tests: test sizes, polling, metrics and history checks.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -16,14 +16,15 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use wire::ClusterStatus;
 
-/// A size from the environment, or its default here.
+/// Reads a test size from the environment variable `name`, defaulting to `small`.
 pub(crate) fn size(name: &str, small: usize) -> usize {
     std::env::var(name).map_or(small, |size| {
-        size.parse().unwrap_or_else(|_| panic!("{name} is a number, got {size}"))
+        size.parse().unwrap_or_else(|_| panic!("{name} must be a number, got {size}"))
     })
 }
 
-/// How long a [`LongWait`] of this many seconds takes in the server under test.
+/// Returns the actual length of a server delay of `seconds`, which test runs shorten by a divisor
+/// (see [`LongWait`]).
 pub(crate) fn long_wait(seconds: u64) -> Duration {
     let divisor = u32::try_from(size(LongWait::DIVISOR_VARIABLE, 1)).expect("a small number");
     Duration::from_secs(seconds) / divisor
@@ -42,19 +43,20 @@ pub(crate) fn trim_zeros(bytes: &mut Vec<u8>) {
     while bytes.pop_if(|byte| *byte == 0).is_some() {}
 }
 
-/// A line that `cargo xtask prove` keeps.
+/// Prints a named measurement in the format that `cargo xtask prove` collects.
 pub(crate) fn figure(name: &str, value: impl std::fmt::Display) {
     println!("FIGURE {name} = {value}");
 }
 
-/// A metric of a node, whatever its labels; `None` when it is not there.
+/// Returns the value of the node's first metric that starts with `name`, or `None` if there is
+/// none.
 pub(crate) async fn metric(cluster: &DevCluster, node: usize, name: &str) -> Option<u64> {
     let text = metrics(cluster, node).await?;
     let line = text.lines().find(|line| line.starts_with(name))?;
     line.rsplit(' ').next()?.parse().ok()
 }
 
-/// All metrics of a node; `None` when it does not answer.
+/// Fetches a node's `/metrics` page. Returns `None` if the node does not respond.
 pub(crate) async fn metrics(cluster: &DevCluster, node: usize) -> Option<String> {
     let mut stream = TcpStream::connect(&cluster.nodes[node].admin_address).await.ok()?;
     stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.ok()?;
@@ -63,7 +65,7 @@ pub(crate) async fn metrics(cluster: &DevCluster, node: usize) -> Option<String>
     Some(text)
 }
 
-/// Waits for a condition that others bring about.
+/// Polls until the condition holds. Panics after `limit`.
 pub(crate) async fn until(what: &str, limit: Duration, mut holds: impl FnMut() -> bool) {
     let give_up = Instant::now() + limit;
     while !holds() {
@@ -72,7 +74,7 @@ pub(crate) async fn until(what: &str, limit: Duration, mut holds: impl FnMut() -
     }
 }
 
-/// Waits until the cluster says of itself what others bring about.
+/// Polls the cluster status until the condition holds. Panics after `limit`.
 pub(crate) async fn until_status(
     cluster: &DevCluster,
     what: &str,
@@ -90,7 +92,8 @@ pub(crate) async fn until_status(
     }
 }
 
-/// Both judges on everything that was seen. What could not be decided is not a pass.
+/// Saves the history and runs the linearizability and revocation checkers on it. An inconclusive
+/// result fails the test.
 pub(crate) fn judge(story: &str, seed: u64, history: &History) -> revocation::Judgement {
     let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{story}-{seed}.jsonl"));
     history.save(&path).expect("the history can be kept");
@@ -110,8 +113,8 @@ pub(crate) fn judge(story: &str, seed: u64, history: &History) -> revocation::Ju
     rule
 }
 
-/// How many acknowledged keys and values are not good through some node. With `latest`, only so many
-/// of the latest of both are looked at.
+/// Reads back the acknowledged keys and ciphertexts through every node, and returns the number of
+/// failures. A nonzero `latest` checks only that many of the newest of each.
 pub(crate) async fn lost(cluster: &impl Called, load: &Load, latest: usize) -> usize {
     fn tail<T>(mut items: Vec<T>, latest: usize) -> Arc<Vec<T>> {
         let skip = if latest == 0 { 0 } else { items.len().saturating_sub(latest) };
@@ -145,4 +148,10 @@ pub(crate) async fn lost(cluster: &impl Called, load: &Load, latest: usize) -> u
         });
     }
     readers.join_all().await.into_iter().sum()
+}
+
+/// Returns the name that selects `test` with `--exact`, given the `module_path!()` of its module.
+pub(crate) fn test_path(module: &str, test: &str) -> String {
+    let (_binary, module) = module.split_once("::").expect("a module of a test binary");
+    format!("{module}::{test}")
 }

@@ -1,8 +1,8 @@
-//! Whatever was written for a released Strongroom does with this one: its requests, commands, configuration
-//! files, alarms and Helm values.
+//! Tests that requests, commands, configuration files, metrics and Helm values from earlier
+//! releases still work.
 //!
-//! What was released stands in `tests/released/surface`, lists to which lines are only added. How a release
-//! adds to them is in `docs/internals/testing.md`.
+//! The released interface is recorded in append-only lists in `tests/released/surface`.
+//! `docs/internals/testing.md` explains how a release extends them.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -28,12 +28,13 @@ fn list(name: &str) -> List {
     surface::parse(&fs::read_to_string(folder().join(name)).unwrap_or_default())
 }
 
-/// Lists that a program shows by itself, by the names of their files.
+/// A binary's public interface (routes, commands, metrics and so on), keyed by the name of the list
+/// file.
 type Surface = BTreeMap<&'static str, List>;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nothing_released_is_gone() {
-    // Some metrics have a value that only the first start of a node shows.
+    // Bootstrap a new cluster, because some metric labels appear only on a node's first start.
     let cluster = DevCluster::bootstrap(&Plan::default()).await;
     let mut current = shown(&cluster, &binary()).await;
     let values = Path::new(env!("CARGO_MANIFEST_DIR")).join("../helm/strongroom/values.yaml");
@@ -62,7 +63,7 @@ async fn nothing_released_is_gone() {
     assert!(missed.is_empty(), "callers of released programs miss:\n  {}", missed.join("\n  "));
 }
 
-/// Adds what the list lacks, and keeps its opening comment.
+/// Adds new entries from `current` to the list file `name`, keeping its header comment.
 fn extend(name: &str, current: &List) {
     let path = folder().join(name);
     let text = fs::read_to_string(&path).unwrap_or_default();
@@ -72,7 +73,7 @@ fn extend(name: &str, current: &List) {
     fs::write(path, remarks + &surface::print(&all)).expect("written");
 }
 
-/// The lists must contain everything that the program of the newest release shows.
+/// Checks that the recorded lists cover the whole public interface of the newest release's binary.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_lists_hold_all_that_was_released() {
     let program = Release::NEWEST.program();
@@ -98,8 +99,8 @@ async fn shown(cluster: &DevCluster, program: &Path) -> Surface {
     surface
 }
 
-/// What the nodes show after some ordinary work, and what is known to be shown only after a mishap: of that
-/// the name at least is in the program.
+/// Returns the metrics that the nodes export after some normal requests. Metrics that appear only
+/// after a failure count as present if the binary contains their name.
 async fn metrics(cluster: &DevCluster, program: &Path) -> List {
     let leader = cluster.leader().await;
     let follower = cluster.direct((leader + 1) % cluster.nodes.len());
@@ -125,14 +126,14 @@ async fn metrics(cluster: &DevCluster, program: &Path) -> List {
     shown
 }
 
-/// The codes that callers decide by, each with its status.
+/// Lists every API error code with its HTTP status.
 fn problems() -> List {
     let line =
         |code: &Code| (code.as_str().to_owned(), [format!("status {}", code.status())].into());
     Code::ALL.iter().map(line).collect()
 }
 
-/// The words that fields have, as requests and answers bear them.
+/// Lists the values of every enum in API requests and responses.
 fn words() -> List {
     macro_rules! all {
         ($($of:ident)*) => {
@@ -151,9 +152,10 @@ fn words() -> List {
     }
 }
 
-/// Runs what stands under each exit code in `exit-codes.txt`; tells what ends otherwise.
+/// Runs the commands listed under each exit code in `exit-codes.txt`, and reports those that exit
+/// differently.
 fn exit_codes(cluster: &DevCluster, program: &Path) -> Vec<String> {
-    // Somebody who listens and never answers.
+    // A listener that never responds, to simulate a hung server.
     let nobody = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port");
     let nobody = nobody.local_addr().expect("it is bound").to_string();
     let config = cluster.nodes[0].config.display().to_string();
@@ -184,10 +186,10 @@ fn exit_codes(cluster: &DevCluster, program: &Path) -> Vec<String> {
     wrong
 }
 
-/// Reads a configuration with each line of `configuration.txt` in it; tells which are refused.
+/// Tries each setting in `configuration.txt` and reports those that the binary rejects.
 ///
-/// The lines under a heading make a whole section. Of a key with several values the first one stands while
-/// others are tried.
+/// The lines under a heading form a complete section. If a key has several values, the first is
+/// used while other keys are tested.
 fn configuration(program: &Path) -> Vec<String> {
     let scratch = tempfile::tempdir().expect("a folder");
     let file = scratch.path().join("config.toml");
@@ -195,13 +197,14 @@ fn configuration(program: &Path) -> Vec<String> {
         fs::write(&file, sections.values().cloned().collect::<String>()).expect("written");
         let mut health = Command::new(program);
         let output = health.args(["health", "--config"]).arg(&file).output().expect("it runs");
-        // Whoever read it looks for the server of that configuration.
+        // An error about `admin.sock` means that the configuration parsed and the command went on
+        // to contact the server.
         let said = said(&output);
         if said.contains("admin.sock") { Ok(()) } else { Err(said) }
     };
     let text = fs::read_to_string(folder().join("configuration.txt")).expect("it is there");
     let groups = groups(&text, &scratch.path().display().to_string());
-    // The first of each required section.
+    // Build a base configuration from the first variant of each required section.
     let mut base = BTreeMap::new();
     for section in ["[node]", "[api]", "[peers]", "[admin]", "[hsm]"] {
         let group = groups.iter().find(|(name, _)| name == section).expect("it is required");
@@ -223,7 +226,7 @@ fn configuration(program: &Path) -> Vec<String> {
     wrong
 }
 
-/// In the order of the file: the section and its lines.
+/// Parses `configuration.txt` into section headers and their lines, in file order.
 fn groups(text: &str, scratch: &str) -> Vec<(String, Vec<String>)> {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
     for line in text.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
@@ -238,7 +241,7 @@ fn groups(text: &str, scratch: &str) -> Vec<(String, Vec<String>)> {
     groups
 }
 
-/// A section with the first value of each key, but for the line that is tried.
+/// Renders a TOML section with the first value of each key, overridden by the line `tried`.
 fn whole((section, lines): &(String, Vec<String>), tried: Option<&String>) -> String {
     let key = |line: &str| line.split(" = ").next().unwrap_or_default().to_owned();
     let mut values: BTreeMap<String, &String> = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! "Three hosts" in docs/operating/deploy.md, typed as it stands there.
+//! Runs the "Three hosts" section of docs/operating/deploy.md verbatim on simulated hosts.
 
 use std::collections::VecDeque;
 use std::fs;
@@ -56,7 +56,7 @@ async fn the_manual_is_typed_on_three_hosts() {
     assert!(manual.blocks.is_empty(), "not typed: {:?}", manual.blocks);
 }
 
-/// The example with a host's own values.
+/// Adapts the manual's example configuration to one host's name and zone.
 fn own(config: &str, name: &str, zone: &str) -> String {
     let (short, _) = name.split_once('.').expect("it has a domain");
     let lines = config.lines().map(|line| match line.split_once(" = ") {
@@ -67,12 +67,12 @@ fn own(config: &str, name: &str, zone: &str) -> String {
     lines.collect()
 }
 
-/// The lines of an answer, however wide its columns are.
+/// Splits output into lines with whitespace collapsed, so that column widths do not matter.
 fn shape(text: &str) -> Vec<String> {
     text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>().join(" ")).collect()
 }
 
-/// The blocks of one section, in their order.
+/// The fenced code blocks of one manual section, in order.
 struct Manual {
     blocks: VecDeque<(String, String)>,
 }

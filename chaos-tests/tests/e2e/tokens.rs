@@ -1,8 +1,8 @@
-//! The tokens of a running cluster, looked at from outside: through PKCS#11, with the PIN, as a thief
-//! of both would.
+//! Tests that the KEK cannot be extracted through PKCS#11, even by an attacker with the HSM token
+//! and its PIN.
 //!
-//! A PKCS#11 library reads its environment once, so each token is looked at by a process of its own:
-//! this test binary, asked for the ignored test below.
+//! A PKCS#11 library reads its environment only once, so each token is inspected in a child process
+//! that runs the ignored test below.
 
 use std::fs;
 use std::path::Path;
@@ -15,7 +15,7 @@ use cryptoki::object::{Attribute, AttributeType, KeyType, ObjectClass, ObjectHan
 use cryptoki::session::{Session, UserType};
 use cryptoki::types::AuthPin;
 
-use super::support::figure;
+use super::support::{figure, test_path};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_kek_is_locked_into_every_token() {
@@ -23,12 +23,13 @@ async fn the_kek_is_locked_into_every_token() {
     let cluster = DevCluster::start(&plan).await;
     for node in &cluster.nodes {
         let hsm = node.hsm.as_ref().expect("a software HSM");
-        ask_token(hsm, "e2e::tokens::look_into_a_token", &[]);
+        ask_token(hsm, &test_path(module_path!(), "look_into_a_token"), &[]);
     }
     figure("tokens looked into", cluster.nodes.len());
 }
 
-/// Runs an ignored test of this binary on a token, and returns what it printed.
+/// Runs the ignored test `test` in a child process with access to this HSM token, and returns its
+/// stdout.
 pub(crate) fn ask_token(hsm: &SoftHsm, test: &str, files: &[(&str, &Path)]) -> String {
     let asked = Command::new(std::env::current_exe().expect("a test has a path"))
         .args(["--exact", test, "--ignored", "--nocapture"])
@@ -47,7 +48,8 @@ pub(crate) fn ask_token(hsm: &SoftHsm, test: &str, files: &[(&str, &Path)]) -> S
     said
 }
 
-/// A session with the token that [`ask_token`] named. The library must outlive it.
+/// Logs in to the PKCS#11 token named by the `TOKEN_*` environment variables. The returned library
+/// must outlive the session.
 pub(crate) fn log_in() -> (Pkcs11, Session) {
     let variable = |name| std::env::var(name).unwrap_or_else(|_| panic!("{name} is set"));
     let library = Pkcs11::new(variable("TOKEN_MODULE")).expect("a PKCS#11 library");
@@ -65,7 +67,7 @@ pub(crate) fn log_in() -> (Pkcs11, Session) {
 }
 
 #[test]
-#[ignore = "run by the story above, in a process of its own"]
+#[ignore = "started by the test above as a child process"]
 fn look_into_a_token() {
     let (_library, session) = log_in();
     let secret = [Attribute::Class(ObjectClass::SECRET_KEY), Attribute::KeyType(KeyType::AES)];
@@ -87,8 +89,9 @@ fn look_into_a_token() {
     }
 }
 
-/// SoftHSM stores a new object with its defaults before it applies the template, and one was seen
-/// that never got further. Its defaults allow encryption: if that fails, it holds no key.
+/// Whether this is a half-created SoftHSM object with no key material. SoftHSM stores default
+/// attributes before applying the template. They allow encryption, so a failed encrypt shows that
+/// there is no key.
 fn is_blank(session: &Session, object: ObjectHandle) -> bool {
     let defaults =
         [Attribute::Id(Vec::new()), Attribute::Label(Vec::new()), Attribute::Encrypt(true)];
@@ -113,7 +116,7 @@ fn refuses_everything(session: &Session, kek: ObjectHandle) {
     assert!(session.encrypt(&Mechanism::AesEcb, kek, &[0; 16]).is_err(), "ECB works");
     assert!(session.decrypt(&Mechanism::AesEcb, kek, &[0; 16]).is_err(), "ECB works backwards");
 
-    // A key of our own, to wrap and be wrapped.
+    // Generate a session key, to try wrapping the KEK with it and it with the KEK.
     let ours = session
         .generate_key(
             &Mechanism::AesKeyGen,

@@ -1,4 +1,4 @@
-//! Leadership changes hands on purpose, and nobody notices.
+//! Tests that planned leadership transfers fail no client request.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! A cluster of the released program is upgraded node by node, under load, and back while one old node is left.
+//! Tests a rolling upgrade from an earlier release under load, and a rollback while one node still
+//! runs that release.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -98,8 +99,8 @@ async fn upgrade_and_back(release: Release) {
     assert!(done.requests > 0 && !done.keys.is_empty() && !done.values.is_empty());
 }
 
-/// As the manual says: the node is asked to end, started with the other program, and the next one waits until
-/// the cluster can lose a node again.
+/// Gracefully restarts a node with another binary, then waits until the cluster can again tolerate
+/// a failure, as the manual prescribes.
 async fn exchange(cluster: &mut DevCluster, node: usize, program: &std::path::Path, work: &Work) {
     cluster.terminate(node);
     cluster.await_end(node).await;
@@ -123,7 +124,8 @@ async fn format_4_is_rejected(cluster: &DevCluster) {
     }
 }
 
-/// An old node could not decode these commands, nor the audit record of a new action.
+/// Checks that features of state format 5 are rejected in a mixed-version cluster, because an old
+/// node could not decode their commands or audit records.
 async fn format_5_is_rejected(cluster: &DevCluster) {
     let sink = json!({"kind": "syslog", "options": {"address": "siem.invalid:514"}, "transport": {"framing": "newline"}});
     let issuer = json!({
@@ -166,7 +168,8 @@ async fn format_4_works_through_every_node(cluster: &DevCluster, step: usize) {
     }
 }
 
-/// What each node says to who makes a key whose name has capitals; nothing where it is made.
+/// Tries to create a key with a capital letter in its name through each node, which needs state
+/// format 4. Returns each error code, or `None` on success.
 async fn capitals(cluster: &DevCluster) -> Vec<Option<Code>> {
     let key = CreateKey { name: "Payments".into(), ..CreateKey::default() };
     let mut said = Vec::new();
@@ -177,11 +180,11 @@ async fn capitals(cluster: &DevCluster) -> Vec<Option<Code>> {
     said
 }
 
-/// Callers that repeat a request once, at another node.
+/// Background clients that retry a failed request once, on another node.
 struct Work {
     callers: JoinSet<Done>,
     stop: Arc<AtomicBool>,
-    /// The node that a balancer sends nobody to.
+    /// The node that is restarting. Retries avoid it, as a load balancer would.
     away: Arc<AtomicUsize>,
 }
 
@@ -189,7 +192,7 @@ struct Work {
 struct Done {
     requests: usize,
     repeated: usize,
-    /// What was asked, and both answers.
+    /// Requests that failed twice, with both outcomes.
     failed: Vec<(String, [Outcome; 2])>,
     keys: Vec<String>,
     values: Vec<Value>,
@@ -244,7 +247,8 @@ struct One {
 }
 
 impl One {
-    /// A tenth makes keys, a tenth rotates them, the rest uses and looks at them.
+    /// Picks the next request: 10% create a key, 10% rotate one, and the rest describe, encrypt or
+    /// decrypt.
     fn next(&mut self, number: u32) -> Asked {
         let (random, Done { keys, values, .. }) = (&mut self.caller.random, &self.done);
         let share = random.within(0..100);
@@ -273,7 +277,8 @@ impl One {
         let mut others = (1..self.nodes).map(|next| (node + next) % self.nodes);
         let other = others.find(|other| *other != away).expect("one of two is there");
         let second = self.once(other, &asked).await;
-        // The first time it was done, and nobody could say so.
+        // `already_exists` on a retry means that the first attempt succeeded but its response was
+        // lost.
         let made = matches!(&second, Outcome::Refused(code) if code == "already_exists");
         match asked {
             Asked::Create(key) if made && first == Outcome::Unknown => self.done.keys.push(key),
@@ -312,7 +317,8 @@ impl One {
 }
 
 impl Done {
-    /// How many acknowledged keys and values are not good through some node.
+    /// Reads back each acknowledged key and ciphertext through a random node, and returns the
+    /// number of failures.
     async fn lost(&self, cluster: &DevCluster, load: &Load) -> usize {
         let left = Arc::new(Mutex::new((self.keys.clone(), self.values.clone())));
         let mut readers = JoinSet::new();

@@ -1,6 +1,7 @@
-//! Wycheproof's vectors that come with a private key, through the API: import, then operate.
+//! Runs the Wycheproof test vectors that include a private key through the API, by importing the
+//! key and using it.
 //!
-//! Those that it calls acceptable are decided by the tests of `crypto`.
+//! Vectors marked "acceptable" are covered by the `crypto` crate's tests instead.
 
 use chaos_tests::dev_cluster::{DevCluster, Plan};
 use client::Client;
@@ -19,7 +20,7 @@ struct Vector {
     kind: (String, &'static str),
     material: Vec<u8>,
     call: (&'static str, Value),
-    /// A field of the answer, and its value.
+    /// The response field to check, and its expected value.
     expected: (&'static str, Value),
 }
 
@@ -27,7 +28,8 @@ fn base64(bytes: &[u8]) -> Value {
     json!(Bytes64(bytes.to_vec()))
 }
 
-/// Ours are never truncated, and short keys are not imported.
+/// Adds the HMAC vectors, except those with truncated tags or short keys, which the API does not
+/// support.
 fn macs(all: &mut Vec<Vector>) {
     use mac::TestName::{HmacSha224, HmacSha256, HmacSha384, HmacSha512};
     for (file, bits) in [(HmacSha224, 224), (HmacSha256, 256), (HmacSha384, 384), (HmacSha512, 512)]
@@ -98,7 +100,7 @@ fn agreements(all: &mut Vec<Vector>) {
         let (kind, expected) = ((algorithm, "key_agreement"), ("shared_secret", base64(secret)));
         all.push(Vector { name, result, kind, material, call, expected });
     };
-    // PKCS#8 up to the scalar.
+    // Each curve's PKCS#8 prefix in hex, to which the private scalar is appended.
     let curves = [
         (
             EcdhSecp256r1,
@@ -141,7 +143,7 @@ fn encapsulations(all: &mut Vec<Vector>) {
     }
 }
 
-/// Whether it was accepted.
+/// Runs one test vector, asserts the expected result, and returns whether the server accepted it.
 async fn judge(client: &Client, vector: &Vector) -> bool {
     let Vector { name, kind: (algorithm, purpose), call: (route, body), .. } = vector;
     let new =
@@ -173,7 +175,8 @@ async fn imported_keys_give_the_answers_of_wycheproof() {
         ("ML-KEM", encapsulations),
     ];
     for (family, load) in families {
-        // The cluster remembers only so many answers for one caller.
+        // Use a new token for each algorithm family, because idempotency keys are limited per
+        // caller.
         let new = json!({"name": family, "roles": ["officer", "user"]});
         let token = post(&cluster.client(), "/v1/tokens", new).await.unwrap();
         let bearer = format!("Bearer {}", token["token"].as_str().unwrap());

@@ -1,4 +1,4 @@
-//! One voter is down the whole time, and the cluster's life goes on without it.
+//! Tests that KEK rotation, joining and eviction all work while one voter is down.
 
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ async fn rotation_join_and_evict_work_and_it_catches_up() {
     .await;
     figure("seconds of a join without it", format!("{:.1}", began.elapsed().as_secs_f64()));
 
-    // The load is over: callers of the node that goes would fail.
+    // Stop the load first, because requests to the evicted node would fail.
     load.stop().await;
     let began = Instant::now();
     let lost = cluster.nodes[evicted].id;
@@ -68,7 +68,7 @@ async fn rotation_join_and_evict_work_and_it_catches_up() {
     figure("versions exposed by the lost slot", exposure.versions);
     figure("seconds until every key was rotated", format!("{:.1}", began.elapsed().as_secs_f64()));
 
-    // It comes back to another KEK, another member, and one member less.
+    // The returning node must catch up on a new KEK, a new member and an eviction.
     let began = Instant::now();
     cluster.restart(down).await;
     let status = settled(&cluster, joined.kek.epoch).await;

@@ -1,4 +1,4 @@
-//! Five nodes in three zones: any one zone burns down.
+//! Tests that five nodes in three availability zones survive the loss of any one zone.
 
 use std::time::Duration;
 

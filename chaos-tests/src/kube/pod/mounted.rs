@@ -20,7 +20,7 @@ pub(super) struct Volumes<'a> {
     spec: &'a PodSpec,
     fields: &'a PodFields,
     folder: PathBuf,
-    /// The files from objects, as last written.
+    /// The files last written to each volume, used to detect changes.
     written: BTreeMap<String, Files>,
     number: usize,
 }
@@ -47,7 +47,7 @@ impl<'a> Volumes<'a> {
                 made.unwrap_or_else(|why| panic!("{why}"));
             }
         }
-        // "MountVolume.SetUp failed": retried until the objects exist.
+        // Like the kubelet, retry mounting until every required `ConfigMap` and Secret exists.
         while let Err(why) = volumes.try_refresh(world) {
             world.note(pod, &why.to_string());
             sleep(LOOK).await;
@@ -55,7 +55,7 @@ impl<'a> Volumes<'a> {
         volumes
     }
 
-    /// Files of a deleted object stay as they were.
+    /// Updates the mounted files. If their `ConfigMap` or Secret was deleted, the old files remain.
     pub(super) fn refresh(&mut self, world: &World) {
         if let Err(why) = self.try_refresh(world) {
             world.note(self.pod, &why.to_string());

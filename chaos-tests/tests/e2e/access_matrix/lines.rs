@@ -1,11 +1,11 @@
-//! Reads `matrix.txt`, which says what its columns mean.
+//! Parses `matrix.txt`, the expected authorization results. That file documents its columns.
 
 use super::super::people::ROLES;
 
 #[derive(Debug)]
 pub(super) struct Line {
     pub(super) operation: &'static str,
-    /// Of the five roles and of a policy.
+    /// The expected access for each of the five roles, then for a caller permitted by a policy.
     cells: [&'static str; 6],
     pub(super) needs: Needs,
     pub(super) stops_when_frozen: bool,
@@ -22,7 +22,7 @@ pub(super) enum Needs {
     Rights(Vec<&'static str>),
 }
 
-/// Where a caller holds his role or has his policy, in the order of a cell's marks.
+/// The scope of a caller's role or policy, in the order of the three marks in a `matrix.txt` cell.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Place {
     Own,
@@ -63,12 +63,13 @@ impl Line {
         self.operation.ends_with("_at_key")
     }
 
-    /// `column` counts the roles, and then the policy.
+    /// Whether the operation is allowed. `column` is an index into `ROLES`, or 5 for a caller
+    /// permitted by a policy.
     pub(super) fn permits(&self, column: usize, place: Place) -> bool {
         self.cells[column].as_bytes()[place as usize] == b'+'
     }
 
-    /// Those that have its right.
+    /// Returns the roles that permit this operation.
     pub(super) fn roles(&self) -> Vec<&'static str> {
         let columns = ROLES.into_iter().enumerate();
         let permitted = columns.filter(|(column, _)| self.permits(*column, Place::Cluster));

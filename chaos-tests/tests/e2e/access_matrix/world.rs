@@ -1,4 +1,4 @@
-//! The callers of the matrix, and the things that they ask about.
+//! The callers and resources used by the authorization matrix test.
 
 use std::collections::BTreeMap;
 
@@ -15,13 +15,13 @@ type Things = BTreeMap<&'static str, Value>;
 
 pub(super) struct World {
     pub(super) root: Person,
-    /// Without a credential that is good, each with what is wrong.
+    /// Callers without a valid credential, each with a description of the problem.
     pub(super) strangers: [(&'static str, Person); 4],
     pub(super) without_rights: Person,
     pub(super) default: Tenant,
     pub(super) own: Tenant,
     pub(super) frozen: Tenant,
-    /// As [`Tenant::holders`].
+    /// Callers from an unrelated namespace: one per role, then one permitted by a policy.
     pub(super) of_other: Vec<Person>,
     pub(super) of_cluster: Vec<Person>,
     _provider: Provider,
@@ -29,7 +29,7 @@ pub(super) struct World {
 
 pub(super) struct Tenant {
     pub(super) name: &'static str,
-    /// Of each role, and then of a policy.
+    /// This namespace's callers: one per role, then one permitted by a policy.
     pub(super) holders: Vec<Person>,
     pub(super) things: Things,
 }
@@ -93,7 +93,7 @@ impl World {
         self.root.call("POST /v1/namespaces/frozen/freeze").await.ok();
     }
 
-    /// From now on the cluster's policy permits its holder these rights, and no others.
+    /// Rewrites the cluster policy so that the policy-only caller has exactly these permissions.
     pub(super) async fn permit_only(&self, rights: &[&str]) {
         let holder = &self.of_cluster[ROLES.len()].principal;
         let permits: Vec<_> = rights.iter().map(|it| statement("permit", holder, it, "")).collect();
@@ -169,7 +169,8 @@ async fn things_of_the_cluster(cluster: &DevCluster, root: &Person, signer: &Sig
     ])
 }
 
-/// A key for each purpose and each state that an operation needs, and what they have protected.
+/// Creates a key for each purpose and state that the tested operations need, plus sample outputs
+/// such as ciphertexts.
 async fn keys(root: &Person, namespace: &str, things: &mut Things) {
     for (name, mut key) in [
         ("payments", json!({"export": "plaintext"})),

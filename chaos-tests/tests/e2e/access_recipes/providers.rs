@@ -8,7 +8,8 @@ use super::{Desk, blocks, shows};
 const PAGE: &str = include_str!("../../../../docs/using/issuers.md");
 const GOOGLE_KEYS: &str = "--jwks-url https://www.googleapis.com/oauth2/v3/certs";
 
-/// The claims, and the principal and group that they must yield.
+/// Returns typical JWT claims for each identity provider, with the principal and group that they
+/// must map to.
 fn tokens() -> [(Value, &'static str, &'static str); 6] {
     let now = now();
     let groups: Vec<_> =

@@ -12,7 +12,8 @@ use tokio::process::{Child, Command};
 use crate::e2e::auditor::{eventually, typed, uses, with_uses};
 use crate::e2e::outside::{Receivers, leaves};
 
-/// With health checks HAProxy closes at once. Without them it first retries its backend for three seconds.
+/// The ways to reach a receiver. When it is down, HAProxy with health checks closes connections at
+/// once; without them it first retries for three seconds.
 const ROUTES: [(&str, Option<&str>); 3] =
     [("direct", None), ("checked", Some("check inter 200 fall 1 rise 1")), ("unchecked", Some(""))];
 
@@ -124,10 +125,11 @@ async fn every_outage_is_reported_and_every_record_arrives_afterwards() {
         }
     }
     let (client, _balancer) = (cluster.client(), haproxy(&folder, "balancer.cfg", &balanced));
-    // The receivers are stopped below. Status requests must not add records that are in flight then.
+    // Stop logging reads individually, so that status polls leave no records in flight when the
+    // receivers are stopped.
     typed(&cluster, "cluster settings --audit-reads counted", 0);
 
-    // Down, then up with a list of senders that lacks the node, then healthy; twice.
+    // In each round the receivers are first down, then reject the node as a sender, and then work.
     for _ in 0..2 {
         let first = uses(&cluster, 1).await;
         let last = uses(&cluster, 100).await;

@@ -25,7 +25,7 @@ async fn shell(cluster: &DevCluster, script: &str) -> String {
 async fn the_manual_works_and_likely_mistakes_get_a_warning() {
     let cluster = DevCluster::start(&Plan { nodes: 1, ..Plan::default() }).await;
     let blocks = MANUAL.split("```").filter_map(|block| block.strip_prefix("sh\n"));
-    // Another page defines the function `api`.
+    // Skip lines that call the shell function `api`, which a different manual page defines.
     let lines: Vec<_> =
         blocks.flat_map(str::lines).filter(|line| !line.starts_with("api ")).collect();
     let output = shell(&cluster, &lines.join("\n")).await;

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{INSTALL_MAX, NAME, commands, finished};
 
-/// The chart and the program of the released commit.
+/// The Helm chart and binary of release 0.1.
 pub(super) struct Released {
     chart: Chart,
     _folder: TempDir,
@@ -37,7 +37,8 @@ pub(super) fn released() -> Released {
     Released { chart, _folder: folder }
 }
 
-/// Three nodes of the released chart, by hand: the PIN, `init`, and a `join` for each of the others.
+/// Installs three nodes from the 0.1 chart with its manual steps: create the PIN secret, run
+/// `init`, then `join` the other two.
 pub(super) async fn install_released(kube: &Kubernetes, released: &Released) -> Access {
     let pin = format!(
         "kubectl -n {NAMESPACE} create secret generic strongroom-pin --from-literal=pin=a-pin-of-this-test"
@@ -61,7 +62,7 @@ pub(super) async fn install_released(kube: &Kubernetes, released: &Released) -> 
     let access = Access { address: kube.outside(NAME, 8443), ca: text("ca"), token: text("token") };
     std::fs::write(kube.operator().join("ca.pem"), &access.ca).expect("written");
 
-    // "Every other node joins with a join token and an operator's approval."
+    // The remaining nodes join with a token that an operator has pre-approved.
     let grant = format!(
         "kubectl -n {NAMESPACE} port-forward service/{NAME} 8443 >/dev/null &\n\
          export STRONGROOM_ADDR=https://localhost:8443 STRONGROOM_CACERT=ca.pem\n\

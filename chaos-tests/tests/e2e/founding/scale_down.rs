@@ -1,5 +1,5 @@
-//! A scale-down in the order of Kubernetes: the pods are drained first, the remaining pods get the new
-//! configuration later, and the drained ones never do.
+//! Tests a scale-down in the order that Kubernetes uses: surplus pods are drained first, and only
+//! the remaining pods later get the new configuration.
 
 use std::fs;
 

@@ -1,4 +1,4 @@
-//! Arguments and files in the forms in which people have them.
+//! Tests that the CLI accepts, or clearly rejects, common variations in arguments and input files.
 
 use chaos_tests::dev_cluster::{DevCluster, Plan};
 use chaos_tests::newcomer::{run, said};

@@ -1,4 +1,4 @@
-//! Checks what must be true of a folder that a released program left.
+//! Checks a cluster archived by an earlier release against its recorded expectations.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,29 +19,33 @@ use wire::{Code, Decrypt, ListKeys, Time};
 use super::super::people::{Answer, Person};
 use super::super::support::figure;
 
-/// What must be true of a folder. Fields that a later release adds to answers are ignored.
+/// The expected contents of an archived cluster. Response fields added by later releases are
+/// ignored.
 #[derive(Debug, Deserialize)]
 pub(super) struct Kept {
-    /// A moment after the last server ended.
+    /// A time just after the archived cluster was stopped.
     pub(super) at: Time,
-    /// Key, ciphertext, context and plaintext, in base64; a long plaintext as `sha256:` and its hash.
+    /// Key name, then base64 ciphertext, AAD and plaintext. A long plaintext is stored as
+    /// `sha256:<hash>`.
     pub(super) values: Vec<[String; 4]>,
-    /// Made after one node was stopped, before the others were killed.
+    /// Ciphertexts created while one node was already stopped, so that it must catch up on their
+    /// keys.
     #[serde(default)]
     pub(super) late: Vec<[String; 4]>,
-    /// Keys that refuse every use.
+    /// Keys whose state makes every cryptographic operation fail.
     pub(super) wrong_state: Vec<String>,
     pub(super) disabled_versions: Vec<(String, u32)>,
     pub(super) tokens: Tokens,
     pub(super) revoked: String,
-    /// For a node that an operator approves.
+    /// A join token that still needs an operator's approval.
     pub(super) join_token: String,
-    /// For a node that operators signed for beforehand.
+    /// A join token that operators approved in advance.
     pub(super) granted: Option<String>,
     pub(super) keys: Vec<Value>,
     pub(super) settings: Value,
     pub(super) cluster: Value,
-    /// The node that led when the others were cut off, and keys that nobody else heard of.
+    /// The node that was leader when its followers were paused. Only its log has the `uncommitted`
+    /// keys.
     #[serde(default)]
     pub(super) leader: usize,
     #[serde(default)]
@@ -56,7 +60,7 @@ pub(super) struct Kept {
     pub(super) key_backup: Option<String>,
 }
 
-/// One token for each duty.
+/// One API token for each role.
 #[derive(Debug, Deserialize)]
 pub(super) struct Tokens {
     pub(super) officer: String,
@@ -71,7 +75,7 @@ pub(super) struct Probe {
     method: String,
     pub(super) path: String,
     body: Value,
-    /// `None` for the bootstrap token.
+    /// The token to send, or `None` for the bootstrap token.
     token: Option<String>,
     status: u16,
     response: Value,
@@ -98,7 +102,8 @@ impl Kept {
     }
 }
 
-/// Everything that `kept` says of a cluster that runs.
+/// Asserts that the running cluster has the expected keys, settings, ciphertexts and token
+/// permissions.
 pub(super) async fn holds(cluster: &DevCluster, kept: &Kept) {
     let shown = |path: &str| {
         let (client, path) = (cluster.client(), path.to_owned());
@@ -112,7 +117,8 @@ pub(super) async fn holds(cluster: &DevCluster, kept: &Kept) {
     for key in &kept.keys {
         let name = key["name"].as_str().expect("it has a name");
         let (mut key, now) = (key.clone(), shown(&format!("/v1/keys/{name}")).await);
-        // Format 4 may be in force by now, and then such a key is rotated once, and no more.
+        // The switch to state format 4 rotates each AES-128 key once, so allow exactly one extra
+        // version.
         let next = key["primary_version"].as_u64().map(|primary| primary + 1);
         let is_before_format_4 = kept.cluster["format"].as_u64() < Some(4);
         if is_before_format_4
@@ -138,7 +144,7 @@ pub(super) async fn holds(cluster: &DevCluster, kept: &Kept) {
     duties_hold(cluster, kept).await;
 }
 
-/// Sends every probe through this node.
+/// Replays every recorded request through this node and checks the response.
 pub(super) async fn assert_probes(cluster: &DevCluster, kept: &Kept, node: usize) {
     let node = Person::nobody(cluster).at(node);
     for probe in &kept.probes {
@@ -160,7 +166,7 @@ fn contains(actual: &Value, expected: &Value) -> bool {
     }
 }
 
-/// Asserts that each token permits its duty and nothing else.
+/// Asserts that each token has the permissions of its role and no others.
 async fn duties_hold(cluster: &DevCluster, kept: &Kept) {
     let Tokens { officer, user, auditor, operator } = &kept.tokens;
     let encrypt = format!("/v1/keys/{}/encrypt", kept.values[0][0]);
@@ -195,7 +201,8 @@ fn client_with(cluster: &DevCluster, token: &str) -> Client {
     builder.token(token).build().expect("the addresses are good")
 }
 
-/// How many values decrypt or are refused as expected, asked through all nodes.
+/// Decrypts the stored ciphertexts across all nodes, and returns how many gave the expected
+/// plaintext or error.
 pub(super) async fn opened(cluster: &DevCluster, kept: &Kept, values: &[[String; 4]]) -> usize {
     let client = client_with(cluster, &kept.tokens.user);
     let nodes: Vec<_> = cluster.alive().into_iter().map(|node| client.pinned(node)).collect();
@@ -246,12 +253,13 @@ pub(super) async fn open_all(clients: &[Client], kept: &Kept, values: &[[String;
     callers.join_all().await.into_iter().sum()
 }
 
-/// The forms in which a plaintext may have been kept.
+/// Returns both forms in which a plaintext may be recorded: base64 and its SHA-256 hash.
 pub(super) fn told(bytes: &[u8]) -> [String; 2] {
     [STANDARD.encode(bytes), format!("sha256:{}", hex::encode(Sha256::digest(bytes)))]
 }
 
-/// A ciphertext names its key and version: format, suite, 16 bytes and 4.
+/// Reads the key version from a ciphertext header: format (1 byte), suite (1), key id (16), version
+/// (4).
 fn version_of(ciphertext: &[u8]) -> u32 {
     u32::from_be_bytes(ciphertext[18..22].try_into().expect("four bytes"))
 }

@@ -1,6 +1,8 @@
-//! Makes the folders that are kept: once a release, by hand, with the released program.
+//! Generates the archived clusters for compatibility tests. Run it once per release; it uses that
+//! release's binary.
 //!
-//! `CHAOS_MAKE=DIR cargo xtask test make_the_folders -- --ignored`. What is in the tree is never made anew.
+//! `CHAOS_MAKE=DIR cargo xtask test make_the_folders -- --ignored`. Never regenerate archives that
+//! are already committed.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -26,7 +28,7 @@ const ALGORITHMS: [Algorithm; 3] =
     [Algorithm::Aes256Gcm, Algorithm::Aes128Gcm, Algorithm::ChaCha20Poly1305];
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "makes what is kept of a release"]
+#[ignore = "generates the fixtures of a release"]
 async fn make_the_folders() {
     let out = PathBuf::from(std::env::var_os("CHAOS_MAKE").expect("CHAOS_MAKE names a folder"));
     if !isolated::enter(module_path!(), "make_the_folders", Time::now()) {
@@ -44,7 +46,8 @@ async fn make_the_folders() {
     pack(&cluster, &out, "softhsm-clean");
     drop(cluster);
 
-    // The same one is led on: a node stops early, then all are killed.
+    // Resume the same cluster to make a crashed variant: kill one node early, write more, then kill
+    // the rest.
     let archive = out.join("softhsm-clean.tar.xz");
     let stored = Stored { archive, nodes: 3, base_port: 26500 };
     let mut cluster = DevCluster::reopen(&program, &stored, &[]).await;
@@ -79,7 +82,8 @@ async fn make_the_folders() {
     write(&out, "uncommitted.json", &mut kept);
 }
 
-/// The others stand still while the leader takes changes in, and never see them.
+/// Pauses the followers and sends writes that only the leader logs, then kills all nodes. Returns
+/// the key names.
 async fn write_without_a_quorum(cluster: &mut DevCluster, leader: usize) -> Vec<String> {
     let others: Vec<_> = (0..3).filter(|node| *node != leader).collect();
     let client = cluster.direct(leader).with_deadline(Duration::from_millis(400));
@@ -132,7 +136,8 @@ async fn value(client: &Client, key: &str, plaintext: &[u8]) -> [String; 4] {
     [key.to_owned(), told(&made)[0].clone(), told(&aad)[0].clone(), plaintext]
 }
 
-/// Keys in every state, values under every version, tokens, a second KEK, CA and operator, a recovery kit.
+/// Populates the cluster with keys in several states, ciphertexts, tokens and a recovery kit, and
+/// rotates its KEK, CA and operator. Returns the expected contents.
 async fn fill(cluster: &DevCluster, program: &Path) -> Value {
     let client = cluster.client();
     let typed = |arguments: &[&str]| {
@@ -187,7 +192,7 @@ async fn fill(cluster: &DevCluster, program: &Path) -> Value {
     let revoked = token("revoked", TokenRole::User).await;
     client.revoke_token(&revoked.id).await.expect("revoked");
 
-    // The operator's key, the KEK and the CA have a successor each.
+    // Rotate the operator key, the KEK and the CA once each.
     let place = |name: &str| cluster.data().join(name).display().to_string();
     let (operator, second) = (place("operator.pem"), place("second.pem"));
     let (change, kit) = (place("change.json"), place("beside/kit"));
@@ -207,7 +212,7 @@ async fn fill(cluster: &DevCluster, program: &Path) -> Value {
     let make = ["recovery-kit", "create", "--shares", "3", "--threshold", "2", "--out", &kit];
     typed(&[&make[..], &["--operator-key", &operator]].concat());
 
-    // One that an operator has to approve, and one that admits by itself.
+    // Create two join tokens: one that needs an operator's approval, and one pre-approved.
     let token = ["-o", "json", "cluster", "join-token", "--ttl", "24h"];
     let read = |text: &str| serde_json::from_str::<Value>(text).expect("JSON")["token"].clone();
     let join_token = read(&typed(&[&token[..], &["--name", "n4"]].concat()));
@@ -240,13 +245,13 @@ async fn fill(cluster: &DevCluster, program: &Path) -> Value {
     })
 }
 
-/// Only what a node needs; the servers have ended.
+/// Archives the stopped cluster's data directory, without logs and lock files.
 fn pack(cluster: &DevCluster, out: &Path, name: &str) {
     chaos_tests::dev_cluster::pack(&cluster.data(), &out.join(format!("{name}.tar.xz")));
 }
 
-/// With the moment at which the folder is to be opened. A line for each item of a list, so that a person can
-/// read it.
+/// Writes the expectations file, with the current time as the clock for reopening the archive. Each
+/// list item gets its own line for readability.
 fn write(out: &Path, name: &str, kept: &mut Value) {
     kept["at"] = json!(Time::now());
     let fields = kept.as_object().expect("an object").iter().map(|(field, value)| {

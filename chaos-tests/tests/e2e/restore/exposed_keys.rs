@@ -1,4 +1,5 @@
-//! After a lost HSM, keys that others rely on keep their version and wait for their owners.
+//! Tests that after an HSM is lost, signing, MAC and key agreement keys are reported as exposed but
+//! not rotated automatically, because third parties rely on them.
 
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use crate::e2e::released::newest_format;
 use crate::e2e::support::{metric, until_status};
 
 const LIMIT: Duration = Duration::from_mins(1);
-/// Each key is named after its algorithm.
+/// Test keys that must not be rotated automatically, each named after its algorithm.
 pub(super) const PINNED: [&str; 4] = ["ed25519", "hmac-sha256", "ml-kem-768", "x25519"];
 
 pub(super) fn create_keys(cluster: &DevCluster) {
@@ -34,7 +35,7 @@ fn names(keys: &[KeyToRotate]) -> Vec<&str> {
     keys.iter().map(|key| key.name.as_str()).collect()
 }
 
-/// Evicts the last node while the first one leads.
+/// Evicts the last node with `--hsm-lost`, and waits for the resulting key rotation.
 async fn lose_an_hsm(cluster: &mut DevCluster) {
     cluster.lead(0).await;
     let lost = cluster.nodes.len() - 1;
@@ -86,7 +87,8 @@ async fn a_mixed_cluster_agrees_on_an_eviction() {
     let upgraded = cluster.direct(0);
     let acceptance = wire::AcceptExposure { reason: "found".into() };
 
-    // An old leader must reject the new options, not serve the request without them.
+    // A leader on the old release must reject request options that it does not know, instead of
+    // ignoring them.
     cluster.lead(1).await;
     let sign = wire::Sign { message: Some(vec![1].into()), ..wire::Sign::default() };
     eventually("it forwards", async || upgraded.sign("ed25519", &sign).await.is_ok()).await;

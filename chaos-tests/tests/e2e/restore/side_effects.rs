@@ -85,7 +85,7 @@ async fn archives_that_are_older_than_the_backup_give_what_they_have() {
         );
         cluster.reconfigure(0, |config| config + &schedule).await;
         let archives = backups.join(format!("audit-{}", cluster.status().await.cluster_id));
-        // The oldest segment is written last.
+        // Wait for the oldest audit segment, because it is archived last.
         let oldest = format!("audit-{:020}.{}", 0, if partial == 0 { "part.age" } else { "age" });
         eventually("the archives", async || archives.join(&oldest).exists()).await;
         cluster.reconfigure(0, |config| config.replace(&schedule, "")).await;
@@ -105,7 +105,8 @@ async fn archives_that_are_older_than_the_backup_give_what_they_have() {
         let copies = async || cluster.client().audit().await.unwrap().copies;
         if partial > 0 {
             typed(&cluster, "audit export --jsonl restored --to 255", 0);
-            // The gap is reported until its whole segment is pruned.
+            // The audit log counts as incomplete until the segment with the missing records is
+            // pruned.
             assert_eq!(copies().await, 0);
             uses(&cluster, 256).await;
             typed(&cluster, "audit prune --before 512 --yes", 0);
