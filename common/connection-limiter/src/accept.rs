@@ -1,4 +1,5 @@
-//! Accepted sockets, out of the way of libraries that use `select`.
+//! Accepts connections on high file descriptors, leaving the low ones to libraries that use
+//! `select`.
 
 use std::io;
 use std::net::SocketAddr;
@@ -7,11 +8,12 @@ use std::os::fd::AsRawFd;
 use rustix::io::fcntl_dupfd_cloexec;
 use tokio::net::{TcpListener, TcpStream};
 
-/// `select` can not wait for descriptors from this one on (`FD_SETSIZE`), and the PKCS#11 modules of
-/// network HSMs may use it.
+/// The lowest file descriptor for accepted sockets (`FD_SETSIZE`). `select` only works with lower
+/// descriptors, and the PKCS#11 modules of network HSMs may use it.
 pub const FIRST_ACCEPTED: u16 = 1024;
 
-/// The next connection. Its descriptor is [`FIRST_ACCEPTED`] or higher, if the process may have one.
+/// Accepts a connection and moves it to descriptor [`FIRST_ACCEPTED`] or higher, if the process's
+/// descriptor limit allows.
 pub async fn accept(listener: &TcpListener) -> io::Result<(TcpStream, SocketAddr)> {
     let (mut stream, from) = listener.accept().await?;
     if stream.as_raw_fd() < FIRST_ACCEPTED.into()
@@ -19,7 +21,8 @@ pub async fn accept(listener: &TcpListener) -> io::Result<(TcpStream, SocketAddr
     {
         stream = TcpStream::from_std(higher.into())?;
     }
-    // Answers are small and waited for. If this fails, the connection is broken and a read says so.
+    // Responses are small and latency matters. If this call fails, the connection is broken and the
+    // next read reports the error.
     let _ = stream.set_nodelay(true);
     Ok((stream, from))
 }

@@ -1,18 +1,21 @@
-//! Who goes first: the oldest one of the source that has the most. A source's share is so whatever
-//! the others leave, and one balancer in front of a node may fill it.
+//! Chooses the connection to evict: the oldest one from the source address with the most
+//! connections.
+//!
+//! There is no fixed limit per source, so a single load balancer can use all spare capacity.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::source::Source;
 
-/// Later ones are larger.
+/// A connection's sequence number. Newer connections have larger numbers.
 pub(crate) type Number = u64;
 
 #[derive(Debug)]
 pub(crate) struct Crowd<T> {
     by_source: BTreeMap<Source, BTreeMap<Number, T>>,
-    /// Of each source: how many it has, and its oldest.
+    /// Each source's connection count and oldest connection, sorted so that the last entry is
+    /// evicted first.
     ranks: BTreeSet<(usize, Reverse<Number>, Source)>,
     len: usize,
 }

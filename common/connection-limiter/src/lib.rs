@@ -1,9 +1,10 @@
-//! The connections of one listener, bounded in number.
+//! Limits the number of open connections on a listener.
 //!
-//! A listener that stops accepting when it is full belongs to whoever filled it. A [`Lobby`] takes
-//! every new connection and has an old one go: that of a stranger, from the source with the most.
+//! If a full listener stopped accepting, one client could lock out all others. A [`Lobby`] instead
+//! accepts every new connection and evicts an old one, preferably an unauthenticated connection
+//! from the source address that has the most.
 //!
-//! Deliberately not here: who is known, and timeouts. Each listener has its own.
+//! Authentication and timeouts are left to each listener.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,4 @@
-//! A lobby, and the place of one connection in it.
+//! The connection limiter and the permit that each open connection holds.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use crate::crowd::{Crowd, Number};
 use crate::source::Source;
 
-/// Clones are the same lobby.
+/// Limits the open connections of one listener. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Lobby(Arc<Inner>);
 
@@ -19,7 +19,8 @@ pub struct Lobby(Arc<Inner>);
 struct Inner {
     max: usize,
     guests: Mutex<Guests>,
-    /// One for each connection that is open, also if it was told to go.
+    /// Each open connection holds one semaphore permit, including evicted connections that have not
+    /// closed yet.
     descriptors: Arc<Semaphore>,
     turn: Turn,
 }
@@ -34,14 +35,14 @@ struct Guests {
 #[derive(Clone, Debug)]
 struct Guest {
     evicted: CancellationToken,
-    /// Shared by the strangers of a source.
+    /// Serializes expensive work among the unauthenticated connections of one source address.
     turn: Arc<Turn>,
 }
 
-/// Given in the order in which it is asked for.
+/// A fair lock: waiters acquire it in FIFO order.
 type Turn = tokio::sync::Mutex<()>;
 
-/// Given back when it is dropped.
+/// Counts one connection against the limit until it is dropped.
 #[derive(Debug)]
 pub struct Place {
     lobby: Lobby,
@@ -58,19 +59,22 @@ impl Lobby {
         Self(Arc::new(Inner { max, guests, descriptors, turn: Turn::default() }))
     }
 
-    /// How many connections a lobby of this size has open at most: those that go take a moment.
+    /// Returns how many file descriptors a limiter for `max` connections can use. This exceeds
+    /// `max` because evicted connections take a moment to close.
     pub const fn descriptors(max: usize) -> usize {
         max + max / 16 + 2
     }
 
-    /// A place for a stranger. This waits only until connections have closed that were told to.
+    /// Admits a new, unauthenticated connection, evicting another if the limit is reached. Waits
+    /// only for evicted connections to close.
     pub async fn enter(&self, source: Source) -> Place {
         let descriptor = Arc::clone(&self.0.descriptors).acquire_owned().await;
         let descriptor = descriptor.expect("the semaphore is never closed");
         let mut guests = self.guests();
         let Guests { last, strangers, known } = &mut *guests;
         if strangers.len() + known.len() >= self.0.max {
-            // Everybody begins as a stranger, and needs time to become known.
+            // Keep a tenth of the capacity for unauthenticated connections, so that new clients
+            // have time to authenticate.
             let crowd = if strangers.len() > self.0.max / 10 { &mut *strangers } else { known };
             if let Some(guest) = crowd.evict() {
                 guest.evicted.cancel();
@@ -83,7 +87,7 @@ impl Lobby {
         Place { lobby: self.clone(), source, number: *last, guest, _descriptor: descriptor }
     }
 
-    /// How many may enter before one has to go.
+    /// Returns how many more connections can be admitted without an eviction.
     pub fn free(&self) -> usize {
         let guests = self.guests();
         self.0.max.saturating_sub(guests.strangers.len() + guests.known.len())
@@ -95,12 +99,13 @@ impl Lobby {
 }
 
 impl Place {
-    /// Returns when another connection got this place. This one must close soon.
+    /// Waits until this connection is evicted. The caller must then close it promptly.
     pub async fn evicted(&self) {
         self.guest.evicted.cancelled().await;
     }
 
-    /// Strangers go before this connection from now on.
+    /// Marks the connection as authenticated, so that unauthenticated connections are evicted
+    /// first.
     pub fn mark_known(&self) {
         let mut guests = self.lobby.guests();
         if let Some(guest) = guests.strangers.remove(self.source, self.number) {
@@ -108,8 +113,8 @@ impl Place {
         }
     }
 
-    /// Does costly work for one connection of the lobby at a time, source after source. A turn lasts
-    /// while `work` computes or blocks, never while it waits for the other side.
+    /// Runs expensive work for one connection at a time, round-robin across source addresses. The
+    /// lock is held only while `work` is being polled, never while it waits for the peer.
     pub async fn in_turns<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         loop {

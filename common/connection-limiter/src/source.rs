@@ -1,8 +1,8 @@
-//! Who shares a part of a lobby.
+//! Groups connections by source address.
 
 use std::net::{IpAddr, Ipv6Addr};
 
-/// An IPv4 address, or an IPv6 network of 64 bits: one host can have all addresses of that.
+/// A client's IPv4 address or IPv6 /64 network. A single host can use every address of a /64.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub struct Source(IpAddr);
 

@@ -3,7 +3,8 @@
 /// The OID 1.2.840.113549.1, under which the PKCS standards are numbered.
 const PKCS: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01";
 
-/// A format, displayed with the command that converts it. `FILE` stands for the file.
+/// An unsupported file format. Its message gives the conversion command, with `FILE` as a
+/// placeholder.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum ForeignFormat {
     #[error(
@@ -45,7 +46,8 @@ pub enum ForeignFormat {
 }
 
 impl ForeignFormat {
-    /// Every signature has at least six fixed bytes, so that a random key is not mistaken for one.
+    /// Detects a format by its magic bytes. At least six bytes must match, so that a random key is
+    /// not misdetected.
     pub fn detect(bytes: &[u8]) -> Option<Self> {
         const SIGNATURES: [(&[u8], ForeignFormat); 15] = [
             (b"\xfe\xed\xfe\xed\0\0\0", ForeignFormat::JavaKeystore),

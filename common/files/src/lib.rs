@@ -1,8 +1,8 @@
-//! Reads the files that people bring: PINs, tokens, keys, certificates, recipients, configurations.
+//! Reads user-supplied files: PINs, tokens, keys, certificates, recipients and configuration.
 //!
-//! Editors, mail programs and other systems change such files on the way. What cannot be misunderstood is
-//! read as it was meant: byte-order marks, line ends of Windows, blanks at the ends of lines. Everything
-//! else is refused with its cause, and with the command that helps. What a text means is not known here.
+//! Editors and mail programs often alter such files. Harmless changes are tolerated: byte-order
+//! marks, Windows line endings and trailing whitespace. Anything else is rejected with the cause
+//! and a command that fixes it. This crate does not interpret the contents.
 #![forbid(unsafe_code)]
 
 mod foreign;
@@ -22,14 +22,14 @@ pub use lines::{entries, word};
 pub use refused::{Refused, Unread};
 pub use text::{decode_text, text};
 
-/// Far above every file of this kind. Without a limit, a wrong name such as `/dev/zero` would fill the
+/// The largest file that is read. Without a limit, a wrong path such as `/dev/zero` would exhaust
 /// memory.
 pub const BYTES_MAX: u64 = 16 << 20;
 
-/// The bytes of a file. `/dev/stdin` is read as the stdin that is open.
+/// Reads a whole file. For `/dev/stdin`, reads the already open standard input.
 pub fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Unread> {
     let whole = || -> Result<_, Refused> {
-        // Under `sudo -u` it belongs to another user, so opening it again fails.
+        // Under `sudo -u`, standard input belongs to another user, so reopening it would fail.
         if path == Path::new("/dev/stdin") {
             return limited(io::stdin());
         }
@@ -42,13 +42,14 @@ pub fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, Unread> {
     whole().map_err(|why| why.at(path))
 }
 
-/// The text of a file: see [`text`].
+/// Reads a file and decodes it as UTF-8 with [`text`].
 pub fn read_text(path: &Path) -> Result<Zeroizing<String>, Unread> {
     text(read(path)?).map_err(|why| why.at(path))
 }
 
 fn limited(source: impl Read) -> Result<Zeroizing<Vec<u8>>, Refused> {
-    // Reserved in full for ordinary files: a buffer that grows leaves copies of a secret behind.
+    // Preallocate enough for ordinary files, because reallocation leaves copies of secrets in
+    // memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(64 << 10));
     source.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
     if bytes.len() as u64 > BYTES_MAX {

@@ -1,8 +1,8 @@
-//! Texts of one word, and of one entry a line.
+//! Parses files that contain a single word, or one entry per line.
 
 use crate::Refused;
 
-/// The one word of a text, such as a token.
+/// Returns the only word in `text`, such as a token. Fails if there are none or several.
 pub fn word(text: &str) -> Result<&str, Refused> {
     let mut words = text.split_whitespace();
     match (words.next(), words.count()) {
@@ -12,8 +12,7 @@ pub fn word(text: &str) -> Result<&str, Refused> {
     }
 }
 
-/// The lines that say something, with their numbers. A comment begins with `#`, at the start of a line or
-/// behind an entry.
+/// Returns the non-empty lines with their line numbers, after removing `#` comments.
 pub fn entries(text: &str) -> impl Iterator<Item = (usize, &str)> {
     (1..).zip(text.lines().map(entry)).filter(|(_, entry)| !entry.is_empty())
 }

@@ -1,8 +1,8 @@
-//! Keys and certificates in PEM, as they look after they were pasted: with blank lines, blanks at the ends of
-//! lines, all in one line, or with `\n` in place of line ends.
+//! Reads PEM keys and certificates, tolerating copy-and-paste damage: blank lines, trailing
+//! whitespace, missing line breaks, or a literal `\n` instead of line breaks.
 //!
-//! What is found is written anew in the one form that every parser takes (RFC 7468, section 3). Its ASN.1
-//! is not validated here.
+//! The output is in the strict form of RFC 7468, section 3, which every parser accepts. The ASN.1
+//! content is not validated here.
 
 use std::str;
 
@@ -17,16 +17,16 @@ use crate::text::{decode_text, is_utf16};
 const LINE: usize = 64;
 const KEY_FROM_DER: &str = "openssl pkey -inform DER -in FILE -out PEM";
 
-/// The labels of plain private keys.
+/// The PEM labels of unencrypted private keys.
 const PRIVATE: [&str; 3] = ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY"];
 
-/// Where systems keep the certificates of public authorities.
+/// The usual paths of the operating system's root CA bundle.
 pub const SYSTEM_ROOTS: [&str; 3] =
     ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
-/// Names another list than the system's: OpenSSL and most programs read it.
+/// The environment variable that overrides the system's CA bundle, as in OpenSSL.
 pub const SSL_CERT_FILE: &str = "SSL_CERT_FILE";
 
-/// All certificates of a file, in its order. It also takes one certificate in DER.
+/// Returns all certificates of a PEM file, in order. Also accepts a single DER certificate.
 pub fn certificates(bytes: &[u8]) -> Result<String, Refused> {
     if is_der_certificate(bytes) {
         let body = STANDARD.encode(bytes).into();
@@ -36,7 +36,7 @@ pub fn certificates(bytes: &[u8]) -> Result<String, Refused> {
     let sections = sections(&text)?;
     let mut certificates = String::new();
     for section in sections.iter().filter(|section| section.label == "CERTIFICATE") {
-        // Windows certificate authorities give a PKCS#7 chain this label.
+        // Windows certificate authorities label PKCS#7 chains as `CERTIFICATE`.
         if section
             .decode()
             .is_ok_and(|der| matches!(ForeignFormat::detect(&der), Some(ForeignFormat::Pkcs7(_))))
@@ -52,7 +52,8 @@ pub fn certificates(bytes: &[u8]) -> Result<String, Refused> {
     }
 }
 
-/// The content of each unencrypted private key in a file, whatever its type. There is at least one.
+/// Returns the decoded bytes of every unencrypted private key in a file, of any type. Fails if
+/// there is none.
 pub fn decoded_private_keys(bytes: &[u8]) -> Result<Vec<Zeroizing<Vec<u8>>>, Refused> {
     let text = readable(bytes, KEY_FROM_DER)?;
     let sections = sections(&text)?;
@@ -61,7 +62,7 @@ pub fn decoded_private_keys(bytes: &[u8]) -> Result<Vec<Zeroizing<Vec<u8>>>, Ref
     if keys.is_empty() { Err(lacks_private_key(&text, &sections)) } else { Ok(keys) }
 }
 
-/// The first private key of a file that can be used as it is.
+/// Returns the first unencrypted PKCS#8, RSA or EC private key of a file, in PEM.
 pub fn private_key(bytes: &[u8]) -> Result<Zeroizing<String>, Refused> {
     let text = readable(bytes, KEY_FROM_DER)?;
     let sections = sections(&text)?;
@@ -70,7 +71,8 @@ pub fn private_key(bytes: &[u8]) -> Result<Zeroizing<String>, Refused> {
     key.ok_or_else(|| lacks_private_key(&text, &sections))
 }
 
-/// The base64 of a public key: of its section, or the whole text where there is none.
+/// Returns the base64 body of the `PUBLIC KEY` section, or the whole text if it has no PEM
+/// sections.
 pub fn public_key(text: &str) -> Result<String, Refused> {
     let sections = sections(text)?;
     match sections.iter().find(|section| section.label == "PUBLIC KEY") {
@@ -82,7 +84,7 @@ pub fn public_key(text: &str) -> Result<String, Refused> {
 
 struct Section<'a> {
     label: &'a str,
-    /// Base64 in one piece.
+    /// The section's base64 content, without line breaks.
     body: Zeroizing<String>,
     encrypted: bool,
 }
@@ -116,7 +118,8 @@ impl Section<'_> {
     }
 }
 
-/// Comments between the sections may have any encoding.
+/// Decodes a PEM file as text. Invalid UTF-8 is tolerated, because comments between sections may
+/// use any encoding.
 fn readable(bytes: &[u8], from_der: &'static str) -> Result<Zeroizing<String>, Refused> {
     if is_utf16(bytes) {
         return decode_text(bytes).ok_or(Refused::Utf16);
@@ -144,7 +147,7 @@ fn is_der_certificate(bytes: &[u8]) -> bool {
         .is_some_and(|it| it.starts_with(&[0xa0, 3, 2, 1, 2]))
 }
 
-/// What is in the DER sequence that fills the bytes. It may be cut off.
+/// Returns the content if the input is a single DER sequence, which may be truncated.
 fn der_sequence(bytes: &[u8]) -> Option<&[u8]> {
     let (&length, rest) = bytes.strip_prefix(&[0x30])?.split_first()?;
     let (length, content) = match length {
@@ -155,7 +158,7 @@ fn der_sequence(bytes: &[u8]) -> Option<&[u8]> {
         }
         0x80 | 0x85.. => return None,
     };
-    // A text may begin with a zero, too.
+    // The sequence tag 0x30 is also the ASCII digit `0`, so rule out plain text.
     (content.len() <= length && !bytes.is_ascii()).then_some(content)
 }
 
@@ -183,7 +186,7 @@ fn is_label(label: &str) -> bool {
     label.len() <= LINE && label.chars().all(|it| it.is_ascii_graphic() || it == ' ')
 }
 
-/// Without what separates lines, and what editors leave there unseen.
+/// Removes whitespace, escaped line breaks and invisible characters from a PEM body.
 fn joined(body: &str) -> Zeroizing<String> {
     let mut joined = Zeroizing::new(String::with_capacity(body.len()));
     for piece in body.split("\\n").flat_map(|piece| piece.split("\\r")) {
@@ -212,7 +215,8 @@ fn lacks(wanted: &'static str, text: &str, sections: &[Section<'_>]) -> Refused 
         return format.into();
     }
     let (found, command) = match (wanted, sections.last().map(|section| section.label)) {
-        // How DER and `-----BEGIN` begin in base64, as in a Kubernetes secret.
+        // These prefixes are base64-encoded DER and base64-encoded PEM, as found in a Kubernetes
+        // secret.
         (_, None) if start.starts_with("MI") || start.starts_with("LS0tLS1CRUdJT") => {
             ("base64 without a BEGIN line", "base64 -di FILE > PLAIN")
         }
@@ -236,7 +240,7 @@ mod tests {
 
     use super::*;
 
-    /// RFC 8410, section 10.3.
+    /// The example Ed25519 key from RFC 8410, section 10.3.
     const KEY: &str = "-----BEGIN PRIVATE KEY-----\n\
         MC4CAQAwBQYDK2VwBCIEINTuctv5E1hK1bbY8fdp+K06/nwoy/HU++CXqI9EdVhC\n\
         -----END PRIVATE KEY-----\n";
@@ -337,7 +341,7 @@ mod tests {
         ) {
             let text = pieces.concat();
             let key = private_key(text.as_bytes()).map(|pem| pem.to_string());
-            // What is written is read as the same.
+            // Normalizing the output a second time must not change it.
             if let Ok(pem) = key {
                 prop_assert_eq!(private_key(pem.as_bytes()).unwrap().to_string(), pem);
             }

@@ -1,4 +1,4 @@
-//! Why a file is not taken, and what helps.
+//! Errors from reading user-supplied files.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -7,7 +7,8 @@ use thiserror::Error;
 
 use crate::foreign::ForeignFormat;
 
-/// The cause, without any of the contents. `FILE` in a command stands for the file.
+/// Why a file was rejected. Messages never include its contents. `FILE` in a suggested command is a
+/// placeholder for the path.
 #[derive(Debug, Error)]
 pub enum Refused {
     #[error("{0}")]
@@ -41,20 +42,21 @@ pub enum Refused {
     )]
     Encrypted,
     #[error(
-        "the private key in it has the format of OpenSSH: `ssh-keygen -p -m PEM -f FILE` converts an RSA or \
-         ECDSA key in place; in place of an Ed25519 key make another one with `openssl genpkey -algorithm \
-         ed25519`"
+        "the private key is in OpenSSH format: convert an RSA or ECDSA key in place with \
+         `ssh-keygen -p -m PEM -f FILE`; for Ed25519, generate a new key with `openssl genpkey \
+         -algorithm ed25519`"
     )]
     OpenSsh,
 }
 
 impl Refused {
+    /// Adds the file's path to the error.
     pub fn at(self, path: &Path) -> Unread {
         Unread { path: path.to_path_buf(), why: self }
     }
 }
 
-/// A file that is not taken, by its name.
+/// An error from reading a file, with the file's path.
 #[derive(Debug, Error)]
 #[error("{}: {why}", path.display())]
 pub struct Unread {

@@ -1,4 +1,4 @@
-//! From bytes to text.
+//! Decodes file contents as text.
 
 use zeroize::Zeroizing;
 
@@ -6,7 +6,7 @@ use crate::Refused;
 
 const MARK: &str = "\u{feff}";
 
-/// The text without a byte-order mark at its start. Line ends stay as they are.
+/// Decodes UTF-8 and strips leading byte-order marks. Line endings are unchanged.
 pub fn text(mut bytes: Zeroizing<Vec<u8>>) -> Result<Zeroizing<String>, Refused> {
     if is_utf16(&bytes) {
         return Err(Refused::Utf16);
@@ -35,7 +35,7 @@ pub fn decode_text(bytes: &[u8]) -> Option<Zeroizing<String>> {
     let (units, []) = bytes.as_chunks() else { return None };
     let is_big_endian = matches!(bytes, [0xfe, 0xff, ..] | [0, ..]);
     let unit = if is_big_endian { u16::from_be_bytes } else { u16::from_le_bytes };
-    // Reserved in full: a buffer that grows leaves copies of a secret behind.
+    // Preallocate the full size, because reallocation leaves copies of secrets in memory.
     let mut decoded = Zeroizing::new(String::with_capacity(3 * units.len()));
     for character in char::decode_utf16(units.iter().copied().map(unit)) {
         decoded.push(character.ok()?);
@@ -50,7 +50,7 @@ fn without_marks(mut bytes: &[u8]) -> &[u8] {
     bytes
 }
 
-/// By its mark, or by the zeros that every other byte of plain letters is.
+/// Detects UTF-16 by its byte-order mark, or by the zero in every second byte of ASCII text.
 pub(crate) fn is_utf16(bytes: &[u8]) -> bool {
     let marked = bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]);
     let zeros = |first: usize| {

@@ -12,18 +12,21 @@ pub(crate) type Reencode = fn(&[u8]) -> Result<Vec<u8>, Box<dyn Error>>;
 /// A message as the current code encodes it.
 pub(crate) struct Message {
     pub(crate) samples: Vec<Sample>,
-    /// `None` for fixed bytes, whose entry must equal the only sample.
+    /// Round-trips a golden entry. `None` if the message is a fixed byte string, which is compared
+    /// directly.
     pub(crate) reencode: Option<Reencode>,
 }
 
 #[derive(Debug, Default)]
 pub(crate) struct Report {
-    /// Entries that the current code does not reproduce: the first one of each message.
+    /// Golden entries that the current code no longer reproduces. Only the first is listed for each
+    /// message.
     pub(crate) broken: Vec<String>,
-    /// Samples whose bytes have no entry.
+    /// Generated samples that are not yet in the golden file.
     pub(crate) missing: Vec<String>,
-    /// The text that `GOLDEN=write` appends. It includes samples whose bytes have an entry under
-    /// earlier names, so that the check of positions covers the current names too.
+    /// The lines that `GOLDEN=write` appends to the golden file. Samples with renamed fields are
+    /// included even if their bytes are unchanged, so that later reordering of those fields is
+    /// detected.
     pub(crate) new_lines: String,
 }
 
@@ -85,8 +88,8 @@ fn check_entry(message: &Message, names: &str, golden: &[u8]) -> Option<String> 
     find_moved_name(names, sample)
 }
 
-/// A name that has disappeared was renamed, which is harmless if the bytes are the same. A name
-/// that still exists at another position now has the bytes of a different field or variant.
+/// Detects reordered fields or variants, which change the meaning of identical bytes. A name that
+/// has disappeared was only renamed, which is harmless.
 fn find_moved_name(golden_names: &str, sample: &Sample) -> Option<String> {
     if golden_names.split(',').count() != sample.names.len() {
         return None;
@@ -108,7 +111,8 @@ fn describe_difference(golden: &[u8], current: &[u8]) -> String {
     };
     let mut text = format!("the bytes differ at offset {offset}");
     let _ = write!(text, "\n    golden:  {}\n    current: {}", excerpt(golden), excerpt(current));
-    // A map starts with its length, so a lost field shows up first as a different count.
+    // A map starts with its length, so a removed field first shows up as a different count. List
+    // the missing names as well.
     let current_words: BTreeSet<_> = words(current).collect();
     let lost: BTreeSet<_> = words(golden).filter(|word| !current_words.contains(word)).collect();
     if !lost.is_empty() {

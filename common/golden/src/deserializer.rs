@@ -12,7 +12,8 @@ use serde::de::{
 
 use crate::sampler::{Sampler, Step};
 
-/// The empty string, the usual one, and then one valid value for each type that parses a string.
+/// Candidate values for string fields: empty, ordinary text, and one valid value for each type that
+/// parses a string.
 const STRINGS: &[&str] = &["", "text", "90m", "2026-07-01T02:03:04.567Z"];
 const BYTES: &[&[u8]] = &[b"", b"\xfe\xff"];
 
@@ -31,7 +32,7 @@ impl<'de> Deserializer<'de> for &mut Sampler {
     // `u64` is a power of two because a Merkle frontier has one hash for each bit of its size.
     primitives! {
         deserialize_bool visit_bool &[false, true];
-        // The last value is for a byte of flags.
+        // `0b1111` is for types that parse a byte as bit flags and reject 200.
         deserialize_u8 visit_u8 &[0, 200, 0b1111];
         deserialize_u16 visit_u16 &[0, 40_000];
         deserialize_u32 visit_u32 &[0, 3_000_000_000];
@@ -161,7 +162,8 @@ impl<'a> Elements<'a> {
         owner: Option<&'static str>,
         fields: &'static [&'static str],
     ) -> Self {
-        // Only adds the empty form as a target: each field decides whether it is filled in.
+        // This call only schedules a sample of the empty struct. Its result is unused because each
+        // field decides whether it is filled in.
         sampler.choose_to_fill(owner);
         Self { sampler, owner, fields, next: 0, len: fields.len() }
     }

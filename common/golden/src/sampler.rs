@@ -14,9 +14,9 @@ use std::collections::{BTreeSet, VecDeque};
 use serde::de::Error as _;
 use serde::de::value::Error;
 
-/// As an index in a target, or as a choice: the empty form of a struct, option or collection.
+/// A sentinel index that selects the empty form of a struct, option or collection.
 const EMPTY: usize = usize::MAX;
-/// The choice to omit a field. Other choices are indexes into a list of candidate values.
+/// A sentinel index that omits a field instead of selecting one of its candidate values.
 const OMIT: usize = usize::MAX - 1;
 /// Only a recursive type is nested this deeply.
 const DEPTH_MAX: usize = 64;
@@ -55,10 +55,12 @@ pub(crate) struct Sampler {
     target: Vec<Step>,
     names: Vec<Name>,
     pending_targets: VecDeque<Vec<Step>>,
-    /// The locations that have been targets. Messages that share a type share these samples.
+    /// The locations within types for which a sample is already scheduled, so that a type used by
+    /// several messages is covered only once.
     covered: BTreeSet<Vec<Step>>,
     last_choice: Option<(Vec<Step>, usize)>,
-    /// The choices that a type has rejected, by location.
+    /// The candidate values that failed to deserialize at each location, so that they are not tried
+    /// again.
     rejected: BTreeSet<(Vec<Step>, usize)>,
 }
 
@@ -81,8 +83,8 @@ impl Sampler {
         samples
     }
 
-    /// Generates the value for the current target. A type that parses or requires a value fails
-    /// directly after the choice that it rejects, so the next attempt avoids that choice.
+    /// Generates one sample. If deserialization fails, retries without the most recently chosen
+    /// value, which is the one that the type rejected.
     pub(crate) fn generate<T>(
         &mut self,
         type_name: &'static str,
@@ -173,7 +175,8 @@ impl Sampler {
         )))
     }
 
-    /// Whether the current value is on the way to the target or below it.
+    /// Whether the current value gets non-empty content: it contains, or is part of, the value that
+    /// this sample is meant to cover.
     fn is_filled(&self) -> bool {
         self.path.iter().zip(&self.target).all(|(step, targeted)| step == targeted)
     }

@@ -1,10 +1,9 @@
-//! Which panics are somebody's to handle.
+//! Distinguishes panics that are caught from panics that must stop the node.
 //!
-//! A panic that nobody handles ends the node in order: whatever panicked is gone, and a service that has lost
-//! a part without a word is worse than one that starts again. Who can live with the panic of some work runs
-//! it here. The hook of the process asks [`is_contained`] to tell the two apart.
-//!
-//! Deliberately absent: what the hook does. That is `node`'s to say.
+//! An uncaught panic shuts the node down cleanly, because a restart is safer than running on
+//! without the task that died. Code that can recover from a panic runs the work through
+//! [`contain`]. The panic hook, which is in the `node` crate, calls [`is_contained`] to tell the
+//! two cases apart.
 #![forbid(unsafe_code)]
 
 use std::any::Any;
@@ -18,12 +17,13 @@ thread_local! {
     static CONTAINED: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Some work panicked; with what it said.
+/// A caught panic, with its message.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("it panicked: {0}")]
 pub struct Panicked(pub String);
 
-/// Runs `work`, whose panic is the caller's to handle. What `work` had in its hands may be half changed.
+/// Runs `work` and returns a panic as an error. After a panic, data that `work` was modifying may
+/// be inconsistent.
 pub fn contain<T>(work: impl FnOnce() -> T) -> Result<T, Panicked> {
     let outside = CONTAINED.replace(true);
     let done = catch_unwind(AssertUnwindSafe(work));
@@ -31,8 +31,8 @@ pub fn contain<T>(work: impl FnOnce() -> T) -> Result<T, Panicked> {
     done.map_err(|payload| Panicked(said(&*payload)))
 }
 
-/// Like [`contain`], for a future, on whatever threads it is polled. It stays where it is pinned: moved in
-/// here, it would take its room twice.
+/// Catches panics of a future, on any thread that polls it. Takes a pinned reference because moving
+/// the future in would double its memory use.
 pub fn contain_future<F: Future>(
     mut future: Pin<&mut F>,
 ) -> impl Future<Output = Result<F::Output, Panicked>> {
@@ -43,7 +43,7 @@ pub fn contain_future<F: Future>(
     })
 }
 
-/// Whether somebody handles a panic of this thread now.
+/// Whether a panic on this thread would currently be caught by [`contain`].
 pub fn is_contained() -> bool {
     CONTAINED.get()
 }
@@ -66,7 +66,7 @@ mod tests {
             assert_eq!(contain(|| panic!("inner {}", 1)), Err::<(), _>(Panicked("inner 1".into())));
             is_contained()
         });
-        assert_eq!(inner, Ok(true), "one inside another does not end it");
+        assert_eq!(inner, Ok(true), "containment must continue after a nested call");
         assert!(!is_contained());
     }
 
@@ -84,6 +84,6 @@ mod tests {
             !is_contained()
         });
         assert_eq!(done, Err::<(), _>(Panicked("late".into())));
-        assert!(free, "what runs beside it is not");
+        assert!(free, "other futures must not be contained");
     }
 }

@@ -1,18 +1,22 @@
-//! Upper bounds of histograms, in seconds. Buckets that were released stay, because rules and dashboards
-//! name them: `DEFAULT_BUCKETS` of the library are in each list.
+//! Histogram bucket bounds, in seconds.
+//!
+//! Alert rules and dashboards refer to released buckets, so never remove one. Each list includes
+//! the `DEFAULT_BUCKETS` of the `prometheus` crate.
 
-/// From a call to an embedded token (8 µs) and a sync of a good disk to a device that does not answer.
+/// Buckets for HSM calls and disk syncs, from the embedded software HSM (8 µs) to an unresponsive
+/// device.
 pub const CALLS: &[f64] = &[
     2e-6, 5e-6, 1e-5, 2e-5, 5e-5, 1e-4, 2e-4, 5e-4, 1e-3, 2e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25,
     0.5, 1.0, 2.5, 5.0, 10.0,
 ];
 
-/// Requests: most take about a millisecond, none more than ten seconds.
+/// Buckets for request latency. Most requests take about a millisecond, and none more than ten
+/// seconds.
 pub const REQUESTS: &[f64] = &[
     1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0,
 ];
 
-/// Work on the whole state, which may take half an hour.
+/// Buckets for operations on the entire replicated state, which may take half an hour.
 pub const WHOLE_STATE: &[f64] = &[
     5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 10.0, 30.0, 60.0, 180.0, 600.0, 1800.0,
 ];

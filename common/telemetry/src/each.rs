@@ -1,4 +1,4 @@
-//! A metric with one series for each value of its labels, all of them known beforehand.
+//! Metrics whose label values are known at compile time.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -10,7 +10,7 @@ use crate::label::Labels;
 use crate::metric::{Description, Shape};
 use crate::series::Series;
 
-/// Indexed by its labels: `CALLS[(operation, outcome)].inc()`.
+/// A metric with one series per combination of label values: `CALLS[(operation, outcome)].inc()`.
 pub struct Each<L, S> {
     series: Box<[S]>,
     labels: PhantomData<fn(L)>,

@@ -1,6 +1,6 @@
-//! Labels whose values are known beforehand.
+//! Metric labels whose values are known at compile time.
 
-/// A label: its name, and all the values that it can have.
+/// A metric label with a name and a fixed set of values.
 pub trait Label: Copy + PartialEq + 'static {
     const NAME: &'static str;
 
@@ -9,11 +9,11 @@ pub trait Label: Copy + PartialEq + 'static {
     fn word(self) -> &'static str;
 }
 
-/// One label, or a pair.
+/// The label set of a metric: one label or a pair of labels.
 pub trait Labels: 'static {
     const NAMES: &'static [&'static str];
 
-    /// Every combination, in the order of their places.
+    /// Returns every combination of label values, in series index order.
     fn all() -> impl Iterator<Item = Vec<&'static str>>;
 
     fn place(&self) -> usize;
@@ -43,7 +43,7 @@ impl<A: Label, B: Label> Labels for (A, B) {
     }
 }
 
-/// An enum that is a label.
+/// Defines an enum whose variants are the values of a metric label.
 ///
 /// ```
 /// telemetry::label! {

@@ -1,11 +1,11 @@
-//! Counters and measurements for Prometheus.
+//! Prometheus metrics.
 //!
-//! A crate describes each of its metrics once, in the table of its `metrics.rs` ([`metrics!`]). The table
-//! gives the static by which it is counted, its HELP text and its first value: a rate over a counter that
-//! appears with the first event misses that event. A row in `docs/reference/metrics.md` has the same text, which a
-//! test of `node` compares.
+//! Each crate declares its metrics once, with [`metrics!`] in its `metrics.rs`. A declaration
+//! provides the static, the HELP text and the initial value. Counters are exported from zero,
+//! because `rate()` misses the first event of a counter that only appears with that event. A test
+//! in `node` checks that `docs/reference/metrics.md` has the same HELP text.
 //!
-//! Series are kept where they were made, so counting is an atomic operation and no lookup.
+//! Series handles are cached, so an update is an atomic operation without a lookup.
 
 #![forbid(unsafe_code)]
 
@@ -24,16 +24,16 @@ pub use metric::{Described, Description, Metric, Shape};
 pub use open::Open;
 pub use series::{Counter, Gauge, Histogram, Seconds, Series, Value};
 
-/// Everything that was counted and measured in this process, in the text format of Prometheus.
+/// Renders all metrics of this process in the Prometheus text format.
 pub fn text() -> String {
     let text = prometheus::TextEncoder::new().encode_to_string(&prometheus::gather());
     text.expect("every family has a name and a series")
 }
 
-/// The metrics of a crate: a static for each, and `METRICS` with all of them.
+/// Declares a crate's metrics: one static for each, and a `METRICS` list of all of them.
 ///
-/// The comment above a metric is its HELP text. `by` names labels whose values are not known
-/// beforehand, `in` the buckets of a histogram.
+/// A metric's doc comment is its HELP text. `by` names labels whose values are only known at run
+/// time, and `in` gives a histogram's buckets.
 ///
 /// ```
 /// telemetry::metrics! {
@@ -66,7 +66,7 @@ macro_rules! metrics {
             );
         )+
 
-        /// All that this crate counts and measures.
+        /// All metrics of this crate.
         pub static METRICS: &[&dyn $crate::Described] = &[$(&$id),+];
     };
 }

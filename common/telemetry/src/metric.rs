@@ -1,4 +1,4 @@
-//! A metric: its description, and its series as soon as they are needed.
+//! A metric's description and its lazily registered series.
 
 use std::fmt;
 use std::ops::Deref;
@@ -7,10 +7,11 @@ use std::sync::OnceLock;
 use prometheus::core::Collector;
 use prometheus::{HistogramOpts, Opts, Result};
 
+/// The name, type, labels and HELP text of a metric.
 #[derive(Clone, Copy, Debug)]
 pub struct Description {
     pub name: &'static str,
-    /// As Prometheus calls it: `counter`, `gauge`, `histogram`.
+    /// The Prometheus metric type: `counter`, `gauge` or `histogram`.
     pub kind: &'static str,
     pub labels: &'static [&'static str],
     help: &'static str,
@@ -19,7 +20,7 @@ pub struct Description {
 
 impl Description {
     pub fn help(&self) -> &'static str {
-        // A comment begins with a space.
+        // The help text comes from a doc comment, which starts with a space.
         self.help.trim_start()
     }
 
@@ -32,19 +33,20 @@ impl Description {
     }
 }
 
-/// What series a metric has: one, one for each value of its labels, or any.
+/// How a metric is split into series: not at all, by fixed label values, or by dynamic label
+/// values.
 pub trait Shape: Sized + Send + Sync + 'static {
     const KIND: &'static str;
-    /// The names of labels whose values are known beforehand.
+    /// The names of labels whose values are known at compile time.
     const LABELS: &'static [&'static str] = &[];
-    /// Whether there is something to show before anything happened. Of a gauge there is not: 0 would be
-    /// taken for a measurement.
+    /// Whether the metric is exported as zero before its first update. Gauges are not, because zero
+    /// would look like a real measurement.
     const BEGINS: bool;
 
     fn make(about: &Description) -> Result<Self>;
 }
 
-/// Dereferences to its series, which are made and shown with the first use.
+/// A metric that is registered on first use. Dereferences to its series.
 pub struct Metric<M> {
     about: Description,
     made: OnceLock<M>,
@@ -66,7 +68,7 @@ impl<M: Shape> Metric<M> {
 
     fn made(&self) -> &M {
         self.made.get_or_init(|| {
-            M::make(&self.about).expect("no two metrics have one name, and Prometheus takes each")
+            M::make(&self.about).expect("metric names must be valid and unique")
         })
     }
 }
@@ -85,11 +87,11 @@ impl<M> fmt::Debug for Metric<M> {
     }
 }
 
-/// Any metric of a table.
+/// A type-erased metric, as listed in a crate's `METRICS`.
 pub trait Described: Sync {
     fn description(&self) -> &Description;
 
-    /// Shows what there is to show before anything happened.
+    /// Registers the metric now if it should be exported as zero before its first update.
     fn begin(&self);
 }
 
@@ -111,7 +113,7 @@ impl fmt::Debug for dyn Described {
     }
 }
 
-/// Shown from here on.
+/// Registers a metric family with the default Prometheus registry.
 pub(crate) fn shown<C: Collector + Clone + 'static>(family: C) -> Result<C> {
     prometheus::register(Box::new(family.clone()))?;
     Ok(family)

@@ -1,4 +1,4 @@
-//! A metric whose series come and go.
+//! Metrics whose series are added and removed at run time.
 
 use std::fmt;
 
@@ -7,17 +7,19 @@ use prometheus::Result;
 use crate::metric::{Description, Shape};
 use crate::series::{Family, Series};
 
-/// The values of its labels are not known beforehand. They must come from a set that no caller can make
-/// larger. Without labels it is a series that is there at times.
+/// A metric whose label values are only known at run time. To bound cardinality, the values must
+/// not be under the control of API callers. Without labels, this is a single series that may be
+/// absent.
 pub struct Open<S: Series>(S::Family);
 
 impl<S: Series> Open<S> {
-    /// A series, which appears now. Looked up each time: keep it where that matters.
+    /// Returns the series for these label values, creating it if needed. Each call does a lookup,
+    /// so cache the result on hot paths.
     pub fn of(&self, words: &[&str]) -> S {
         S::of(&self.0, words).expect("each label has a value")
     }
 
-    /// Shows a series no more.
+    /// Stops exporting the series with these label values.
     pub fn forget(&self, words: &[&str]) {
         self.0.forget(words);
     }

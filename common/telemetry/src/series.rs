@@ -1,4 +1,4 @@
-//! The kinds of series: what is counted, what is measured, and how long things take.
+//! The series types: counters, gauges and histograms.
 
 use std::convert::identity;
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use prometheus::{CounterVec, GaugeVec, HistogramVec, IntCounterVec, Result};
 
 use crate::metric::{Description, Shape, shown};
 
-/// A kind of series, and the family that has one for each value of its labels.
+/// A type of time series, such as a counter, and its corresponding Prometheus metric family.
 pub trait Series: Sized + Send + Sync + 'static {
     type Family: Family + Collector + Clone;
 
     const KIND: &'static str;
 
-    /// Whether it begins at zero.
+    /// Whether the series is exported as zero before its first update.
     const BEGINS: bool;
 
     fn family(about: &Description) -> Result<Self::Family>;
@@ -28,7 +28,7 @@ pub trait Series: Sized + Send + Sync + 'static {
     }
 }
 
-/// What the families of the library have in common.
+/// The common interface of the `prometheus` crate's metric vectors.
 pub trait Family: Send + Sync {
     type One;
 
@@ -44,12 +44,12 @@ impl<B: MetricVecBuilder> Family for MetricVec<B> {
     }
 
     fn forget(&self, words: &[&str]) {
-        // Fails where there is none.
+        // Removal only fails if the series does not exist.
         let _ = self.remove_label_values(words);
     }
 }
 
-/// How often something happened.
+/// A monotonic event counter.
 #[derive(Clone, Debug)]
 pub struct Counter(metrics::Counter);
 
@@ -63,18 +63,18 @@ impl Counter {
     }
 }
 
-/// A counter of time.
+/// A monotonic counter of elapsed seconds.
 #[derive(Clone, Debug)]
 pub struct Seconds(prometheus::Counter);
 
 impl Seconds {
-    /// Counts up to a sum that somebody else keeps. Not for two threads at once.
+    /// Raises the counter to a total that is tracked elsewhere. Must not be called concurrently.
     pub fn reach(&self, total: f64) {
         self.0.inc_by((total - self.0.get()).max(0.0));
     }
 }
 
-/// How it is now.
+/// A value that can go up and down.
 #[derive(Clone, Debug)]
 pub struct Gauge(metrics::Gauge);
 
@@ -84,7 +84,7 @@ impl Gauge {
     }
 }
 
-/// How long something took.
+/// A histogram of durations.
 #[derive(Clone, Debug)]
 pub struct Histogram(metrics::Histogram);
 
@@ -94,7 +94,7 @@ impl Histogram {
     }
 }
 
-/// What the handles of `metrics` write to.
+/// Adapts a `prometheus` series to the handle traits of the `metrics` crate.
 struct Sink<T>(T);
 
 impl CounterFn for Sink<prometheus::IntCounter> {
@@ -163,7 +163,7 @@ impl<S: Series> Shape for S {
     }
 }
 
-/// What a gauge shows.
+/// A value that can be stored in a gauge.
 pub trait Value {
     fn into_f64(self) -> f64;
 }

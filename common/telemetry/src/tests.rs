@@ -11,19 +11,19 @@ crate::metrics! {
     /// Doors
     /// of `each` kind.
     DOORS: Each<(Side, Size), Counter> = "test_doors_total";
-    /// Doors that are open.
+    /// A test gauge without labels.
     OPEN: Gauge = "test_open_doors";
-    /// Which side is open.
+    /// A test gauge with fixed label values.
     IS_OPEN: Each<Side, Gauge> = "test_open_side";
-    /// Guests at the doors.
+    /// A test gauge with dynamic label values.
     GUESTS: Open<Gauge> = "test_guests" by ["name"];
-    /// Seconds of rest.
+    /// A test counter of seconds.
     REST: Seconds = "test_rest_seconds_total";
-    /// How long a door moves.
+    /// A test histogram with fixed label values.
     MOVES: Each<Size, Histogram> = "test_move_seconds" in buckets::CALLS;
 }
 
-/// The lines of one metric. The tests of this process share its registry.
+/// Returns the exported lines of one metric. All tests in this process share one registry.
 fn lines(name: &str) -> Vec<String> {
     let is_of = |line: &&str| line.trim_start_matches("# HELP ").starts_with(name);
     text().lines().filter(is_of).map(str::to_owned).collect()
@@ -50,7 +50,7 @@ fn what_was_described_is_shown_as_it_stands_there() {
     ];
     assert_eq!(lines("test_doors"), doors);
 
-    // Zero would be a measurement that nobody took.
+    // Gauges are not exported until they are set, because zero would look like a real measurement.
     for gauge in ["test_open", "test_guests"] {
         assert_eq!(lines(gauge), Vec::<String>::new());
     }
