@@ -1,10 +1,11 @@
-//! What the cluster knows, and the one pure function that changes it.
+//! The replicated state machine: the cluster's state and the pure function that changes it.
 //!
-//! A replica is told a [`Command`] and answers with a [`Receipt`] or a [`Reject`]: [`apply`] decides
-//! which, over whatever holds the [`Records`], and returns the [`Effects`]. There is a folder for each
-//! noun, with its state, its changes, what they do, and the questions that are asked of it; `machine`
-//! puts them together. Nothing here reads a clock, draws randomness, talks to an HSM or opens a wrapped
-//! key: ids, times and wrapped bytes are chosen by the proposer and travel inside the command.
+//! [`apply`] runs a [`Command`] against the [`Records`]. It returns the [`Effects`] to store, and a
+//! [`Receipt`] or a [`Reject`]. Each entity has a folder with its records, changes, apply logic and
+//! queries; `machine` ties them together.
+//!
+//! This crate never reads a clock, generates randomness, calls an HSM or unwraps a key. The
+//! proposer chooses ids, times and wrapped bytes and includes them in the command.
 #![forbid(unsafe_code)]
 
 mod access;
@@ -47,7 +48,7 @@ pub use trail::*;
 pub use uses::*;
 pub use witnesses::*;
 
-/// Questions about the records, asked of one view.
+/// Read-only queries on a consistent view of the replicated state.
 pub mod view {
     pub use crate::access::view::*;
     pub use crate::authority::view::*;
@@ -69,7 +70,7 @@ pub mod view {
     pub use crate::witnesses::view::witnesses;
 }
 
-/// The keys of records.
+/// Builds the storage key of each kind of record.
 pub(crate) mod at {
     pub(crate) use crate::access::place::*;
     pub(crate) use crate::authority::place::*;

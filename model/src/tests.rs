@@ -1,4 +1,4 @@
-//! Stories, laws and golden files of the whole state machine.
+//! Scenario, property and golden-file tests of the whole state machine.
 
 mod access;
 mod access_changes;

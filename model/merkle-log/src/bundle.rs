@@ -1,11 +1,14 @@
-//! Leaves one after another, each behind its length in two bytes: an entry bundle of c2sp.org/tlog-tiles.
+//! Entry bundles (c2sp.org/tlog-tiles): consecutive audit leaves, each with a two-byte length
+//! prefix.
 
+/// Appends a leaf to a bundle. Panics if the leaf exceeds 65,535 bytes.
 pub fn push(bundle: &mut Vec<u8>, leaf: &[u8]) {
     push_with(bundle, |bundle| bundle.extend_from_slice(leaf))
         .expect("a leaf is cut to size when it is encoded");
 }
 
-/// Adds what `write` appends as one leaf, and returns where that begins. One that is too long is not added.
+/// Appends the output of `write` as one leaf and returns its offset. Returns `None` and leaves the
+/// bundle unchanged if the leaf is too long.
 pub(crate) fn push_with(bundle: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) -> Option<usize> {
     let start = bundle.len() + 2;
     bundle.resize(start, 0);
@@ -18,7 +21,7 @@ pub(crate) fn push_with(bundle: &mut Vec<u8>, write: impl FnOnce(&mut Vec<u8>)) 
     Some(start)
 }
 
-/// The leaves, as far as they are whole.
+/// Iterates over the leaves of a bundle, stopping before a truncated one.
 pub fn leaves(mut bundle: &[u8]) -> impl Iterator<Item = &[u8]> {
     std::iter::from_fn(move || {
         let (length, rest) = bundle.split_first_chunk()?;
@@ -28,7 +31,7 @@ pub fn leaves(mut bundle: &[u8]) -> impl Iterator<Item = &[u8]> {
     })
 }
 
-/// Whether no byte follows the last whole leaf.
+/// Whether the bundle ends exactly at the end of a leaf.
 pub fn is_whole(bundle: &[u8]) -> bool {
     leaves(bundle).map(|leaf| 2 + leaf.len()).sum::<usize>() == bundle.len()
 }

@@ -1,4 +1,5 @@
-//! The text that is signed about a tree (c2sp.org/tlog-checkpoint).
+//! Checkpoints: the signed text that commits to a Merkle tree's size and root
+//! (c2sp.org/tlog-checkpoint).
 
 use std::fmt;
 
@@ -7,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::tree::Hash;
 
+/// The name (origin), size and root hash of the audit log at one point in time.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Checkpoint {
     pub origin: String,
@@ -15,7 +17,8 @@ pub struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// Reads the text of a signed note, and ignores its signatures. Takes only what `Display` writes.
+    /// Parses the checkpoint in a signed note without verifying the signatures. Accepts only the
+    /// canonical form that `Display` writes.
     pub fn parse(note: &str) -> Option<Self> {
         let text = note.rfind("\n\n").map_or(note, |end| &note[..=end]);
         let mut lines = text.split('\n');
@@ -38,7 +41,7 @@ impl fmt::Display for Checkpoint {
     }
 }
 
-/// Whether this can be an origin, and the name of a key in a signed note.
+/// Whether `text` is valid as a checkpoint origin and as a key name in a signed note.
 pub fn is_name(text: &str) -> bool {
     (1..=255).contains(&text.len())
         && text.bytes().all(|byte| byte.is_ascii_graphic() && byte != b'+')

@@ -1,7 +1,7 @@
-//! One record of the audit log: a format byte, then postcard.
+//! The audit leaf: one audit record, encoded as a format byte followed by postcard.
 //!
-//! The order of fields and of variants is published, and replicas must write equal bytes for ever. Another
-//! layout is another format byte.
+//! The order of fields and variants is published, and all replicas must always write identical
+//! bytes. Any change to the layout needs a new format byte.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -13,16 +13,17 @@ use crate::bundle;
 
 const FORMAT: u8 = 1;
 
-/// The bits of [`LeafOf::roles`], from the lowest.
+/// The role name for each bit of [`LeafOf::roles`], least significant bit first.
 pub const ROLES: [&str; 5] = ["officer", "user", "auditor", "operator", "admin"];
 
-/// A leaf with more keys names them by id alone.
+/// If an audit leaf lists more keys than this, their names and revisions are omitted to save space.
 const NAMED_MAX: usize = 64;
 
 pub type Leaf = LeafOf<String>;
 pub type KeyUse = KeyUseOf<String>;
 
-/// Texts that do not apply are empty, numbers 0. They are borrowed where every use of a key passes.
+/// One audit record. Fields that do not apply are empty or 0. `T` is `String`, or `&str` to avoid
+/// allocation on the hot path.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct LeafOf<T> {
     pub stamp: Stamp,
@@ -32,7 +33,8 @@ pub struct LeafOf<T> {
     pub roles: u8,
     pub namespace: T,
     pub keys: Vec<KeyUseOf<T>>,
-    /// What the decision rested on besides the token in `who` and the revisions in `keys`.
+    /// State that the access decision depended on, other than the token in `who` and the key
+    /// revisions in `keys`.
     pub rests_on: Vec<Anchor>,
     pub policies: Vec<T>,
     pub request_id: T,
@@ -40,29 +42,31 @@ pub struct LeafOf<T> {
     pub edge: u64,
     pub source: Option<IpAddr>,
     pub aad: Option<Tag>,
-    /// Milliseconds from the decision to [`Stamp::at`].
+    /// Milliseconds between the access decision and the commit time in [`Stamp::at`].
     pub age: u64,
-    /// The `released` leaf of an earlier attempt of the same operation, whose answer was lost.
+    /// For a retry, the leaf index of the earlier successful attempt whose response was lost.
     pub again: Option<u64>,
-    /// `released` leaves whose callers were gone.
+    /// The leaf indexes of successful operations whose callers disconnected before receiving the
+    /// result.
     pub lost: Vec<u64>,
     pub details: Vec<(T, T)>,
 }
 
-/// The beginning of a leaf, which can be read without the rest.
+/// The header of an audit leaf, which can be decoded without the rest.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Stamp {
     pub operation: [u8; 16],
-    /// From 1; 0 where the cluster acted by itself.
+    /// The request's attempt number, starting at 1. It is 0 for actions that the cluster initiated.
     pub attempt: u16,
-    /// The time of the Raft log, in milliseconds since the Unix epoch. It never goes back.
+    /// The replicated clock, in milliseconds since the Unix epoch. It never decreases.
     pub at: u64,
-    /// The entry of the Raft log that made the leaf.
+    /// The index of the Raft log entry that produced this leaf.
     pub index: u64,
     pub term: u64,
     pub outcome: Outcome,
 }
 
+/// How an audited request ended. `Released` means that a result was returned to the caller.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Outcome {
     Released,
@@ -76,18 +80,20 @@ pub enum Outcome {
     Noted,
 }
 
+/// The principal that an audit record is attributed to.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Who {
     #[default]
     Cluster,
     Token([u8; 16]),
-    /// Any other principal, as its text.
+    /// Any other principal, in its text form, such as `user:<issuer>/<subject>`.
     Named(String),
 }
 
+/// A key version that an audited request used or referred to.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct KeyUseOf<T> {
-    /// `None` where no key has the name.
+    /// The key's id, or `None` if the request named a key that does not exist.
     pub id: Option<[u8; 16]>,
     pub name: T,
     pub version: u32,
@@ -97,6 +103,7 @@ pub struct KeyUseOf<T> {
     pub version_revision: u64,
 }
 
+/// A piece of state that an access decision depended on, as listed in an audit leaf.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Anchor {
     pub what: String,
@@ -104,15 +111,16 @@ pub struct Anchor {
     pub revision: u64,
 }
 
-/// Stands for a caller's text that may be sensitive.
+/// A keyed hash that the audit log stores instead of caller-supplied text that may be sensitive.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Tag {
-    /// The leader could not open the key for tags.
+    /// No hash is available, because the leader could not unwrap the audit log's HMAC key.
     Untagged,
-    /// HMAC-SHA-256/128 under this version of that key.
+    /// The version of the audit log's HMAC key, and the HMAC-SHA-256 truncated to 128 bits.
     Hmac(u32, [u8; 16]),
 }
 
+/// Why bytes could not be decoded as an audit leaf.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum NoLeaf {
     #[error("it has format {0}, this program reads format {FORMAT}")]
@@ -121,19 +129,19 @@ pub enum NoLeaf {
     Malformed,
 }
 
-/// A `String` or a `&str`.
+/// The string type of an audit leaf's fields: `String` or `&str`.
 pub trait Text<'a>: AsRef<str> + Default + Deserialize<'a> + From<&'a str> + Serialize {}
 impl Text<'_> for String {}
 impl<'a> Text<'a> for &'a str {}
 
 impl<'a, T: Text<'a>> LeafOf<T> {
-    /// No more than a [bundle] takes: 65,535. The largest request of the API fits; of anything larger the
-    /// stamp is kept.
+    /// Encodes the leaf in at most 65,535 bytes, the limit of a [bundle] entry. The largest API
+    /// request fits. A larger leaf is replaced by an `oversized` leaf with the same header.
     pub fn into_bytes(self) -> Vec<u8> {
         self.push_to(&mut Vec::new()).to_vec()
     }
 
-    /// Adds those bytes to a [bundle], and returns them.
+    /// Encodes the leaf, appends it to a [bundle], and returns the encoded bytes.
     pub fn push_to(mut self, bundle: &mut Vec<u8>) -> &[u8] {
         if self.keys.len() > NAMED_MAX {
             for key in &mut self.keys {
@@ -153,7 +161,8 @@ impl<'a, T: Text<'a>> LeafOf<T> {
         &bundle[start..]
     }
 
-    /// So many of the bytes behind the stamp say who did what with which keys.
+    /// Returns the encoded length of the fields from `reason` to `keys`, which directly follow the
+    /// header and say who did what with which keys.
     pub fn topic_length(&self) -> usize {
         let Self { reason, action, who, roles, namespace, keys, .. } = self;
         let topic = (reason, action, who, roles, namespace, keys);
@@ -167,7 +176,8 @@ impl<'a, T: Text<'a>> LeafOf<T> {
         }
     }
 
-    /// The earlier leaves that count as `unknown` because of this one.
+    /// Returns the indexes of earlier leaves whose results, according to this leaf, may not have
+    /// reached the caller. Their outcome is reported as `unknown`.
     pub fn renounces(&self) -> impl Iterator<Item = u64> + use<'_, T> {
         self.again.iter().chain(&self.lost).copied()
     }
@@ -181,19 +191,21 @@ impl<'a, T: Text<'a>> LeafOf<T> {
 }
 
 impl Stamp {
-    /// All attempts of an operation fall into so many milliseconds, counted by [`Stamp::step`].
+    /// The time window, in milliseconds, that contains all attempts of one operation. Time is
+    /// measured with [`Stamp::step`].
     pub const WINDOW: u64 = 20_000;
 
     pub fn of(leaf: &[u8]) -> Result<Self, NoLeaf> {
         Self::split(leaf).map(|(stamp, _)| stamp)
     }
 
-    /// With the bytes that follow it.
+    /// Decodes the header of a leaf and returns it with the remaining bytes.
     pub fn split(leaf: &[u8]) -> Result<(Self, &[u8]), NoLeaf> {
         postcard::take_from_bytes(body(leaf)?).map_err(|_| NoLeaf::Malformed)
     }
 
-    /// What the time between two leaves counts for: a clock that jumps must not close the window.
+    /// Returns the time between two consecutive leaves, capped at one second so that a clock jump
+    /// cannot end the retry window early.
     pub fn step(before: u64, after: u64) -> u64 {
         after.saturating_sub(before).min(1_000)
     }

@@ -1,8 +1,8 @@
-//! The audit log as data: leaves, the Merkle tree over them (RFC 6962), proofs, checkpoints and tiles
-//! (c2sp.org/tlog-tiles). `docs/reference/audit-format.md` publishes all of it.
+//! The audit log's data structures: leaves, their Merkle tree (RFC 6962), proofs, checkpoints and
+//! tiles (c2sp.org/tlog-tiles). `docs/reference/audit-format.md` specifies the formats.
 //!
-//! Deliberately absent: I/O, signatures, and the types of the state. A published format must not change
-//! because one of those does.
+//! This crate has no I/O or signature code and does not use the state machine's types, so changes
+//! to those cannot alter the published formats.
 
 #![forbid(unsafe_code)]
 

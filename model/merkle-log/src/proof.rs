@@ -1,7 +1,7 @@
-//! Proofs of inclusion and of consistency (RFC 6962, sections 2.1.1 and 2.1.2).
+//! Inclusion and consistency proofs (RFC 6962, sections 2.1.1 and 2.1.2).
 //!
-//! Each hash of a proof is the root over a range of leaves. Making and verifying share the list of those
-//! ranges, the *path*.
+//! Each hash in a proof is the root of a range of leaves. The list of these ranges is the *path*,
+//! which proof generation and verification share.
 
 use std::fmt::Write;
 use std::ops::Range;
@@ -13,25 +13,29 @@ use crate::tree::{Frontier, Hash, Subtree, fold, node_hash};
 
 const HEADER: &str = "c2sp.org/tlog-proof@v1";
 
-/// From the sibling of a leaf up to a child of the root. `leaf` is below `size`.
+/// Returns the leaf ranges whose hashes form an inclusion proof, from the leaf's sibling upwards.
+/// Requires `leaf < size`.
 pub fn inclusion_path(leaf: u64, size: u64) -> Vec<Range<u64>> {
     descend(leaf, size, |tree| tree.end - tree.start <= 1).1
 }
 
-/// Empty where there is nothing to prove: the old tree is empty, or the same.
+/// Returns the leaf ranges whose hashes form a consistency proof. There are none if the old tree is
+/// empty or the tree has not grown.
 pub fn consistency_path(old: u64, new: u64) -> Vec<Range<u64>> {
     if old == 0 || old >= new {
         return Vec::new();
     }
     let (last, mut path) = descend(old - 1, new, |tree| tree.end == old);
-    // The verifier knows the root of the old tree.
+    // A subtree that starts at 0 is the whole old tree. The verifier already knows its root, so
+    // omit it.
     if last.start > 0 {
         path.insert(0, last);
     }
     path
 }
 
-/// Goes from the root towards a leaf. Returns where it stopped, and the siblings from there up.
+/// Descends from the root towards `leaf` until `stop` holds. Returns that subtree and the siblings
+/// on its path, bottom-up.
 fn descend(
     leaf: u64,
     size: u64,
@@ -49,7 +53,8 @@ fn descend(
     (tree, siblings)
 }
 
-/// The root over one range of a path, or over `0..size`.
+/// Computes the Merkle root of a range of leaves, which must come from a proof path or be
+/// `0..size`.
 pub fn root_of<E>(
     leaves: Range<u64>,
     hash_of: impl FnMut(Subtree) -> Result<Hash, E>,
@@ -66,7 +71,8 @@ pub fn is_included((leaf, hash): (u64, Hash), (size, root): (u64, Hash), proof: 
     leaf < size && path.len() == proof.len() && path.iter().zip(proof).fold(hash, up) == root
 }
 
-/// Whether the new tree begins with the old one. Both are given by size and root.
+/// Verifies a consistency proof: the old tree must be a prefix of the new one. Each tree is given
+/// as size and root.
 pub fn is_consistent(old: (u64, Hash), new: (u64, Hash), proof: &[Hash]) -> bool {
     let path = consistency_path(old.0, new.0);
     if old.0 > new.0 || path.len() != proof.len() {
@@ -108,7 +114,8 @@ impl Inclusion {
         Some(Self { leaf, hashes: hashes.collect::<Option<_>>()?, note: note.to_owned() })
     }
 
-    /// The tree before the leaf: its left siblings in the tree of this size.
+    /// Reconstructs the frontier of the tree just before the proven leaf was appended, from the
+    /// left siblings in the proof.
     pub fn frontier(&self, size: u64) -> Option<Frontier> {
         let steps = inclusion_path(self.leaf, size).into_iter().zip(&self.hashes).rev();
         let left = steps.filter(|(range, _)| range.end <= self.leaf);

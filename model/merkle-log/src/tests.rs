@@ -1,4 +1,4 @@
-//! The tree against its definition, and the parsers against any input.
+//! Checks the Merkle tree against RFC 6962, and the parsers against arbitrary input.
 
 use std::convert::Infallible;
 use std::ops::Range;
@@ -23,7 +23,7 @@ fn prove(path: Vec<Range<u64>>) -> Vec<Hash> {
     path.into_iter().map(|range| root_of(range, hash_of).unwrap()).collect()
 }
 
-/// RFC 6962, 2.1, word for word.
+/// A literal implementation of the tree hash in RFC 6962, section 2.1.
 fn root_by_definition(leaves: Range<u64>) -> Hash {
     let middle = leaves.start + (leaves.end - leaves.start).next_power_of_two() / 2;
     if middle == leaves.start {
@@ -44,7 +44,8 @@ fn only_a_power_of_two_of_hashes_has_a_root_over_it() {
     }
 }
 
-/// The proof with each hash changed in turn, with one more, and with one less.
+/// Returns corrupted copies of a proof: each hash replaced in turn, one hash added, and one
+/// removed.
 fn spoiled(proof: &[Hash]) -> Vec<Vec<Hash>> {
     let changed = (0..proof.len()).map(|at| [&proof[..at], &[[7; 32]], &proof[at + 1..]].concat());
     let shorter = proof.split_last().map(|(_, rest)| rest.to_vec());

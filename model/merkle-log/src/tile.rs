@@ -5,21 +5,22 @@ use std::ops::Range;
 
 use crate::tree::Subtree;
 
-/// Up to 256 neighbouring hashes of one level, or as many leaves.
+/// Identifies a tile: up to 256 adjacent hashes at one level of the Merkle tree, or up to 256
+/// leaves.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Tile {
-    /// `None` for a bundle of entries.
+    /// The tile level, or `None` for an entry bundle, which holds leaves instead of hashes.
     pub level: Option<u32>,
     pub index: u64,
     pub width: u64,
 }
 
 impl Tile {
-    /// The levels of the tree from one level of tiles to the next.
+    /// The number of Merkle tree levels that one tile spans.
     pub const HEIGHT: u32 = 8;
     pub const WIDTH: u64 = 1 << Self::HEIGHT;
 
-    /// Reads what follows `tile/`. Each tile has one path: no other spelling is taken.
+    /// Parses the part of a URL path after `tile/`. Only the canonical spelling is accepted.
     pub fn parse(path: &str) -> Option<Self> {
         let (level, rest) = path.split_once('/')?;
         let level =
@@ -35,7 +36,7 @@ impl Tile {
             .then_some(tile)
     }
 
-    /// The tiles of one level of a tree of `leaves.end` leaves that have any of these below them.
+    /// Returns the tiles at `level` that cover `leaves`, in a tree of size `leaves.end`.
     pub fn over(level: Option<u32>, leaves: Range<u64>) -> impl Iterator<Item = Self> {
         let height = Self::HEIGHT * level.unwrap_or(0);
         let (first, end) = (leaves.start >> height, leaves.end >> height);
@@ -46,7 +47,8 @@ impl Tile {
         })
     }
 
-    /// The tile of a tree of this size that has the hash of a subtree, and its place in it.
+    /// Returns the tile that contains a subtree's hash in a tree of `size` leaves, and the hash's
+    /// index in that tile.
     pub fn with(subtree: Subtree, size: u64) -> (Self, usize) {
         let index = subtree.index / Self::WIDTH;
         let width = ((size >> subtree.level) - index * Self::WIDTH).min(Self::WIDTH);
@@ -56,7 +58,7 @@ impl Tile {
         )
     }
 
-    /// The levels of hashes that a tree of this size has.
+    /// Returns the tile levels that exist in a tree of `size` leaves.
     pub fn levels(size: u64) -> Range<u32> {
         0..size.checked_ilog2().map_or(0, |bits| bits / Self::HEIGHT + 1)
     }

@@ -15,7 +15,8 @@ pub(crate) fn node_hash(left: &Hash, right: &Hash) -> Hash {
     Sha256::new().chain_update([1]).chain_update(left).chain_update(right).finalize().into()
 }
 
-/// The root over a power of two of neighbouring subtrees of one size.
+/// Combines the hashes of adjacent, equally sized subtrees into their root. Returns `None` unless
+/// their number is a power of two.
 pub fn root_over(hashes: &[Hash]) -> Option<Hash> {
     match hashes.split_at(hashes.len() / 2) {
         ([], only) => only.first().copied(),
@@ -54,7 +55,7 @@ impl Subtree {
 #[serde(try_from = "(u64, Vec<Hash>)")]
 pub struct Frontier {
     size: u64,
-    /// One for each bit of the size that is set, the largest subtree first.
+    /// The root hashes of the complete subtrees, largest first: one for each set bit of `size`.
     hashes: Vec<Hash>,
 }
 
@@ -77,7 +78,8 @@ impl Frontier {
         self.push_telling(leaf, |_, _| {});
     }
 
-    /// Tells each subtree that the leaf completes, the leaf itself first.
+    /// Appends a leaf and calls `completed` for each subtree that it completes, starting with the
+    /// leaf itself.
     pub fn push_telling(&mut self, leaf: &[u8], mut completed: impl FnMut(Subtree, &Hash)) {
         let mut hash = leaf_hash(leaf);
         completed(Subtree { level: 0, index: self.size }, &hash);
@@ -93,14 +95,15 @@ impl Frontier {
         fold(&self.hashes)
     }
 
-    /// What follows the last complete subtree of this level, as a tree of its own.
+    /// Returns the frontier of only those leaves that follow the last complete subtree of 2^`level`
+    /// leaves.
     #[must_use]
     pub fn below(&self, level: u32) -> Self {
         let above = (self.size >> level).count_ones() as usize;
         Self { size: self.size % (1 << level), hashes: self.hashes[above..].to_vec() }
     }
 
-    /// The tree as it was when its last subtree of this level was complete.
+    /// Returns the frontier of the tree with its size rounded down to a multiple of 2^`level`.
     #[must_use]
     pub fn down_to(mut self, level: u32) -> Self {
         self.size = self.size >> level << level;
@@ -108,7 +111,7 @@ impl Frontier {
         self
     }
 
-    /// The hash of a subtree, if it is one of those at the edge.
+    /// Returns the hash of `subtree` if it is part of the frontier.
     pub fn hash_of(&self, subtree: Subtree) -> Option<Hash> {
         Subtree::covering(0..self.size).position(|it| it == subtree).map(|at| self.hashes[at])
     }
@@ -122,7 +125,7 @@ impl TryFrom<(u64, Vec<Hash>)> for Frontier {
     }
 }
 
-/// The root over neighbouring subtrees of falling sizes.
+/// Combines the hashes of adjacent subtrees, in order of decreasing size, into their root.
 pub(crate) fn fold(hashes: &[Hash]) -> Hash {
     let root = hashes.iter().rev().copied().reduce(|right, left| node_hash(&left, &right));
     root.unwrap_or_else(|| Sha256::digest([]).into())

@@ -1,4 +1,4 @@
-//! Changes of who may call.
+//! Dispatches access control changes to their handlers.
 
 use super::change::AccessChange;
 use crate::machine::{Applying, Receipt, Records, Stop};

@@ -1,4 +1,4 @@
-//! The beginning of bindings and namespaces, and the end of all credentials at a restore.
+//! Initializes role bindings and namespaces, and drops all credentials on a restore.
 
 use model_types::Minting;
 
@@ -29,7 +29,9 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// A backup may hold what was revoked since. Bindings and policies stay, and let nobody in by themselves.
+    /// Drops all tokens, machine secrets and issuers, because a backup may contain credentials that
+    /// were revoked later. Role bindings and policies stay: they grant no access without a
+    /// credential.
     pub(crate) fn drop_credentials(&mut self) -> Result<(), Stop> {
         if view::access(&self.draft)?.is_none() {
             return Ok(());

@@ -1,4 +1,4 @@
-//! Roles are given and taken away.
+//! Creates and deletes role bindings.
 
 use model_types::limits::SUBJECT_BINDINGS_MAX;
 use model_types::{BindingId, Scope, TokenRole};
@@ -54,7 +54,7 @@ impl<R: Records> Applying<'_, R> {
         self.note_binding(binding, -1)
     }
 
-    /// For one who can never come back.
+    /// Removes the role bindings and account of a principal that is permanently deleted.
     pub(super) fn forget_principal(&mut self, principal: Principal) -> Result<(), Stop> {
         let account = at::account(&principal);
         for binding in view::bindings_of(&self.draft, &Holder::Principal(principal))? {
@@ -64,7 +64,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// A principal's binding supersedes what was decided for that one alone.
+    /// Updates quota counts for an added or removed binding, and invalidates pending access
+    /// decisions: those of the bound principal, or of the whole scope for a group binding.
     fn note_binding(&mut self, binding: &Binding, more: i32) -> Result<(), Stop> {
         if binding.origin == BindingOrigin::Made {
             self.count(&binding.scope, Countable::Bindings, more)?;

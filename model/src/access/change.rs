@@ -1,4 +1,4 @@
-//! What can happen to those who may call.
+//! Commands that change tokens, role bindings and machine identities.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use super::state::{ACCESS_FORMAT, Binding, Machine, Token, TokenDetails};
 use crate::machine::{Holder, Principal, changes};
 
 changes! {
-    /// What can happen to those who may call.
+    /// A change to tokens, role bindings or machine identities.
     AccessChange {
         CreateToken -> Token,
         RevokeToken -> (),
@@ -36,12 +36,12 @@ changes! {
 }
 
 impl AccessChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         if matches!(self, Self::CreateToken(_) | Self::RevokeToken(_)) { 1 } else { ACCESS_FORMAT }
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         match self {
             Self::RevokeToken(_)
@@ -50,7 +50,7 @@ impl AccessChange {
             | Self::RefuseCredential(_)
             | Self::RevokeMachine(_)
             | Self::RevokeSecret(_)
-            // Nothing of the above can be asked without them.
+            // These two may be needed before any of the revocations above can be requested.
             | Self::BeginAccess(_)
             | Self::RecoverAccess(_) => true,
             Self::CreateToken(_)
@@ -66,7 +66,7 @@ impl AccessChange {
         }
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         match self {
             Self::CreateToken(_)
@@ -91,7 +91,7 @@ impl AccessChange {
     }
 }
 
-/// A token as formats 1 to 3 know it.
+/// Creates a token in the legacy form of state formats 1 to 3.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct CreateToken {
     pub id: TokenId,
@@ -106,49 +106,53 @@ pub struct RevokeToken {
     pub id: TokenId,
 }
 
-/// No person was shown the first token.
+/// Records that the cluster bootstrapped automatically, so its first admin token has not been shown
+/// to anyone.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RecordFounding {
     pub first_token: TokenId,
 }
 
-/// Makes the first token anew, while nobody used it.
+/// Replaces the first admin token of an auto-bootstrapped cluster. Allowed only while that token is
+/// unused.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ReplaceFirstToken {
     pub id: TokenId,
     pub digest: [u8; 32],
 }
 
-/// The first token was used, and is not made anew any more.
+/// Marks the cluster's first admin token as used, so that it can no longer be replaced.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ClaimFirstToken;
 
-/// Makes the namespace `default`, and bindings of the roles of all tokens, unless that was done.
+/// Creates the `default` namespace and converts the roles of existing tokens to role bindings.
+/// Idempotent.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct BeginAccess {
     pub minting: Minting,
 }
 
-/// A token, a child or a session.
+/// Issues a token, a child token or a login session.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct IssueToken {
     pub id: TokenId,
     pub name: String,
     pub digest: [u8; 32],
     pub details: TokenDetails,
-    /// It ends then at the latest, whatever its `ttl` is.
+    /// The token's latest possible expiry, regardless of its `ttl`.
     pub until: Option<Time>,
     pub roles: BTreeSet<(Scope, TokenRole)>,
 }
 
-/// It lasts at least so long from now on.
+/// Extends a token's expiry to `ttl` from now, but not beyond its parent's. Never shortens it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct RenewToken {
     pub id: TokenId,
     pub ttl: Span,
 }
 
-/// A token with every role. Who proposes it has verified the operators' signatures.
+/// Issues an emergency token with every role. The proposer must have verified the operators'
+/// signatures.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct RecoverAccess {
     pub number: u32,
@@ -169,29 +173,34 @@ pub struct CreateBinding {
 pub struct DeleteBinding {
     pub scope: Scope,
     pub id: BindingId,
-    /// The revision that it must have, 0 for none; in other changes too.
+    /// If set, the change applies only if the record has this revision. Revision 0 means that the
+    /// record must not exist.
     pub expected: Option<Revision>,
 }
 
+/// Revokes a principal's credentials by their time of issue.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct RevokePrincipal {
     pub principal: Principal,
-    /// `None`: all that was issued up to this entry.
+    /// Credentials issued before this time are rejected. `None` revokes everything issued so far.
     pub not_before: Option<Time>,
-    /// It may take the place of a later time that has not come yet.
+    /// Whether this change may replace an existing, later revocation cutoff that is still in the
+    /// future.
     pub may_shorten: bool,
 }
 
+/// Puts a JWT or client certificate on the deny list, by its digest.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct RefuseCredential {
     pub digest: [u8; 32],
     pub until: Time,
 }
 
-/// The groups that credentials had.
+/// Records the groups that each principal's credential was last seen with.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct NoteGroups(pub Vec<(Principal, Vec<String>)>);
 
+/// Creates a machine identity.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct CreateMachine {
     pub id: MachineId,
@@ -202,7 +211,7 @@ pub struct CreateMachine {
     pub persons: BTreeSet<Principal>,
 }
 
-/// With its secrets, sessions and bindings.
+/// Deletes a machine identity with its secrets, sessions and role bindings.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct RevokeMachine {
     pub namespace: Namespace,
@@ -210,6 +219,7 @@ pub struct RevokeMachine {
     pub expected: Option<Revision>,
 }
 
+/// Creates a login secret for a machine identity.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct CreateSecret {
     pub id: TokenId,
@@ -218,12 +228,13 @@ pub struct CreateSecret {
     pub ttl: Span,
     pub uses: Option<u32>,
     pub source: Vec<Network>,
-    /// They are those of the machine too, while it lasts.
+    /// The people who may know this secret. They count as controlling the machine while the secret
+    /// is valid.
     pub persons: BTreeSet<Principal>,
     pub expected: Option<Revision>,
 }
 
-/// With the sessions that came of it.
+/// Revokes a machine's login secret and all sessions created with it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct RevokeSecret {
     pub machine: MachineId,

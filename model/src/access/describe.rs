@@ -1,4 +1,4 @@
-//! What the leaves of these changes say: enough to tell afterwards who could do what.
+//! The audit details of access control changes: enough to reconstruct who had which permissions.
 
 use super::change::AccessChange;
 use crate::machine::details::{Details, list, listed, span, text};

@@ -1,4 +1,4 @@
-//! The first token of a cluster that its nodes founded by themselves.
+//! Manages the first admin token of an auto-bootstrapped cluster.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +12,7 @@ use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 impl<R: Records> Applying<'_, R> {
     pub(super) fn record_founding(&mut self, first_token: TokenId) -> Result<Receipt, Stop> {
         if self.draft.get(&at::founding())?.is_some() {
-            return Err(Reject::AlreadyExists("the founding".into()).into());
+            return Err(Reject::AlreadyExists("the auto-bootstrap record".into()).into());
         }
         if self.draft.get(&at::token(first_token))?.is_none() {
             return Err(Reject::NotFound(format!("the token {first_token}")).into());
@@ -21,7 +21,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Done)
     }
 
-    /// Two are never good at once: what was handed out before, and lost, is worth nothing.
+    /// Replaces the unused first admin token. The previous one is revoked, so a lost copy is
+    /// harmless.
     pub(super) fn replace_first_token(
         &mut self,
         id: TokenId,
@@ -30,7 +31,7 @@ impl<R: Records> Applying<'_, R> {
         let founding = self.founding()?;
         let before = read::<Token>(&self.draft, &at::token(founding.first_token))?;
         if founding.used || before.is_none() {
-            let why = "the first token was used or revoked: make others with a token that you have";
+            let why = "the first token was used or revoked: use an existing token to create more";
             return Err(Reject::WrongState(why.into()).into());
         }
         self.revoke_token(founding.first_token)?;
@@ -47,7 +48,7 @@ impl<R: Records> Applying<'_, R> {
     }
 
     fn founding(&self) -> Result<Founding, Stop> {
-        let none = || Reject::WrongState("a person founded this cluster".into());
+        let none = || Reject::WrongState("this cluster was bootstrapped manually".into());
         Ok(read(&self.draft, &at::founding())?.ok_or_else(none)?)
     }
 }

@@ -1,4 +1,4 @@
-//! New tokens, children and sessions.
+//! Issues and renews tokens, child tokens and sessions.
 
 use model_types::limits::PRINCIPAL_SESSIONS_MAX;
 use model_types::{Namespace, Scope, TokenRole};
@@ -8,7 +8,8 @@ use super::state::{Access, BindingOrigin, Session, Token, TokenDetails};
 use super::{place as at, view};
 use crate::machine::{Applying, Principal, Receipt, Records, Reject, Stop};
 
-/// Children without roles of one session. Whoever an issuer knows can have them.
+/// The maximum number of child tokens without roles per session. It is low because any user of a
+/// trusted identity provider can create them.
 const GUESTS_MAX: u32 = 16;
 
 impl<R: Records> Applying<'_, R> {
@@ -27,7 +28,8 @@ impl<R: Records> Applying<'_, R> {
                 return Err(Reject::QuotaExceeded(why).into());
             }
         }
-        // These come in numbers, or count for a tenant's quota, so they go as soon as they end.
+        // Delete these tokens as soon as they expire: sessions and child tokens are numerous, and a
+        // tenant's tokens count against its quota.
         if details.progenitor().is_some() || details.namespace != Namespace::DEFAULT {
             self.lapse_at(expires_at, at::token(id));
         }
@@ -43,13 +45,14 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Token(Box::new(token)))
     }
 
-    /// Its end only moves away, so what was decided before still holds.
+    /// Extends a token's lifetime. The expiry only moves later, so earlier access decisions stay
+    /// valid.
     pub(super) fn renew_token(&mut self, it: &RenewToken) -> Result<Receipt, Stop> {
         let missing = || Reject::NotFound(format!("the token {}", it.id));
         let mut token = view::token(&self.draft, it.id)?.ok_or_else(missing)?;
         let details = view::token_details(&self.draft, it.id)?.ok_or_else(missing)?;
         if token.expires_at.is_some_and(|end| end <= self.now) {
-            return Err(Reject::WrongState("the token has expired: make another".into()).into());
+            return Err(Reject::WrongState("the token has expired: create a new one".into()).into());
         }
         let parent = details.parents.last().map(|id| view::token(&self.draft, *id)).transpose()?;
         let wanted = self.now.plus(it.ttl);
@@ -62,7 +65,7 @@ impl<R: Records> Applying<'_, R> {
     pub(super) fn recover_access(&mut self, it: &RecoverAccess) -> Result<Receipt, Stop> {
         let access = self.access()?;
         if access.recoveries.checked_add(1) != Some(it.number) {
-            return Err(Reject::WrongState("the statement was used: sign anew".into()).into());
+            return Err(Reject::WrongState("the statement was used already: sign a new one".into()).into());
         }
         self.draft.put(at::access(), &Access { recoveries: it.number, ..access });
         self.issue_token(&IssueToken {

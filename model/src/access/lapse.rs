@@ -1,11 +1,12 @@
-//! Records that go by themselves when their time is over.
+//! Deletes expired access control records.
 
 use super::state::{MachineSecret, RefusedCredential, Sighting, Token};
 use crate::machine::records::parse;
 use crate::machine::{Applying, Records, Stop, tables};
 
 impl<R: Records> Applying<'_, R> {
-    /// After the queue was emptied with the memories in it.
+    /// Re-queues deny-list and group records for expiry after a restore has cleared the expiry
+    /// queue.
     pub(crate) fn lapse_again(&mut self, records: &R) -> Result<(), Stop> {
         for table in [tables::REFUSED, tables::SIGHTING] {
             for (record, _) in records.scan(&[table], None, usize::MAX)? {
@@ -15,7 +16,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// The record may be gone already, and its time may have moved.
+    /// Deletes a record if it has expired, or re-queues it if its expiry was extended. The record
+    /// may already be gone.
     pub(crate) fn lapse(&mut self, record: Vec<u8>) -> Result<(), Stop> {
         let Some(value) = self.draft.get(&record)? else { return Ok(()) };
         let end = match record[0] {

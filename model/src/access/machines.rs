@@ -1,4 +1,4 @@
-//! Machines and their secrets.
+//! Creates and revokes machine identities and their login secrets.
 
 use std::collections::BTreeMap;
 
@@ -97,7 +97,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Done)
     }
 
-    /// In the entry that makes the session, so that once is once on every leader.
+    /// Consumes one use of a machine secret. This happens in the log entry that creates the
+    /// session, so a single-use secret works only once, even across a leader change.
     pub(super) fn use_secret(&mut self, machine: MachineId, id: TokenId) -> Result<(), Stop> {
         let secret = read::<MachineSecret>(&self.draft, &at::secret(machine, id))?;
         let secret = secret.filter(|it| it.expires_at > self.now).ok_or(Reject::Revoked)?;

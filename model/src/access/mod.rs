@@ -1,4 +1,4 @@
-//! Those who may call: tokens, sessions and machines, and the roles that they and others hold.
+//! Access control state: tokens, sessions, machine identities and role bindings.
 
 mod apply;
 mod begin;

@@ -1,4 +1,4 @@
-//! The keys of records about who may call.
+//! Storage keys of access control records.
 
 use model_types::{BindingId, MachineId, Name, Namespace, Scope, TokenId, TokenRole};
 
@@ -25,17 +25,19 @@ pub(crate) fn token_details(id: TokenId) -> Vec<u8> {
     key_of(tables::TOKEN_DETAILS, &[&id.0])
 }
 
-/// A name, a NUL and an id follow.
+/// The prefix of a namespace's token name index. A full key adds the name, a NUL and the token id.
 pub(crate) fn token_names(namespace: &Namespace, are_sessions: bool) -> Vec<u8> {
     key_of(tables::TOKEN_NAME, &[namespace.as_bytes(), &[0, are_sessions.into()]])
 }
 
-/// The sessions of a principal, or all that descends from a token. Their ids follow.
+/// The prefix of the index of a principal's sessions or a token's descendants. A full key adds the
+/// token id.
 pub(crate) fn offspring(of: &Principal) -> Vec<u8> {
     key_of(tables::OFFSPRING, &[of.to_string().as_bytes(), &[0]])
 }
 
-/// Ids stand as bytes: every request reads one of these.
+/// The storage key of a principal's account. Token ids are used as raw bytes to avoid formatting
+/// them on every request.
 pub(crate) fn account(principal: &Principal) -> Vec<u8> {
     if let Principal::Token(id) = principal {
         return key_of(tables::ACCOUNT, &[&[0], &id.0]);

@@ -1,4 +1,4 @@
-//! What is known of a principal, whoever issued its credentials.
+//! Records revocations and observed groups for principals of any issuer.
 
 use model_types::Span;
 

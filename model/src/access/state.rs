@@ -1,6 +1,7 @@
-//! Who may call, and which roles they hold. Only digests of secrets are known here.
+//! Access control records: credentials and role bindings. Secrets are stored only as digests.
 //!
-//! A record that a decision rests on begins with its revision: see [`crate::Anchor::Revised`].
+//! A record that access decisions depend on must have its revision as the first field: see
+//! [`crate::Anchor::Revised`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,95 +13,103 @@ use serde::{Deserialize, Serialize};
 
 use crate::machine::{Holder, Principal};
 
-/// The first format with bindings, policies, namespaces, issuers and machines.
+/// The first state format with role bindings, policies, namespaces, issuers and machine identities.
 pub const ACCESS_FORMAT: u16 = 4;
 
+/// The stored record of a bearer token.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Token {
     pub id: TokenId,
     pub name: String,
     /// SHA-256 of the whole token text.
     pub digest: [u8; 32],
-    /// What it was made with. Once there is an [`Access`], its bindings alone count.
+    /// The roles that the token was created with. Once the cluster has role bindings (state format
+    /// 4), only the bindings count.
     pub roles: BTreeSet<TokenRole>,
     pub created_at: Time,
     pub expires_at: Option<Time>,
 }
 
-/// The first format that knows a [`Founding`].
+/// The first state format that supports the auto-bootstrap record.
 pub const FOUNDING_FORMAT: u16 = 4;
 
-/// What a cluster remembers that its nodes founded by themselves: no person was shown its first token.
+/// Tracks the first admin token of an auto-bootstrapped cluster, which was not shown to anyone when
+/// it was created.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Founding {
-    /// It has every duty. Until it was used, it is made anew for each person who asks on a node.
+    /// The initial token, which has every role. Until its first use, it is replaced each time an
+    /// administrator requests it on a node.
     pub first_token: TokenId,
     pub used: bool,
 }
 
-/// The cluster as a scope. Without this record every token holds its roles everywhere.
+/// Cluster-wide access control state. Until this record exists, a token's roles apply everywhere.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Access {
-    /// Moves with its policies and the bindings of groups.
+    /// Changes whenever a cluster-level policy or group binding changes.
     pub revision: Revision,
     pub minting: Minting,
     pub recoveries: u32,
 }
 
-/// A principal that has bindings or was revoked.
+/// Per-principal state. It exists for principals that have role bindings or were revoked.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Account {
-    /// Moves with its bindings, and with the policies that name it if it is a machine.
+    /// Changes whenever the principal's role bindings change or, for a machine, a policy that names
+    /// it.
     pub revision: Revision,
-    /// What was issued before is refused.
+    /// The principal's credentials are rejected if they were issued before this time.
     pub not_before: Time,
 }
 
-/// What never changes about a token.
+/// The immutable attributes of a token.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct TokenDetails {
     pub namespace: Namespace,
     pub owner: Option<Principal>,
-    /// Those who may have its secret: what it is given, they are given.
+    /// The people who may know the token's secret. A role granted to the token counts as granted to
+    /// them.
     pub persons: BTreeSet<Principal>,
     pub source: Vec<Network>,
-    /// Of a child, from the first ancestor on.
+    /// The ancestors of a child token, root first.
     pub parents: Vec<TokenId>,
     pub ttl: Option<Span>,
-    /// The operators made it to get back in.
+    /// Whether the operators created this token to recover lost admin access.
     pub is_recovery: bool,
     pub session: Option<Session>,
-    /// The session of an issuer's principal, or a child of it without roles. It is listed with `default`, and no
-    /// business of those who run that.
+    /// Whether the token belongs to the cluster rather than a namespace. This holds for sessions of
+    /// external identities and their child tokens without roles. They are indexed under `default`,
+    /// but that namespace's admins do not manage them.
     pub is_of_cluster: bool,
 }
 
-/// As whom the holder of a token from a login acts.
+/// The identity behind a session token that was issued at login.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Session {
     pub principal: Principal,
-    /// Without the name of their issuer.
+    /// The principal's group names, without the issuer prefix.
     pub groups: Vec<String>,
     pub method: AuthMethod,
     pub mfa: bool,
     pub vouched: Option<Vouched>,
-    /// Of a machine.
+    /// For a machine login, the id of the secret that was used.
     pub secret: Option<TokenId>,
 }
 
-/// What an issuer's word rests on.
+/// The issuer and the external credential that a session was created from.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Vouched {
     pub issuer: Name,
-    /// See [`crate::Issuer::configured`].
+    /// The revision of the issuer's configuration at login: see [`crate::Issuer::configured`].
     pub configured: Revision,
-    /// The fingerprint of the key that signed.
+    /// The fingerprint of the issuer key that signed the credential.
     pub key: Option<[u8; 16]>,
-    /// Of the credential, and of its twin where a signature has one.
+    /// The digest of the credential and, for a malleable ECDSA signature, of its other valid form.
     pub digests: Vec<[u8; 32]>,
     pub issued_at: Time,
 }
 
+/// Grants a role to a principal or group within a scope.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Binding {
     pub id: BindingId,
@@ -112,15 +121,18 @@ pub struct Binding {
     pub revision: Revision,
 }
 
+/// How a role binding was created.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum BindingOrigin {
-    /// Only these count for quotas.
+    /// The binding was created explicitly. Only such bindings count against quotas.
     Made,
     WithToken,
-    /// An operator of an earlier format could give every role.
+    /// The admin binding that a legacy operator token receives on upgrade, because such tokens
+    /// could grant every role.
     Inherited,
 }
 
+/// A machine identity: a workload that logs in with a secret to get a session.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Machine {
     pub revision: Revision,
@@ -130,13 +142,15 @@ pub struct Machine {
     pub session_ttl: Span,
     pub source: Vec<Network>,
     pub owner: Principal,
-    /// Those who made it.
+    /// The people who created the machine identity.
     pub persons: BTreeSet<Principal>,
-    /// Those who made a secret of it, and until when that or a session of it can last.
+    /// The people who created a secret for this machine, each with the latest time at which that
+    /// secret or its sessions can be valid.
     pub keepers: BTreeMap<Principal, Time>,
     pub created_at: Time,
 }
 
+/// A login secret of a machine identity.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct MachineSecret {
     pub id: TokenId,
@@ -148,7 +162,7 @@ pub struct MachineSecret {
     pub expires_at: Time,
 }
 
-/// A JWT or a certificate that is not taken any more.
+/// A deny-list entry for a JWT or client certificate.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct RefusedCredential {
     pub revision: Revision,
@@ -156,11 +170,12 @@ pub struct RefusedCredential {
 }
 
 impl RefusedCredential {
-    /// It ends sessions so long after its time, for they may outlast the credential of their login.
+    /// How long a deny-list entry is kept after its end time, because sessions can outlive the
+    /// credential that they were created with.
     pub const LINGERS: Span = Span::from_hours(2);
 }
 
-/// The groups with which a principal was last seen. No decision rests on it.
+/// The groups that a principal was last seen with. Access decisions do not use this record.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Sighting {
     pub principal: Principal,
@@ -172,7 +187,7 @@ impl Sighting {
     pub const KEPT: Span = Span::from_hours(24 * 90);
 }
 
-/// What became of something that was put.
+/// The result of a create-or-replace change.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Put {
     pub revision: Revision,
@@ -180,12 +195,13 @@ pub struct Put {
 }
 
 impl Token {
-    /// Where it stands in lists. Names have no control characters, so this is their order.
+    /// Returns the token's sort key in listings: name, then id. The NUL separator is safe because
+    /// names have no control characters.
     pub fn place(&self) -> String {
         format!("{}\0{}", self.name, self.id)
     }
 
-    /// The bindings of a token that was made before there were any.
+    /// Returns the role bindings for a legacy token, created before bindings existed.
     pub fn first_bindings(&self) -> Vec<(Scope, TokenRole, BindingOrigin)> {
         let at_cluster = |role| (Scope::Cluster, role, BindingOrigin::WithToken);
         if self.name == "bootstrap" && self.roles.iter().eq(TokenRole::FIRST_FOUR) {
@@ -198,7 +214,7 @@ impl Token {
     }
 }
 
-/// Where a token holds a role that was asked for without a namespace.
+/// Returns the scope in which a role is granted if the request names no namespace.
 pub fn usual_scope(role: TokenRole) -> Scope {
     match role {
         TokenRole::Officer | TokenRole::User => Scope::Namespace(Namespace::default()),

@@ -1,4 +1,4 @@
-//! The life of bearer tokens.
+//! Stores, indexes and revokes bearer tokens.
 
 use std::collections::BTreeSet;
 
@@ -13,11 +13,12 @@ use crate::machine::records::{range, read};
 use crate::machine::{Applying, Holder, Principal, Receipt, Records, Reject, Stop};
 use crate::namespaces::Countable;
 
-/// From this format on, only those who are known ask for anything.
+/// The first state format that rejects commands from unknown principals.
 const KNOWN_CALLERS_FORMAT: u16 = 4;
 
 impl<R: Records> Applying<'_, R> {
-    /// What was decided before a revocation, and stands after it in the log, does not happen.
+    /// Rejects the command if its caller's token was revoked or expired between authorization and
+    /// commit.
     pub(crate) fn vouch(&self, by: &Principal) -> Result<(), Stop> {
         match by {
             Principal::Cluster => Ok(()),
@@ -25,13 +26,14 @@ impl<R: Records> Applying<'_, R> {
                 Some(token) if token.expires_at.is_none_or(|expires| expires > self.now) => Ok(()),
                 Some(_) | None => Err(Reject::Revoked.into()),
             },
-            // What their credentials rest on comes with the command.
+            // The credentials of these principals are validated through the command's read set.
             Principal::User(..) | Principal::Service(..) | Principal::Machine(_)
                 if view::access(&self.draft)?.is_some() =>
             {
                 Ok(())
             }
-            // Logs of earlier formats are applied as they were.
+            // Older state formats accepted unknown principals, and their logs must replay
+            // unchanged.
             Principal::User(..)
             | Principal::Service(..)
             | Principal::Machine(_)
@@ -83,7 +85,7 @@ impl<R: Records> Applying<'_, R> {
         self.draft.put(at::token_digest(&token.digest), &token.id);
     }
 
-    /// Gives a token of the earlier kind its details and bindings, if there are such things.
+    /// Adds details and role bindings to a legacy token, if the cluster already supports bindings.
     pub(crate) fn adopt(&mut self, token: &Token) -> Result<(), Stop> {
         if view::access(&self.draft)?.is_none() {
             return Ok(());
@@ -106,7 +108,8 @@ impl<R: Records> Applying<'_, R> {
             self.draft.put(record, &token.id);
         }
         for (scope, role, origin) in roles {
-            // A token is made with each role once at most, so its id serves for all.
+            // Derive the binding id from the token id and the role. It is unique because a new
+            // token has each role at most once.
             let mut id = token.id.0;
             id[15] ^= 1 + role as u8;
             let holder = Holder::Principal(Principal::Token(token.id));
@@ -159,14 +162,16 @@ impl<R: Records> Applying<'_, R> {
 }
 
 impl TokenDetails {
-    /// Among whose offspring it is kept.
+    /// Returns the principal that this token is indexed under: a session's principal, or a child
+    /// token's root ancestor.
     pub(crate) fn progenitor(&self) -> Option<Principal> {
         let of_session = self.session.as_ref().map(|session| session.principal.clone());
         of_session.or(self.parents.first().copied().map(Principal::Token))
     }
 }
 
-/// No tenant uses up what another one needs.
+/// Returns the scope and counter that a token is charged to, chosen so that one tenant cannot
+/// exhaust another's quota.
 fn counted(details: &TokenDetails) -> (Scope, Countable) {
     let home = Scope::Namespace(details.namespace.clone());
     match details.session {
@@ -176,7 +181,7 @@ fn counted(details: &TokenDetails) -> (Scope, Countable) {
     }
 }
 
-/// The records that lead to a token.
+/// Returns the storage keys of the index records that point to a token.
 fn indexes(token: &Token, details: &TokenDetails) -> impl Iterator<Item = Vec<u8>> + use<> {
     let names = at::token_names(&details.namespace, details.session.is_some());
     let among = details.progenitor().map(|of| [&at::offspring(&of)[..], &token.id.0].concat());

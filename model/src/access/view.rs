@@ -1,4 +1,4 @@
-//! Questions about who may call, asked of one view.
+//! Read-only queries for tokens, role bindings and machine identities.
 
 use model_types::limits::{GROUP_BINDINGS_MAX, MACHINE_SECRETS_MAX, SUBJECT_BINDINGS_MAX};
 use model_types::{BindingId, MachineId, Minting, Name, Namespace, Scope, TokenId};
@@ -26,22 +26,24 @@ pub fn tokens(records: &impl Records) -> Result<Vec<Token>, Broken> {
     table(records, tables::TOKEN)
 }
 
-/// However many there are, a page at a time.
+/// Returns the next page of tokens, ordered by id.
 pub fn tokens_after(records: &impl Records, after: Option<TokenId>) -> Result<Vec<Token>, Broken> {
     range(records, &[tables::TOKEN], after.as_ref().map(|id| &id.0[..]), 10_000)
 }
 
-/// `None` where a person founded the cluster.
+/// Returns the auto-bootstrap record, or `None` if the cluster was bootstrapped manually.
 pub fn founding(records: &impl Records) -> Result<Option<Founding>, Broken> {
     read(records, &at::founding())
 }
 
-/// `None` until the first leader in [`super::ACCESS_FORMAT`] has written it.
+/// Returns the cluster-wide access state, or `None` until a leader has initialized it in state
+/// format [`super::ACCESS_FORMAT`].
 pub fn access(records: &impl Records) -> Result<Option<Access>, Broken> {
     read(records, &at::access())
 }
 
-/// A cluster that is older than the choice is open.
+/// Returns the `minting` setting, which limits the roles that admins may grant. Clusters that
+/// predate the setting use `Open`.
 pub fn minting(records: &impl Records) -> Result<Minting, Broken> {
     Ok(access(records)?.map_or(Minting::Open, |access| access.minting))
 }
@@ -50,7 +52,7 @@ pub fn token_details(records: &impl Records, id: TokenId) -> Result<Option<Token
     read(records, &at::token_details(id))
 }
 
-/// By name, then by id, from the one after [`Token::place`] on.
+/// Returns a page of token ids, ordered by name and then id. `after` is a [`Token::place`].
 pub fn token_ids(
     records: &impl Records,
     (namespace, are_sessions): (&Namespace, bool),
@@ -72,7 +74,7 @@ pub fn binding(
     read(records, &at::binding(scope, id))
 }
 
-/// In the order of their ids.
+/// Returns a page of a scope's role bindings, ordered by id.
 pub fn bindings(
     records: &impl Records,
     scope: &Scope,
@@ -82,12 +84,13 @@ pub fn bindings(
     range(records, &at::bindings(scope), after.as_ref().map(|id| &id.0[..]), limit)
 }
 
-/// They change only with the revision of the scope.
+/// Returns a scope's group bindings. The result can be cached until the scope's revision changes.
 pub fn group_bindings(records: &impl Records, scope: &Scope) -> Result<Vec<Binding>, Broken> {
     range(records, &at::group_bindings(scope), None, GROUP_BINDINGS_MAX as usize)
 }
 
-/// Those of a principal change only with the revision of its [`Account`].
+/// Returns the role bindings of a principal or group. For a principal, the result can be cached
+/// until the revision of its [`Account`] changes.
 pub fn bindings_of(records: &impl Records, holder: &Holder) -> Result<Vec<Binding>, Broken> {
     range(records, &at::bindings_of(holder), None, SUBJECT_BINDINGS_MAX)
 }
@@ -104,7 +107,7 @@ pub fn machine_named(
     read(records, &at::machine_name(namespace, name))?.map_or(Ok(None), |id| machine(records, id))
 }
 
-/// In the order of their names.
+/// Returns a page of a namespace's machine identities, ordered by name.
 pub fn machines(
     records: &impl Records,
     namespace: &Namespace,

@@ -1,4 +1,4 @@
-//! Another CA is announced, comes into force, and the one before is dropped.
+//! Applies CA rotation: a new CA is announced, starts issuing, and the previous CA is dropped.
 
 use model_types::{Namespace, Span};
 
@@ -9,7 +9,7 @@ use crate::keys::{self, CreateKey};
 use crate::machine::records::read;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 
-/// The longest time between the announcement and the first certificate.
+/// The longest allowed delay between announcing a new CA and issuing certificates with it.
 const AFTER_MAX: Span = Span::from_hours(24 * 90);
 
 impl<R: Records> Applying<'_, R> {
@@ -23,7 +23,8 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    /// One rotation at a time: callers never have to trust more than the one before and the one after.
+    /// Starts a CA rotation. Only one may run at a time, so clients never need to trust more than
+    /// two CAs.
     fn rotate_authority(
         &mut self,
         authority: &Authority,
@@ -34,15 +35,15 @@ impl<R: Records> Applying<'_, R> {
         let under_way = self.draft.get(&at::next_authority())?.is_some()
             || self.draft.get(&at::former_authority())?.is_some();
         if under_way {
-            return Err(Reject::WrongState("another rotation of the CA is not over".into()).into());
+            return Err(Reject::WrongState("another rotation of the CA is still in progress".into()).into());
         }
         if after > AFTER_MAX {
             return Err(
-                Reject::Invalid("the CA has to come into force within 90 days".into()).into()
+                Reject::Invalid("the new CA must start issuing within 90 days".into()).into()
             );
         }
         if key.name != authority.key || key.namespace != Namespace::system() {
-            return Err(Reject::Invalid("the key is not that of the CA".into()).into());
+            return Err(Reject::Invalid("the key does not belong to the new CA".into()).into());
         }
         self.create_key(key)?;
         let next =
@@ -51,7 +52,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Done)
     }
 
-    /// What is due at the log's time: the next CA issues, the one before is no longer trusted.
+    /// Performs the CA rotation steps that are due: activates the next CA, and drops the previous
+    /// one when its trust period ends.
     fn advance_authority(&mut self) -> Result<Receipt, Stop> {
         let next = read::<NextAuthority>(&self.draft, &at::next_authority())?;
         if let Some(next) = next.filter(|next| next.issues_from <= self.now) {
@@ -70,7 +72,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Done)
     }
 
-    /// Whatever it signed is not trusted any more, and its key is destroyed.
+    /// Stops trusting the previous CA and destroys its key.
     fn drop_former_authority(&mut self) -> Result<Receipt, Stop> {
         let former = read::<FormerAuthority>(&self.draft, &at::former_authority())?
             .ok_or_else(|| Reject::WrongState("no CA was rotated out".into()))?;

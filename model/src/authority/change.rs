@@ -1,4 +1,4 @@
-//! What can happen to the cluster's CA.
+//! Commands that rotate the cluster's CA.
 
 use model_types::Span;
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use crate::keys::CreateKey;
 use crate::machine::changes;
 
 changes! {
-    /// What can happen to the cluster's CA.
+    /// A change to the cluster's CA.
     AuthorityChange {
         RotateAuthority -> (),
         AdvanceAuthority -> (),
@@ -17,7 +17,7 @@ changes! {
 }
 
 impl AuthorityChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         match self {
             Self::RotateAuthority(_) | Self::AdvanceAuthority(_) | Self::DropFormerAuthority(_) => {
@@ -26,7 +26,7 @@ impl AuthorityChange {
         }
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         match self {
             Self::DropFormerAuthority(_) => true,
@@ -34,7 +34,7 @@ impl AuthorityChange {
         }
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         match self {
             Self::RotateAuthority(_) => true,
@@ -43,7 +43,8 @@ impl AuthorityChange {
     }
 }
 
-/// Another CA: it is trusted from here on, and issues when `after` is over.
+/// Announces a new CA. It is trusted immediately and starts issuing certificates once `after` has
+/// elapsed.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RotateAuthority {
     pub authority: Authority,
@@ -51,10 +52,10 @@ pub struct RotateAuthority {
     pub after: Span,
 }
 
-/// Does what is due in a rotation of the CA.
+/// Performs the steps of a CA rotation that are due.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct AdvanceAuthority;
 
-/// The CA before is not trusted any more.
+/// Stops trusting the previous CA.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct DropFormerAuthority;

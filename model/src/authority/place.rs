@@ -1,4 +1,4 @@
-//! The keys of records about the CA.
+//! Storage keys of the CA records.
 
 use crate::machine::tables;
 

@@ -1,4 +1,4 @@
-//! The CAs that callers have to trust.
+//! The current, next and previous CA, all of which clients must trust.
 
 use model_types::{KeyName, Span, Time};
 use serde::{Deserialize, Serialize};
@@ -7,18 +7,18 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Authority {
     pub certificate_pem: String,
-    /// The name of its key in the namespace `_system`.
+    /// The name of the CA's private key in the `_system` namespace.
     pub key: KeyName,
 }
 
-/// A CA that callers are to trust already; it issues nothing yet.
+/// An announced CA that clients should already trust, but that does not issue certificates yet.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct NextAuthority {
     pub authority: Authority,
     pub issues_from: Time,
 }
 
-/// The CA before: what it issued is good until it ends.
+/// The previous CA, which stays trusted until the certificates it issued have expired.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct FormerAuthority {
     pub authority: Authority,
@@ -26,6 +26,7 @@ pub struct FormerAuthority {
 }
 
 impl FormerAuthority {
-    /// A certificate of a node lives 30 days.
+    /// How long the previous CA stays trusted: a day longer than a node certificate's 30-day
+    /// lifetime.
     pub const TRUSTED_FOR: Span = Span::from_hours(24 * 31);
 }

@@ -1,4 +1,4 @@
-//! Questions about the CA, asked of one view.
+//! Read-only queries for the cluster's CA.
 
 use super::place as at;
 use super::state::{Authority, FormerAuthority, NextAuthority};
@@ -9,17 +9,17 @@ pub fn authority(records: &impl Records) -> Result<Option<Authority>, Broken> {
     read(records, &at::authority())
 }
 
-/// The CA that issues when its time has come.
+/// Returns the announced CA that has not started issuing yet, if any.
 pub fn next_authority(records: &impl Records) -> Result<Option<NextAuthority>, Broken> {
     read(records, &at::next_authority())
 }
 
-/// The CA before, while what it issued is still good.
+/// Returns the previous CA, if it is still trusted.
 pub fn former_authority(records: &impl Records) -> Result<Option<FormerAuthority>, Broken> {
     read(records, &at::former_authority())
 }
 
-/// The certificates of the CAs that callers have to trust, that of the issuing one first.
+/// Returns the PEM certificates of all CAs that clients must trust, the issuing CA first.
 pub fn trusted_authorities(records: &impl Records) -> Result<Vec<String>, Broken> {
     let all = [
         authority(records)?,

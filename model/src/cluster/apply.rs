@@ -1,4 +1,4 @@
-//! The cluster's beginning, its format and its settings.
+//! Applies cluster initialization, state format upgrades and settings changes.
 
 use std::collections::BTreeSet;
 
@@ -77,7 +77,7 @@ impl<R: Records> Applying<'_, R> {
         let cluster = Cluster {
             id: first.cluster,
             lineage: first.lineage,
-            // As every log began: what switches it follows.
+            // Every Raft log starts in the oldest state format. Later entries upgrade it.
             format: FORMAT_OLDEST,
             operators: first.operators.clone(),
             next_node: NodeId(first.member.node.0.saturating_add(1)),
@@ -96,12 +96,13 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Done)
     }
 
-    /// A format that this program does not know is no rejection: others accept it.
+    /// Upgrades the state format. An unsupported format stops this replica: rejecting the command
+    /// would diverge from replicas that accept it.
     fn switch_format(&mut self, to: u16) -> Result<Receipt, Stop> {
         let mut cluster = self.cluster()?;
         if to < cluster.format {
             let why =
-                format!("format {} is in force, and does not go back to {to}", cluster.format);
+                format!("format {} is in force and cannot be downgraded to {to}", cluster.format);
             return Err(Reject::WrongState(why).into());
         }
         readable(to, FORMAT).map_err(|newer| Broken(newer.to_string()))?;

@@ -1,4 +1,4 @@
-//! What can happen to the cluster as a whole.
+//! Commands that initialize the cluster, advance its clock and change its settings.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use crate::members::Member;
 use crate::trail::{AUDIT_FORMAT, AuditSettingsPatch};
 
 changes! {
-    /// What can happen to the cluster as a whole.
+    /// A cluster-wide change.
     ClusterChange {
         Initialise -> (),
         Tick -> (),
@@ -35,7 +35,7 @@ changes! {
 }
 
 impl ClusterChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         match self {
             Self::Initialise(_)
@@ -50,10 +50,11 @@ impl ClusterChange {
         }
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         match self {
-            // An upgrade is completed, and a shorter retention makes room.
+            // Even on a nearly full disk, an upgrade must be able to finish, and shortening audit
+            // retention frees space.
             Self::SwitchFormat(_)
             | Self::PatchAuditSettings(_)
             | Self::Initialise(_)
@@ -67,7 +68,7 @@ impl ClusterChange {
         }
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         match self {
             Self::Initialise(_)
@@ -84,13 +85,13 @@ impl ClusterChange {
     }
 }
 
-/// The first entry of every log.
+/// Creates the cluster. This is the first command in every Raft log.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Initialise {
     pub cluster: ClusterId,
     pub lineage: Lineage,
     pub operators: Operators,
-    /// The first member: the initialising node, already signed for.
+    /// The first member: the initializing node, with the operators' signatures that admit it.
     pub member: Member,
     pub epoch: NewEpoch,
     pub token: Token,
@@ -98,7 +99,8 @@ pub struct Initialise {
     pub authority_key: CreateKey,
 }
 
-/// Moves the log's time to the median of a majority's clocks, and does to keys what is due.
+/// Advances the replicated clock to the median of a majority's clocks, and runs scheduled key
+/// transitions that are due.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Tick {
     pub readings: BTreeMap<NodeId, Time>,
@@ -107,14 +109,15 @@ pub struct Tick {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PatchSettings(pub SettingsPatch);
 
-/// As `PatchSettings`, with the policy of the KEK besides.
+/// Updates the basic cluster settings and the KEK rotation policy.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PatchKekPolicy {
     pub settings: SettingsPatch,
     pub kek: KekPolicyPatch,
 }
 
-/// As `PatchKekPolicy`, with the safeguards besides.
+/// Updates the allowed certificate names and the development flag, plus all settings of
+/// `PatchKekPolicy`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PatchSafeguards {
     pub settings: SettingsPatch,
@@ -122,33 +125,33 @@ pub struct PatchSafeguards {
     pub safeguards: SafeguardsPatch,
 }
 
-/// As `PatchSafeguards`, with the settings of the audit log besides.
+/// Updates the audit log settings, plus all settings of `PatchSafeguards`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PatchAuditSettings {
     pub others: PatchSafeguards,
     pub audit: AuditSettingsPatch,
 }
 
-/// As `PatchAuditSettings`, with the settings for keys besides.
+/// Updates the cluster-wide key settings, plus all settings of `PatchAuditSettings`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PatchKeySettings {
     pub others: PatchAuditSettings,
     pub keys: KeySettingsPatch,
 }
 
-/// As `PatchKeySettings`, with `minting` besides.
+/// Updates the `minting` setting, plus all settings of `PatchKeySettings`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PatchMinting {
     pub others: PatchKeySettings,
     pub minting: Minting,
 }
 
-/// Writes down the first names, unless there are some.
+/// Initializes the list of names allowed in node certificates, unless it already exists.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct BeginCertificateNames(pub CertificateNames);
 
-/// Activates the state format `to`. Proposed only once every member reads it: a replica that does not
-/// know it stops here, before it could read anything as something it is not.
+/// Activates state format `to`. Proposed only once every member supports it. A replica that does
+/// not support it stops at this entry, before it could misread later data.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct SwitchFormat {
     pub to: u16,

@@ -1,4 +1,4 @@
-//! The cluster itself: its beginning, its format and its settings.
+//! Cluster-wide state: initialization, the state format and settings.
 
 mod apply;
 mod change;

@@ -1,4 +1,4 @@
-//! The keys of the cluster's own records.
+//! Storage keys of the cluster-wide records.
 
 use crate::machine::tables;
 

@@ -1,13 +1,14 @@
-//! The few settings of a cluster that are state, not configuration.
+//! Cluster settings that are replicated through Raft rather than read from a configuration file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use model_types::{NodeId, Span};
 use serde::{Deserialize, Serialize};
 
+/// The basic replicated settings of a cluster.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Settings {
-    /// The shortest wait before a scheduled destruction, and the default one.
+    /// The minimum and default waiting period before a scheduled key destruction.
     pub min_destruction_after: Span,
     /// How long an `Idempotency-Key` is remembered.
     pub idempotency_window: Span,
@@ -22,7 +23,7 @@ impl Default for Settings {
     }
 }
 
-/// Only what is to change (RFC 7396).
+/// A merge patch (RFC 7396) for [`Settings`]. `None` leaves a field unchanged.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct SettingsPatch {
@@ -30,23 +31,24 @@ pub struct SettingsPatch {
     pub idempotency_window: Option<Span>,
 }
 
-/// The first format that counts wraps and knows a [`KekPolicy`].
+/// The first state format that counts wrap operations and has a [`KekPolicy`].
 pub const KEK_POLICY_FORMAT: u16 = 3;
 
-/// When the KEK is replaced without being asked to, and how fast blobs are moved to a new one.
+/// When the KEK is rotated automatically, and how fast keys are re-wrapped under the new one.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct KekPolicy {
     /// The KEK is rotated when its active epoch is this old; zero means never.
     pub rotation_period: Span,
-    /// How many blobs may be wrapped under one epoch. Their IVs are random: 2^32 is the limit of
-    /// SP 800-38D, and the default leaves room below it.
+    /// The maximum number of wrap operations per KEK epoch. SP 800-38D allows 2^32 with random IVs;
+    /// the default leaves a margin.
     pub wraps_max: u64,
-    /// Blobs re-wrapped in a second; 0 is as many as the slot can.
+    /// The number of key versions re-wrapped per second. 0 means as fast as the HSM allows.
     pub rewrap_rate: u32,
 }
 
 impl KekPolicy {
-    /// A lower cap would do little but re-wrap.
+    /// The lowest allowed `wraps_max`. With less, the cluster would constantly rotate the KEK and
+    /// re-wrap keys.
     pub const WRAPS_MAX_LEAST: u64 = 100;
     pub const WRAPS_MAX: u64 = 1 << 30;
 }
@@ -61,7 +63,7 @@ impl Default for KekPolicy {
     }
 }
 
-/// Only what is to change (RFC 7396).
+/// A merge patch (RFC 7396) for [`KekPolicy`]. `None` leaves a field unchanged.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct KekPolicyPatch {
@@ -70,19 +72,22 @@ pub struct KekPolicyPatch {
     pub rewrap_rate: Option<u32>,
 }
 
-/// The first format in which operators decide on names in certificates, and sign for short waits.
+/// The first state format in which operators control the names in node certificates and must sign
+/// for a short key destruction delay.
 pub const SAFEGUARDS_FORMAT: u16 = 4;
 
-/// The names that the cluster's CA certifies, besides those that a member proves.
+/// Host names that the cluster's CA may put in node certificates, in addition to names that a
+/// member proves it is reachable at.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct CertificateNames {
-    /// For every member: balancers and services.
+    /// Names that every member's certificate may include, such as those of load balancers.
     pub listed: BTreeSet<String>,
-    /// What members advertised when this began. Callers rely on it, reachable from the leader or not.
+    /// The host that each member advertised when this record was created. Clients rely on these
+    /// names, so they stay allowed even if the leader cannot reach them.
     pub hosts: BTreeMap<NodeId, String>,
 }
 
-/// Only what is to change (RFC 7396).
+/// A merge patch (RFC 7396) for the allowed certificate names and the development flag.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct SafeguardsPatch {

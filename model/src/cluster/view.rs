@@ -1,4 +1,4 @@
-//! Questions about the cluster, asked of one view.
+//! Read-only queries for the cluster record and settings.
 
 use model_types::Time;
 
@@ -16,7 +16,7 @@ pub fn settings(records: &impl Records) -> Result<Settings, Broken> {
     Ok(read(records, &at::settings())?.unwrap_or_default())
 }
 
-/// The log's time.
+/// Returns the replicated clock: the latest time of any applied command.
 pub fn now(records: &impl Records) -> Result<Time, Broken> {
     Ok(read(records, &at::clock())?.unwrap_or_default())
 }
@@ -25,12 +25,13 @@ pub fn kek_policy(records: &impl Records) -> Result<KekPolicy, Broken> {
     Ok(read(records, &at::kek_policy())?.unwrap_or_default())
 }
 
-/// `None` until the first leader in format 4 has written them down.
+/// Returns the names allowed in node certificates, or `None` until a leader has initialized them in
+/// state format 4.
 pub fn certificate_names(records: &impl Records) -> Result<Option<CertificateNames>, Broken> {
     read(records, &at::certificate_names())
 }
 
-/// Whether the operators declared that the cluster keeps nothing of value.
+/// Whether the operators declared this a development cluster, which holds no valuable keys.
 pub fn is_development(records: &impl Records) -> Result<bool, Broken> {
     Ok(read(records, &at::development())?.unwrap_or_default())
 }

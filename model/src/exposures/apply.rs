@@ -1,4 +1,4 @@
-//! What a lost slot could open is written down, and every key of it gets a new version.
+//! Records which KEK epochs a lost HSM exposes, and rotates the affected keys.
 
 use model_types::{KeyId, NodeId};
 
@@ -21,8 +21,8 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    /// The node is no member from here on. What one could open that was removed before is not known any
-    /// more: everything there is counts.
+    /// Removes a node whose HSM was lost and records the exposed KEK epochs. If the node was
+    /// removed earlier, its epochs are no longer known, so all live epochs count as exposed.
     fn evict_lost(&mut self, node: NodeId, keys: u64) -> Result<Receipt, Stop> {
         let member = self.member(node)?;
         if self.draft.get(&at::exposure(node))?.is_some() {
@@ -50,7 +50,7 @@ impl<R: Records> Applying<'_, R> {
         self.set_standing(node, Standing::Removed)
     }
 
-    /// Compare and set, key by key; what moved on by itself is passed over.
+    /// Rotates a batch of exposed keys. Keys that were rotated in the meantime are skipped.
     fn rotate_exposed(
         &mut self,
         node: NodeId,
@@ -66,7 +66,7 @@ impl<R: Records> Applying<'_, R> {
         }
         let active = self.cluster()?.active_epoch;
         if exposure.epochs.contains(&active) {
-            let why = format!("epoch {active} is in the slot that was lost");
+            let why = format!("KEK epoch {active} is in the lost HSM: the KEK must be rotated first");
             return Err(Reject::WrongState(why).into());
         }
         self.take_next_versions(active, items)?;

@@ -1,4 +1,4 @@
-//! What follows when a slot is in other hands.
+//! Commands that respond to a lost or stolen HSM.
 
 use model_types::{KeyId, NodeId};
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use crate::machine::changes;
 use crate::members::Member;
 
 changes! {
-    /// What follows when a slot is in other hands.
+    /// A change in response to a lost or stolen HSM.
     ExposureChange {
         EvictLost -> Member,
         RotateExposed -> (),
@@ -16,14 +16,14 @@ changes! {
 }
 
 impl ExposureChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         match self {
             Self::EvictLost(_) | Self::RotateExposed(_) => 3,
         }
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         match self {
             Self::EvictLost(_) => true,
@@ -31,7 +31,7 @@ impl ExposureChange {
         }
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         match self {
             Self::EvictLost(_) | Self::RotateExposed(_) => false,
@@ -39,16 +39,19 @@ impl ExposureChange {
     }
 }
 
-/// The node is no member any more, and what its slot could open is exposed.
+/// Removes a node whose HSM was lost, and marks every key version that the HSM could unwrap as
+/// exposed.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct EvictLost {
     pub node: NodeId,
-    /// The keys there are, to be looked at by `RotateExposed`.
+    /// The total number of keys that `RotateExposed` will have to examine.
     pub keys: u64,
 }
 
-/// Rotates the keys whose primary version the lost slot of `node` could open, up to one in the order
-/// of their ids; `None` says that there are no more. `passed` were looked at.
+/// Rotates a batch of keys whose primary version the lost HSM of `node` could unwrap.
+///
+/// Keys are scanned in id order. `upto` is the batch's last id, or `None` when the scan is
+/// complete. `passed` is the number of keys examined.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RotateExposed {
     pub node: NodeId,

@@ -1,4 +1,4 @@
-//! Marks on versions that were exposed when a slot was lost, and were re-wrapped since.
+//! Tracks key versions that a lost HSM exposed and that have since been re-wrapped.
 
 use model_types::{Epoch, KeyId, Version};
 
@@ -8,7 +8,8 @@ use crate::machine::records::read;
 use crate::machine::{Applying, Broken, Records, Stop};
 
 impl<R: Records> Applying<'_, R> {
-    /// A version goes over from one epoch to another: what could be opened stays known.
+    /// Marks a key version as exposed when it is re-wrapped away from a lost HSM's KEK epoch.
+    /// Re-wrapping does not undo the exposure.
     pub(crate) fn mark_exposed(
         &mut self,
         exposures: &[Exposure],
@@ -29,7 +30,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// There is nothing left of a version to open.
+    /// Removes a key version's exposure marks when its material is deleted.
     pub(crate) fn unmark_exposed(&mut self, id: KeyId, version: Version) -> Result<(), Stop> {
         for exposure in view::exposures(&self.draft)? {
             let record = at::exposed(exposure.node, id, version);
@@ -38,7 +39,7 @@ impl<R: Records> Applying<'_, R> {
                 let count = at::exposed_count(exposure.node);
                 let marked = read::<u64>(&self.draft, &count)?.unwrap_or(0);
                 let left = marked.checked_sub(1).ok_or_else(|| {
-                    Broken(format!("what node {} exposes counts below zero", exposure.node))
+                    Broken(format!("the count of versions exposed by node {} is below zero", exposure.node))
                 })?;
                 self.draft.put(count, &left);
             }

@@ -1,4 +1,5 @@
-//! Slots in other hands: what they could open, together with a copy of the log.
+//! Lost HSMs, and the key versions that an attacker could unwrap with such an HSM and a copy of the
+//! Raft log.
 
 mod apply;
 mod change;

@@ -1,4 +1,4 @@
-//! The keys of records about lost slots.
+//! Storage keys of the records about lost HSMs.
 
 use model_types::{KeyId, NodeId, Version};
 
@@ -17,7 +17,7 @@ pub(crate) fn all_exposed(node: NodeId) -> Vec<u8> {
 pub(crate) fn exposed_count(node: NodeId) -> Vec<u8> {
     key_of(tables::EXPOSED_COUNT, &[&node.0.to_be_bytes()])
 }
-/// Which key and version an `exposed` record is about.
+/// Extracts the key id and version from the storage key of an exposure mark.
 pub(crate) fn parse_exposed(record: &[u8]) -> Result<(KeyId, Version), Broken> {
     version_of(record, 9)
 }

@@ -1,4 +1,4 @@
-//! What a lost slot could open, together with a copy of the log.
+//! The record of a lost HSM.
 
 use std::collections::BTreeSet;
 
@@ -7,15 +7,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::keys::Progress;
 
-/// A slot that is in other hands. A version is exposed by it that is wrapped under one of its
-/// epochs, or was when it was lost: the latter have a mark of their own, made when they are re-wrapped.
+/// A lost HSM. It exposes every key version that is or was wrapped under a KEK it holds. Versions
+/// that are re-wrapped after the loss get a separate marker record.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Exposure {
     pub node: NodeId,
     pub name: String,
     pub at: Time,
-    /// The epochs whose KEK it holds, or can take in.
+    /// The epochs whose KEK the lost HSM holds or can unwrap.
     pub epochs: BTreeSet<Epoch>,
-    /// Every key whose primary version is exposed is rotated, in the order of the keys' ids.
+    /// The progress of rotating every key whose primary version is exposed.
     pub rotation: Progress,
 }

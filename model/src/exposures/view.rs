@@ -1,4 +1,4 @@
-//! Questions about lost slots, asked of one view.
+//! Read-only queries for lost HSMs and the key versions they expose.
 
 use model_types::{Epoch, KeyId, Time, Version};
 
@@ -9,12 +9,12 @@ use crate::keys::KeyVersion;
 use crate::machine::records::{read, table};
 use crate::machine::{Broken, Records, tables};
 
-/// The slots that were lost, in the order of their nodes.
+/// Returns all lost HSMs, ordered by node id.
 pub fn exposures(records: &impl Records) -> Result<Vec<Exposure>, Broken> {
     table(records, tables::EXPOSURE)
 }
 
-/// How many versions a lost slot and the log open still.
+/// Counts the existing key versions that a lost HSM exposes.
 pub fn count_exposed(records: &impl Records, exposure: &Exposure) -> Result<u64, Broken> {
     let marked = read::<u64>(records, &at::exposed_count(exposure.node))?.unwrap_or(0);
     let mut counted = marked;
@@ -24,17 +24,17 @@ pub fn count_exposed(records: &impl Records, exposure: &Exposure) -> Result<u64,
     Ok(counted)
 }
 
-/// Where a version stands among those that a lost slot exposes: what is still under an epoch comes
-/// first, so that a version that is re-wrapped meanwhile is met twice rather than never.
+/// A position in the list of key versions that a lost HSM exposes. Re-wrapped versions sort last,
+/// so a version that is re-wrapped during paging is listed twice rather than missed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct ExposedPlace {
-    /// `None` for those that were re-wrapped.
+    /// The exposed KEK epoch that wraps this version, or `None` if the version has been re-wrapped.
     pub under: Option<Epoch>,
     pub key: KeyId,
     pub version: Version,
 }
 
-/// Some versions that a lost slot exposes, from the one after `after`.
+/// Returns a page of the key versions that a lost HSM exposes.
 pub fn exposed(
     records: &impl Records,
     exposure: &Exposure,
@@ -68,7 +68,7 @@ pub fn exposed(
     Ok(found)
 }
 
-/// Since when a version can be opened by somebody who holds a lost slot and the log.
+/// Returns when a key version was first exposed by a lost HSM, or `None` if it is not exposed.
 pub fn exposed_at(
     records: &impl Records,
     exposures: &[Exposure],

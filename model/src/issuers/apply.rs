@@ -1,4 +1,4 @@
-//! Issuers come and go, and their keys change.
+//! Creates, updates and deletes credential issuers and their verification keys.
 
 use model_types::Name;
 use model_types::limits::{CHAIN_PART_BYTES, ISSUER_BYTES_MAX, ISSUERS_MAX};
@@ -30,7 +30,8 @@ impl<R: Records> Applying<'_, R> {
         view::issuers(&self.draft)?.iter().try_for_each(|issuer| self.remove_issuer(&issuer.name))
     }
 
-    /// The same again changes nothing, so tools that put all they know end no session.
+    /// Creates or replaces an issuer. An identical configuration is a no-op, so declarative tools
+    /// can reapply it without ending sessions.
     fn put_issuer(&mut self, put: &PutIssuer, before: Option<Issuer>) -> Result<Receipt, Stop> {
         let PutIssuer { name, config, keys, fetch, expected } = put.clone();
         Reject::unless_expected(expected, before.as_ref().map(|it| it.revision))?;
@@ -87,7 +88,7 @@ impl<R: Records> Applying<'_, R> {
         let bytes = encode(body);
         if bytes.len() > ISSUER_BYTES_MAX {
             let why =
-                format!("that takes {} bytes, at most {ISSUER_BYTES_MAX} are kept", bytes.len());
+                format!("the issuer takes {} bytes, but must take at most {ISSUER_BYTES_MAX}", bytes.len());
             return Err(Reject::Invalid(why).into());
         }
         self.remove_parts(&issuer.name)?;

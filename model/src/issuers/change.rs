@@ -1,4 +1,4 @@
-//! What can happen to issuers.
+//! Commands that change credential issuers.
 
 use model_types::issuer::JwtKey;
 use model_types::{Name, NodeId, Revision};
@@ -11,7 +11,7 @@ use crate::machine::changes;
 use crate::machine::details::{Details, listed, span, text};
 
 changes! {
-    /// What can happen to issuers.
+    /// A change to a credential issuer.
     IssuerChange {
         PutIssuer -> Put,
         DeleteIssuer -> (),
@@ -20,7 +20,7 @@ changes! {
 }
 
 impl IssuerChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         let Self::PutIssuer(put) = self else { return ACCESS_FORMAT };
         match put.config.vouches {
@@ -29,14 +29,15 @@ impl IssuerChange {
         }
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
-    #[expect(clippy::unused_self, reason = "every noun is asked the same")]
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
+    #[expect(clippy::unused_self, reason = "all change enums have the same methods")]
     pub(crate) fn may_use_reserve(&self) -> bool {
-        // Each of them may take a key out.
+        // Any issuer change can revoke a verification key, so all are allowed on a nearly full
+        // disk.
         true
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         matches!(self, Self::PutIssuer(_) | Self::NoteKeys(_))
     }
@@ -100,7 +101,7 @@ fn of_config(config: &IssuerConfig) -> Details {
     details
 }
 
-/// SHA-256.
+/// Returns the SHA-256 digest in hexadecimal.
 fn hash(bytes: &[u8]) -> String {
     hex::encode(Sha256::digest(bytes))
 }
@@ -109,13 +110,14 @@ fn hash(bytes: &[u8]) -> String {
 pub struct PutIssuer {
     pub name: Name,
     pub config: IssuerConfig,
-    /// `None` where fetching failed: it keeps those it has, unless its configuration changes.
+    /// The issuer's verification keys, or `None` if fetching them failed. The stored keys are then
+    /// kept, unless the configuration changes.
     pub keys: Option<Vec<JwtKey>>,
     pub fetch: Option<Fetch>,
     pub expected: Option<Revision>,
 }
 
-/// One attempt to fetch keys.
+/// The result of one attempt to fetch an issuer's JWKS.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Fetch {
     pub by: NodeId,
@@ -128,12 +130,13 @@ pub struct DeleteIssuer {
     pub expected: Option<Revision>,
 }
 
+/// Records the result of refreshing an issuer's verification keys.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct NoteKeys {
     pub name: Name,
-    /// That of the configuration for which they were fetched.
+    /// The revision of the issuer configuration that the keys were fetched for.
     pub configured: Revision,
-    /// `None` where they are the same, or did not come.
+    /// The fetched keys, or `None` if they are unchanged or the fetch failed.
     pub keys: Option<Vec<JwtKey>>,
     pub fetch: Fetch,
 }

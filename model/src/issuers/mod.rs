@@ -1,5 +1,7 @@
-//! Issuers: those who vouch for callers. Their keys are state, so every node verifies alike, and taking one
-//! out is a revocation like any other.
+//! Issuers: the identity providers and CAs whose credentials the cluster accepts.
+//!
+//! Their keys are replicated state, so all nodes verify credentials identically, and removing a key
+//! takes effect like any other revocation.
 
 mod apply;
 mod change;

@@ -1,4 +1,4 @@
-//! The keys of records about issuers.
+//! Storage keys of issuer records.
 
 use model_types::Name;
 
@@ -8,7 +8,8 @@ pub(super) fn issuer(name: &Name) -> Vec<u8> {
     key_of(tables::ISSUER, &[name.as_bytes()])
 }
 
-/// The number of a part follows.
+/// The prefix of the chunks that store an issuer's configuration and keys. A full key adds the
+/// chunk number.
 pub(super) fn parts(name: &Name) -> Vec<u8> {
     key_of(tables::ISSUER_PART, &[name.as_bytes(), &[0]])
 }

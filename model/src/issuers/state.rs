@@ -1,4 +1,4 @@
-//! The records of an issuer.
+//! The stored records of a credential issuer.
 
 use std::sync::LazyLock;
 
@@ -11,18 +11,20 @@ use serde::{Deserialize, Serialize};
 /// The first format in which an issuer can have [`JwtOptions`].
 pub const ISSUER_OPTIONS_FORMAT: u16 = 5;
 
-/// All that a request has to read of it.
+/// The small summary record of an issuer, which is the only part that each request has to read.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Issuer {
-    /// Moves with its [`IssuerBody`].
+    /// Changes whenever the issuer's configuration or keys change.
     pub revision: Revision,
     pub name: Name,
     pub kind: IssuerKind,
-    /// The last change of its [`IssuerConfig`]. Sessions that are older have ended.
+    /// The revision of the last [`IssuerConfig`] change. Sessions created before that change are
+    /// invalid.
     pub configured: Revision,
 }
 
-/// Too large for one record, so it is kept in parts.
+/// An issuer's configuration and keys. They can exceed the record size limit, so they are stored in
+/// chunks.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct IssuerBody {
     pub config: IssuerConfig,
@@ -37,26 +39,29 @@ pub struct IssuerConfig {
     pub vouches: Vouches,
 }
 
+/// The type of credential that an issuer provides, with the rules for verifying it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Vouches {
     Jwts(Box<JwtIssuer>),
     Certificates(CertificateRules),
-    /// Needs [`ISSUER_OPTIONS_FORMAT`].
+    /// A JWT issuer with extra options. Requires state format [`ISSUER_OPTIONS_FORMAT`].
     JwtsWithOptions(Box<JwtIssuer>, JwtOptions),
 }
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct JwtIssuer {
     pub rules: JwtRules,
-    /// `None` where its keys were pasted, or are not needed.
+    /// How to fetch the issuer's JWKS. `None` if the keys were supplied directly or are not needed.
     pub fetching: Option<Fetching>,
     pub ca_pem: Option<String>,
-    /// Kubernetes is asked about each token, and only at a login.
+    /// Whether tokens are verified with the Kubernetes `TokenReview` API. Such tokens are only
+    /// accepted at login.
     pub review: bool,
-    /// The id of a public client, and its scopes.
+    /// The public OAuth client id and the scopes for interactive login.
     pub login: Option<(String, Vec<String>)>,
 }
 
+/// Where and how often to fetch an issuer's JWKS, and how long stale keys stay usable.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Fetching {
     pub jwks_url: Option<String>,
@@ -64,7 +69,8 @@ pub struct Fetching {
     pub stale_for: Span,
 }
 
-/// How fetching went. Its success only moves forward, so what was decided on it holds until a time.
+/// The status of fetching an issuer's JWKS. `succeeded_at` only increases, so an update never
+/// invalidates an earlier access decision.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct KeysFetched {
     pub succeeded_at: Option<Time>,

@@ -1,4 +1,4 @@
-//! Questions about issuers, asked of one view.
+//! Read-only queries for credential issuers.
 
 use model_types::Name;
 
@@ -11,7 +11,7 @@ pub fn issuer(records: &impl Records, name: &Name) -> Result<Option<Issuer>, Bro
     read(records, &at::issuer(name))
 }
 
-/// In the order of their names.
+/// Returns all issuers, ordered by name.
 pub fn issuers(records: &impl Records) -> Result<Vec<Issuer>, Broken> {
     table(records, tables::ISSUER)
 }

@@ -1,4 +1,5 @@
-//! Operators let nodes in, or the holder of a grant does.
+//! Admits joining nodes, by operator signatures or by an admission grant that operators signed in
+//! advance.
 
 use model_types::{NodeId, TokenId};
 use trust::{AdmissionGrant, GrantStatement, Signature, Statement, decode};
@@ -47,7 +48,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::JoinToken(Box::new(token)))
     }
 
-    /// The signatures are verified by every node that reads them, not here.
+    /// Makes a joining node a member. The operators' signatures are not checked here: every node
+    /// verifies them when it reads the member record.
     fn approve_join(
         &mut self,
         node: NodeId,
@@ -63,7 +65,7 @@ impl<R: Records> Applying<'_, R> {
         if decode::<Statement>(statement).ok().as_ref() != Some(&join.statement) {
             return Err(Reject::Invalid("the statement is not about this node".into()).into());
         }
-        // One goes and the other comes in the same command: there are never both, and never neither.
+        // Remove the replaced member in the same command, so that the replacement is atomic.
         let known = read::<Enrolment>(&self.draft, &at::enrolment(node))?;
         if let Some(replaced) = known.and_then(|known| known.replaces)
             && self.member(replaced)?.standing != Standing::Removed
@@ -87,8 +89,9 @@ impl<R: Records> Applying<'_, R> {
         self.put_member(&member)
     }
 
-    /// The grant's key signed, and its bounds hold at the log's time: those that count are kept by
-    /// the join token, those that the operators signed were compared with it.
+    /// Admits a node under an admission grant, if the grant has not expired and allows the node's
+    /// name. The join token enforces the grant's other limits, which `grant_joins` has compared
+    /// with the token's.
     fn admit_granted(
         &mut self,
         node: NodeId,
@@ -121,7 +124,7 @@ impl<R: Records> Applying<'_, R> {
             && statement.role == allowed.role
             && statement.uses >= allowed.uses_left;
         if !same {
-            let why = "the grant has other bounds than its join token";
+            let why = "the grant must have the same limits as its join token";
             return Err(Reject::Invalid(why.into()).into());
         }
         let record = at::grant(token);

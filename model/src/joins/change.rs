@@ -1,4 +1,4 @@
-//! How nodes come to be let in.
+//! Commands for joining nodes to the cluster.
 
 use model_types::{MemberRole, NodeId, Span, TokenId};
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,7 @@ use crate::machine::changes;
 use crate::members::Member;
 
 changes! {
-    /// How nodes come to be let in.
+    /// A change to join tokens or join requests.
     JoinChange {
         CreateJoinToken -> JoinToken,
         RequestJoin -> Join,
@@ -22,7 +22,7 @@ changes! {
 }
 
 impl JoinChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         match self {
             Self::CreateJoinToken(_) | Self::RequestJoin(_) | Self::ApproveJoin(_) => 1,
@@ -33,7 +33,7 @@ impl JoinChange {
         }
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         match self {
             Self::CreateJoinToken(_)
@@ -46,7 +46,7 @@ impl JoinChange {
         }
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         match self {
             Self::CreateJoinToken(_)
@@ -72,7 +72,7 @@ pub struct CreateJoinToken {
     pub ttl: Span,
 }
 
-/// A node asks to join, as it did before format 3. It is told its id by the receipt.
+/// A legacy join request, used before state format 3. The receipt contains the node's new id.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RequestJoin {
     pub token: TokenId,
@@ -85,15 +85,16 @@ pub struct RequestJoin {
     pub zone: Option<String>,
 }
 
-/// A node asks to join, after its slot answered a challenge; it may take a member's place.
+/// Records the join request of a node whose HSM has passed the leader's challenge. The node may
+/// replace an existing member.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ApplyToJoin(pub Application);
 
-/// A node asks to join, and its slot answered the leader's challenge.
+/// The join request of a node whose HSM has passed the leader's proof-of-possession challenge.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Application {
     pub token: TokenId,
-    /// Of the token's text: whoever does not know it asks in vain.
+    /// The digest of the join token's secret. The request is rejected unless it matches.
     pub digest: [u8; 32],
     pub name: String,
     pub enrolment: Vec<u8>,
@@ -101,13 +102,13 @@ pub struct Application {
     pub api_address: String,
     pub peer_address: String,
     pub zone: Option<String>,
-    /// The member whose place it takes, and whose name it has.
+    /// The member that the joining node replaces. Both must have the same name.
     pub replaces: Option<NodeId>,
-    /// The leader whose challenge the slot answered.
+    /// The leader that verified the challenge response of the joining node's HSM.
     pub proved_to: NodeId,
 }
 
-/// Operators signed for a node that asked.
+/// Approves a pending join request with the operators' signatures.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ApproveJoin {
     pub node: NodeId,
@@ -115,14 +116,16 @@ pub struct ApproveJoin {
     pub signatures: Vec<Signature>,
 }
 
-/// The holder of a join token's key may admit with it.
+/// Attaches an operator-signed grant to a join token, so that the token's holder can admit nodes
+/// without further approval.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct GrantJoins {
     pub token: TokenId,
     pub grant: AdmissionGrant,
 }
 
-/// As `ApproveJoin`, signed with the key of the token's grant.
+/// Approves a join request with a signature by an admission grant's key instead of the operators'
+/// keys.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct AdmitGranted {
     pub node: NodeId,
@@ -130,7 +133,7 @@ pub struct AdmitGranted {
     pub signatures: Vec<Signature>,
 }
 
-/// Nobody asks with it from here on, and its grant admits nobody.
+/// Revokes a join token and its admission grant.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RevokeJoinToken {
     pub id: TokenId,

@@ -1,4 +1,4 @@
-//! How nodes come to be let in: join tokens, those who ask with them, and grants.
+//! Node admission: join tokens, join requests and admission grants.
 
 mod apply;
 mod change;

@@ -1,4 +1,4 @@
-//! The keys of records about joins.
+//! Storage keys of join tokens, join requests and admission grants.
 
 use model_types::{NodeId, TokenId};
 

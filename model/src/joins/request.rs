@@ -1,4 +1,4 @@
-//! Nodes ask to join.
+//! Validates and records the join requests of new nodes.
 
 use model_types::NodeId;
 use trust::{Statement, decode};
@@ -11,7 +11,8 @@ use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 use crate::members::{self, Member, Standing};
 
 impl<R: Records> Applying<'_, R> {
-    /// As before format 3: nothing was proved, and no place is taken.
+    /// Handles a legacy join request (before state format 3), which has no HSM challenge and cannot
+    /// replace a member.
     pub(super) fn request_join(&mut self, asked: &RequestJoin) -> Result<Receipt, Stop> {
         let asked = Application {
             token: asked.token,
@@ -27,7 +28,7 @@ impl<R: Records> Applying<'_, R> {
         };
         self.cluster()?;
         let mut joins = self.joins()?;
-        // The same node asking again, after it lost the answer, gets its id again.
+        // A node that retries after a lost response gets the same node id.
         let again = joins.iter().position(|join| asked.is_of(join));
         let allowed = self.allowed(&asked)?;
         if let Some(position) = again {
@@ -79,11 +80,13 @@ impl<R: Records> Applying<'_, R> {
         if members.iter().any(|member| member.name == asked.name) {
             return Err(Reject::AlreadyExists(format!("the node {}", asked.name)).into());
         }
-        // Two members in one slot would count as two copies of the KEK and be lost as one.
+        // Two members that share an HSM slot would count as two copies of the KEK, but would be
+        // lost together.
         if members.iter().any(|member| asked.shares_a_key(member)) {
             return Err(slot_is_taken());
         }
-        // The latest request for a name replaces an earlier one: a slot may be lost before it is let in.
+        // A new request replaces a pending one with the same name or keys, because a node may lose
+        // its HSM before it is admitted.
         for join in pending {
             if join.statement.name == asked.name || asked.has_a_key_of(&join.statement) {
                 self.draft.remove(at::join_request(join.node));
@@ -113,7 +116,8 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    /// Without those of removed nodes, whose ids are spent: should one come back, it is a new one.
+    /// Returns the join requests, except those of removed nodes. Node ids are never reused, so a
+    /// removed node rejoins as a new node.
     fn joins(&self) -> Result<Vec<Join>, Stop> {
         let members = members::view::members(&self.draft)?;
         let mut joins = view::joins(&self.draft)?;
@@ -150,7 +154,7 @@ impl<R: Records> Applying<'_, R> {
 }
 
 impl Application {
-    /// Whether the join is this node's, by this token.
+    /// Whether `join` is an earlier request from the same node with the same join token.
     fn is_of(&self, join: &Join) -> bool {
         join.token == self.token
             && join.statement.identity == self.identity

@@ -1,18 +1,18 @@
-//! Join tokens, and the nodes that ask with them.
+//! The records of join tokens and join requests.
 
 use model_types::{MemberRole, NodeId, Time, TokenId};
 use serde::{Deserialize, Serialize};
 use trust::{Statement, name_fits};
 
-/// The first format that knows replacements, challenges and grants.
+/// The first state format with node replacement, HSM challenges and admission grants.
 pub const ENROLMENT_FORMAT: u16 = 3;
 
-/// Lets a node ask to join. It admits nobody: an operator's signature does.
+/// Allows a node to submit a join request. Admission still requires the operators' signatures.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct JoinToken {
     pub id: TokenId,
     pub digest: [u8; 32],
-    /// The only name that may use it.
+    /// If set, only a node with this name may use the token.
     pub name: Option<String>,
     /// A name pattern in which `*` stands for any run of characters.
     pub name_pattern: Option<String>,
@@ -24,7 +24,7 @@ pub struct JoinToken {
 }
 
 impl JoinToken {
-    /// Whether a node of this name and zone may ask with it now.
+    /// Whether the token currently allows a join request from a node with this name and zone.
     pub fn lets_ask(&self, name: &str, zone: Option<&str>, now: Time) -> bool {
         self.expires_at > now
             && self.uses_left > 0
@@ -39,7 +39,7 @@ pub enum JoinStatus {
     Approved,
 }
 
-/// A node that asked to join with a valid token.
+/// A pending or approved join request.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Join {
     pub node: NodeId,
@@ -53,12 +53,13 @@ pub struct Join {
     pub requested_at: Time,
 }
 
-/// What is known of a join beside its [`Join`].
+/// Additional details of a [`Join`], stored since state format 3.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Enrolment {
-    /// Removed in the moment in which this node is admitted.
+    /// The member that is removed when this node is admitted.
     pub replaces: Option<NodeId>,
-    /// Its enrolment key unwrapped what this member wrapped to it.
+    /// The member that verified the joining node's possession of its enrolment key, by having it
+    /// unwrap a challenge.
     pub proved_to: NodeId,
     pub proved_at: Time,
 }
@@ -81,7 +82,7 @@ mod tests {
             expires_at: Time(10),
         };
         assert!(token.lets_ask("kms-0", Some("a"), Time(9)));
-        assert!(!token.lets_ask("kms-0", Some("a"), Time(10)), "it is over");
+        assert!(!token.lets_ask("kms-0", Some("a"), Time(10)), "expired");
         assert!(!token.lets_ask("n1", Some("a"), Time(9)), "another name");
         assert!(!token.lets_ask("kms-0", Some("b"), Time(9)), "another zone");
         assert!(!token.lets_ask("kms-0", None, Time(9)), "no zone");

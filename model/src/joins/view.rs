@@ -1,4 +1,4 @@
-//! Questions about joins, asked of one view.
+//! Read-only queries for join tokens and join requests.
 
 use model_types::{NodeId, TokenId};
 use trust::AdmissionGrant;
@@ -24,7 +24,7 @@ pub fn joins(records: &impl Records) -> Result<Vec<Join>, Broken> {
     table(records, tables::JOIN)
 }
 
-/// What is known of a join that was asked for in format 3 or later.
+/// Returns the challenge and replacement details of a join request made in state format 3 or later.
 pub fn enrolment(records: &impl Records, node: NodeId) -> Result<Option<Enrolment>, Broken> {
     read(records, &at::enrolment(node))
 }

@@ -1,4 +1,5 @@
-//! Epochs are proposed with all shares at once, acknowledged, activated, drained, retired.
+//! Applies the lifecycle of a KEK epoch: proposed with a wrapped copy for every member,
+//! acknowledged, activated, drained and retired.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,7 +14,8 @@ use crate::keys::KeyVersion;
 use crate::machine::records::read;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 
-/// The KEK under the largest RSA key that is wrapped to (8192 bits), and the share's head.
+/// The maximum size of a wrapped KEK: a ciphertext for the largest supported RSA key (8192 bits),
+/// plus a header.
 const SHARE_MAX: usize = 1_100;
 
 impl<R: Records> Applying<'_, R> {
@@ -64,7 +66,8 @@ impl<R: Records> Applying<'_, R> {
             }
             if share.len() > SHARE_MAX {
                 let found = share.len();
-                let why = format!("a kit's share has {found} bytes, at most {SHARE_MAX} are kept");
+                let why = format!("a recovery kit's KEK share has {found} bytes, but must have at most \
+                     {SHARE_MAX}");
                 return Err(Reject::Invalid(why).into());
             }
         }
@@ -96,17 +99,17 @@ impl<R: Records> Applying<'_, R> {
         epoch
     }
 
-    /// A member's slot holds the epoch. It activates when the voters that hold it are a majority:
-    /// every loss that the membership survives then leaves one, for two majorities meet.
+    /// Records that a member's HSM holds the epoch's KEK. The epoch becomes active once a majority
+    /// of voters hold it, so that every surviving quorum includes a holder.
     fn acknowledge_epoch(&mut self, epoch: Epoch, node: NodeId) -> Result<Receipt, Stop> {
         let mut held = self.epoch(epoch)?;
         if !held.shares.contains_key(&node) {
-            return Err(Reject::WrongState(format!("node {node} has no share of it")).into());
+            return Err(Reject::WrongState(format!("node {node} has no share of this KEK epoch")).into());
         }
         match held.state {
             EpochState::Distributing | EpochState::Active | EpochState::Draining => {}
             EpochState::Retired | EpochState::Abandoned => {
-                return Err(Reject::WrongState(format!("epoch {epoch} is over")).into());
+                return Err(Reject::WrongState(format!("epoch {epoch} is retired or abandoned")).into());
             }
         }
         held.acknowledged.insert(node);
@@ -128,7 +131,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Epoch(Box::new(held.without_shares())))
     }
 
-    /// Compare and set, version by version. It changes no revision and no state of a key.
+    /// Stores re-wrapped key versions, skipping any that are no longer wrapped under `from`. Key
+    /// revisions and states do not change.
     fn rewrap(&mut self, from: Epoch, items: &[RewrappedVersion]) -> Result<Receipt, Stop> {
         let Cluster { active_epoch: active, format, .. } = self.cluster()?;
         if from == active && format >= KEK_POLICY_FORMAT {

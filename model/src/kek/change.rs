@@ -1,4 +1,4 @@
-//! What can happen to epochs of the KEK.
+//! Commands that rotate the KEK.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::keys::Wrapped;
 use crate::machine::changes;
 
 changes! {
-    /// What can happen to epochs of the KEK.
+    /// A change to a KEK epoch.
     KekChange {
         ProposeEpoch -> KekEpoch,
         ProposeEscrowedEpoch -> KekEpoch,
@@ -22,7 +22,7 @@ changes! {
 }
 
 impl KekChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         match self {
             Self::ProposeEpoch(_)
@@ -34,7 +34,7 @@ impl KekChange {
         }
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         match self {
             Self::ProposeEpoch(_)
@@ -46,7 +46,7 @@ impl KekChange {
         }
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         match self {
             Self::ProposeEpoch(_)
@@ -59,6 +59,7 @@ impl KekChange {
     }
 }
 
+/// A newly generated KEK, wrapped for each member.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct NewEpoch {
     pub epoch: Epoch,
@@ -71,28 +72,29 @@ pub struct NewEpoch {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ProposeEpoch(pub NewEpoch);
 
-/// With the KEK wrapped to each pinned kit besides.
+/// Proposes a KEK epoch whose KEK is also wrapped for each registered recovery kit.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ProposeEscrowedEpoch {
     pub epoch: NewEpoch,
     pub escrow: BTreeMap<KitId, Vec<u8>>,
 }
 
-/// A member's slot holds the epoch.
+/// Confirms that a member's HSM holds the KEK of this epoch.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct AcknowledgeEpoch {
     pub epoch: Epoch,
     pub node: NodeId,
 }
 
-/// Versions whose bytes were moved from one epoch to the active one.
+/// Stores key versions that were re-wrapped from an older KEK epoch to the active one.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Rewrap {
     pub from: Epoch,
     pub items: Vec<RewrappedVersion>,
 }
 
-/// New bytes for one version, if it is still wrapped under the epoch that they replace.
+/// The re-wrapped material of one key version. It is stored only if the version is still under the
+/// old KEK epoch.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RewrappedVersion {
     pub key: KeyId,
@@ -100,13 +102,13 @@ pub struct RewrappedVersion {
     pub wrapped: Wrapped,
 }
 
-/// Nothing is wrapped under it any more.
+/// Retires a KEK epoch that no longer wraps any key.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RetireEpoch {
     pub epoch: Epoch,
 }
 
-/// A member's slot destroyed it.
+/// Confirms that a member's HSM has destroyed the KEK of this epoch.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ForgetEpoch {
     pub epoch: Epoch,

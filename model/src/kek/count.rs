@@ -1,4 +1,4 @@
-//! What is wrapped under an epoch now, and how much ever was.
+//! Counts, for each KEK epoch, the key versions it currently wraps and its total wrap operations.
 
 use model_types::{Epoch, KeyId, Version};
 
@@ -9,7 +9,7 @@ use crate::cluster::KEK_POLICY_FORMAT;
 use crate::machine::records::read;
 use crate::machine::{Applying, Broken, Records, Stop};
 
-/// Whether a version begins to be under an epoch, or ends to be.
+/// Whether a key version is added to or removed from a KEK epoch's index.
 #[derive(Clone, Copy)]
 pub(crate) enum Counting {
     Comes,
@@ -17,7 +17,7 @@ pub(crate) enum Counting {
 }
 
 impl<R: Records> Applying<'_, R> {
-    /// Keeps the list and the count of what is wrapped under an epoch.
+    /// Updates the index and the count of the key versions that a KEK epoch wraps.
     pub(crate) fn count_under(
         &mut self,
         epoch: Epoch,
@@ -42,7 +42,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// How many blobs were ever wrapped under an epoch is known from the format on that counts them.
+    /// Adds to a KEK epoch's total number of wrap operations. Does nothing before state format 3.
     pub(crate) fn count_wraps(&mut self, epoch: Epoch, more: Wraps) -> Result<(), Stop> {
         if more.all > 0 && self.cluster()?.format >= KEK_POLICY_FORMAT {
             let record = at::wraps(epoch);
@@ -53,7 +53,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// What is under the epochs now is the least that was wrapped under them before.
+    /// Initializes each KEK epoch's wrap count to the number of versions it currently wraps, which
+    /// is a lower bound.
     pub(crate) fn begin_to_count_wraps(&mut self) -> Result<(), Stop> {
         for epoch in view::epochs(&self.draft)? {
             let all = view::count_under(&self.draft, epoch.epoch)?;

@@ -1,4 +1,5 @@
-//! The KEK's epochs. The KEK itself is in the slots; here are its shares and where it stands.
+//! KEK epochs. The KEK itself stays in the HSMs; the state holds only its wrapped copies (shares)
+//! and its status.
 
 mod apply;
 mod change;

@@ -1,4 +1,4 @@
-//! The keys of records about epochs, and about what is wrapped under them.
+//! Storage keys of KEK epochs and of the index of key versions by epoch.
 
 use model_types::{Epoch, KeyId, Version};
 
@@ -17,7 +17,7 @@ pub(crate) fn all_under(epoch: Epoch) -> Vec<u8> {
 pub(crate) fn under_count(epoch: Epoch) -> Vec<u8> {
     key_of(tables::UNDER_COUNT, &[&epoch.0.to_be_bytes()])
 }
-/// Which key and version an `under` record is about.
+/// Extracts the key id and version from a storage key of the index of versions by KEK epoch.
 pub(crate) fn parse_under(record: &[u8]) -> Result<(KeyId, Version), Broken> {
     version_of(record, 5)
 }

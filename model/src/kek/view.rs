@@ -1,4 +1,4 @@
-//! Questions about epochs, asked of one view.
+//! Read-only queries for KEK epochs.
 
 use model_types::{Epoch, KeyId, Revision, Version};
 
@@ -15,12 +15,12 @@ pub fn epochs(records: &impl Records) -> Result<Vec<KekEpoch>, Broken> {
     table(records, tables::EPOCH)
 }
 
-/// How many versions are wrapped under an epoch.
+/// Returns the number of key versions that are wrapped under a KEK epoch.
 pub fn count_under(records: &impl Records, epoch: Epoch) -> Result<u64, Broken> {
     Ok(read(records, &at::under_count(epoch))?.unwrap_or(0))
 }
 
-/// Some versions that are wrapped under an epoch, from the one after `after`.
+/// Returns a page of the key versions that are wrapped under a KEK epoch.
 pub fn under(
     records: &impl Records,
     epoch: Epoch,
@@ -36,7 +36,7 @@ pub fn wraps(records: &impl Records, epoch: Epoch) -> Result<Wraps, Broken> {
     Ok(read(records, &at::wraps(epoch))?.unwrap_or_default())
 }
 
-/// The index from which on nothing is under a retired epoch, if it is known.
+/// Returns the Raft log index at which a KEK epoch was retired, if it was recorded.
 pub fn retired_at(records: &impl Records, epoch: Epoch) -> Result<Option<Revision>, Broken> {
     read(records, &at::retired(epoch))
 }

@@ -1,4 +1,4 @@
-//! What callers may change of a key besides its state.
+//! Updates a key's metadata, dates, limits and rotation settings.
 
 use model_types::{Label, Operation, Time};
 
@@ -28,7 +28,8 @@ impl<R: Records> Applying<'_, R> {
                 None => key.labels.remove(name),
             };
         }
-        // Two patches that are each within bounds may not be so together.
+        // Check the merged labels: two patches that are each within the limit can exceed it
+        // together.
         Label::check_count(key.labels.len()).map_err(|error| Reject::Invalid(error.to_string()))?;
         if let Some(period) = patch.rotation_period {
             key.rotation = period.map(|period| Rotation { period, next_at: self.now.plus(period) });
@@ -37,7 +38,8 @@ impl<R: Records> Applying<'_, R> {
             key.schedule_rotation(self.now);
         }
         if let Some(protection) = patch.deletion_protection {
-            // Protection keeps a destruction from being scheduled; one that is must be cancelled.
+            // Deletion protection only prevents scheduling a destruction. An already scheduled one
+            // must be cancelled first.
             if protection && key.state.destroy_at().is_some() {
                 return Err(Reject::WrongKeyState { state: key.state }.into());
             }
@@ -51,7 +53,7 @@ impl<R: Records> Applying<'_, R> {
     }
 
     pub(super) fn amend(&mut self, key: &mut Key, patch: &LifePatch) -> Result<(), Stop> {
-        // A mistyped year would deactivate the key for good.
+        // Reject past dates, because a mistyped year would deactivate the key permanently.
         let changed = patch.deactivate_at.value().filter(|at| Some(*at) != key.life.deactivate_at);
         self.check_future("deactivate_at", changed)?;
         amend_dates(key, patch)?;
@@ -61,7 +63,7 @@ impl<R: Records> Applying<'_, R> {
             ("protect_from", patch.protect_from, &mut key.life.protect_from),
         ] {
             if edit.value().is_some_and(|version| !(1..=key.primary.0).contains(&version.0)) {
-                let why = format!("`{name}` is from 1 to the primary version, {}", key.primary);
+                let why = format!("`{name}` must be from 1 to the primary version, {}", key.primary);
                 return Err(Reject::Invalid(why).into());
             }
             edit.apply_to(field);
@@ -106,7 +108,7 @@ fn amend_dates(key: &mut Key, patch: &LifePatch) -> Result<(), Reject> {
         return Err(Reject::WrongState("`activate_at`: the key was activated already".into()));
     }
     if life.deactivate_at != before.1 && is_over {
-        return Err(Reject::WrongState("`deactivate_at`: the key protects no more".into()));
+        return Err(Reject::WrongState("`deactivate_at`: the key is already deactivated or compromised".into()));
     }
     postpone("expires_at", patch.expires_at, &mut life.expires_at)?;
     for (name, end) in [("deactivate_at", life.deactivate_at), ("expires_at", life.expires_at)] {
@@ -139,14 +141,15 @@ fn amend_rotation(key: &mut Key, patch: &LifePatch, now: Time) -> Result<(), Rej
     Ok(())
 }
 
-/// An end that could be brought forward would be a destruction without the time to cancel it.
+/// Postpones or removes an expiry date. Adding or advancing one is rejected, because that would
+/// bypass the waiting period for destruction.
 pub(super) fn postpone(
     name: &str,
     edit: Edit<Time>,
     date: &mut Option<Time>,
 ) -> Result<(), Reject> {
     let why = match (edit.value(), *date) {
-        (Some(_), None) => "can not be added later",
+        (Some(_), None) => "cannot be added later",
         (Some(new), Some(old)) if new < old => {
             "can only be moved to a later time, or be removed with `null`"
         }

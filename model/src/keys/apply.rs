@@ -1,4 +1,4 @@
-//! The life of keys and their versions.
+//! Applies changes to keys and key versions.
 
 use model_types::{Operation, Version};
 
@@ -85,7 +85,7 @@ impl<R: Records> Applying<'_, R> {
             return Err(Reject::WrongState(why).into());
         }
         if self.is_worn(&key, version)? {
-            let why = format!("version {version} has encrypted as many messages as is safe");
+            let why = format!("version {version} has reached the safe limit of encrypted messages");
             return Err(Reject::WrongState(why).into());
         }
         key.life.latest = Some(key.latest());

@@ -1,4 +1,4 @@
-//! Material that was made elsewhere: imported, or restored from the backup of a key.
+//! Imports external key material and restores keys from single-key backups.
 
 use model_types::{KeyId, Operation, Span, Version};
 
@@ -35,7 +35,7 @@ impl<R: Records> Applying<'_, R> {
         let mut held = self.version_of(&key, *version)?;
         version_allowed(&held, Operation::Maintain)?;
         if held.imported.is_some_and(|known| known.fingerprint != imported.fingerprint) {
-            // Another import has taken this version meanwhile.
+            // A concurrent import has already filled this version with different material.
             return Err(Reject::StaleVersion { current: key.latest() }.into());
         }
         let mut expires_at = imported.expires_at;
@@ -55,7 +55,8 @@ impl<R: Records> Applying<'_, R> {
         self.changed(key)
     }
 
-    /// What the cluster has stays as it is. A backup only adds: the key, or versions after its latest.
+    /// Restores a key from its backup. Existing data is never overwritten: only a missing key or
+    /// newer versions are added.
     pub(super) fn restore_key(&mut self, it: &RestoreKey) -> Result<Receipt, Stop> {
         let numbers = it.versions.iter().map(|(held, _)| held.version.0);
         if !numbers.eq(1..=it.key.latest().0)
@@ -77,7 +78,8 @@ impl<R: Records> Applying<'_, R> {
             } else if held.state.destroy_at().is_some() {
                 held.state = KeyState::Disabled;
             }
-            // It never comes into the state. With deletion protection it is kept, and its date disables it.
+            // Do not restore imported material that has expired. With deletion protection, it is
+            // restored and its expiry then disables the version.
             if !key.deletion_protection
                 && let Some(imported) = &mut held.imported
                 && imported.expires_at.take_if(|at| *at <= self.now).is_some()
@@ -103,7 +105,7 @@ impl<R: Records> Applying<'_, R> {
         allowed(&key, Operation::Maintain)?;
         self.take_name(&key)?;
         key.life.owner = Some(self.by.clone());
-        // Its policies stayed behind.
+        // A key backup does not include the key's policies.
         (key.life.rules.revision, key.life.rules.has_policies) = (self.revision, false);
         self.restore_usage(key.id, WHOLE, &it.usage);
         Ok(key)
@@ -120,7 +122,8 @@ impl<R: Records> Applying<'_, R> {
             return Err(exists(format!("as {}", key.name)).into());
         }
         for (held, _) in it.versions.iter().take(key.latest().0 as usize) {
-            // A cluster that was restored has rotated its keys, and so may the one before it.
+            // A restored cluster and its predecessor may have rotated the key independently, so
+            // equal version numbers can mean different material.
             if self.version_of(&key, held.version)?.created_at != held.created_at {
                 return Err(exists(format!("with another version {}", held.version)).into());
             }

@@ -1,4 +1,4 @@
-//! The certificates that are stored with a version, in parts that fit into records.
+//! Stores a key version's certificate chain, split into record-sized chunks.
 
 use model_types::limits::{CHAIN_MAX, CHAIN_PART_BYTES};
 use model_types::{KeyId, Operation, Version};
@@ -16,7 +16,7 @@ impl<R: Records> Applying<'_, R> {
         if it.chain.len() > CHAIN_MAX {
             let got = it.chain.len();
             let why =
-                format!("the certificates have {got} bytes in DER, at most {CHAIN_MAX} are kept");
+                format!("the certificates have {got} bytes in DER, but must have at most {CHAIN_MAX}");
             return Err(Reject::Invalid(why).into());
         }
         self.remove_chain(key.id, it.version)?;

@@ -1,4 +1,4 @@
-//! What can happen to keys and their versions.
+//! Commands that change keys and key versions.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use crate::machine::{Receipt, changes};
 use crate::uses::Usage;
 
 changes! {
-    /// What can happen to keys and their versions.
+    /// A change to a key or key version.
     KeyChange {
         CreateKey -> Key,
         UpdateKey -> Key,
@@ -42,7 +42,7 @@ changes! {
 }
 
 impl KeyChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         match self {
             Self::CreateKey(it) => it.format(),
@@ -69,7 +69,7 @@ impl KeyChange {
         }
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         match self {
             Self::DisableKey(_)
@@ -96,7 +96,7 @@ impl KeyChange {
         }
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         match self {
             Self::CreateKey(_)
@@ -104,7 +104,8 @@ impl KeyChange {
             | Self::UpdateKey(_)
             | Self::AmendKey(_)
             | Self::RestoreKey(_) => true,
-            // The reason of a compromise has its room in every key.
+            // `TakeStep` may carry a compromise reason, but every key record has space reserved for
+            // it.
             Self::TakeStep(_)
             | Self::SetPrimary(_)
             | Self::BeginImport(_)
@@ -124,7 +125,8 @@ impl KeyChange {
         }
     }
 
-    /// The key that it is about, and the version where it is about one.
+    /// Returns the namespace and name of the affected key, and the version if the change targets
+    /// one.
     pub(crate) fn about(&self) -> (&Namespace, &KeyName, Option<Version>) {
         let (target, version) = match self {
             Self::CreateKey(it) => return (&it.namespace, &it.name, None),
@@ -153,7 +155,7 @@ impl KeyChange {
     }
 }
 
-/// The key that a change is about, and the revision it must still have.
+/// The key that a change applies to and, optionally, the revision that the key must still have.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Target {
     pub namespace: Namespace,
@@ -173,7 +175,7 @@ pub struct CreateKey {
     pub rotation_period: Option<Span>,
     pub traits: Traits,
     pub deletion_protection: bool,
-    /// Of no account for a key whose material is imported.
+    /// The wrapped material of the first version. Ignored if the key's material is to be imported.
     pub wrapped: Wrapped,
 }
 
@@ -193,7 +195,7 @@ impl CreateKey {
     }
 }
 
-/// Only what is to change (RFC 7396): a label with `None` is removed.
+/// A merge patch (RFC 7396) for a key's metadata. A label set to `None` is removed.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct KeyPatch {
@@ -209,7 +211,8 @@ pub struct KeyPatch {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RotateKey {
     pub target: Target,
-    /// The version that was the latest when the new bytes were wrapped.
+    /// The key's latest version when the rotation was prepared. The change is rejected if there is
+    /// a newer one.
     pub from: Version,
     pub wrapped: Wrapped,
 }
@@ -224,7 +227,8 @@ pub struct DisableKey {
     pub target: Target,
 }
 
-/// The cluster's minimum where `after` is `None`.
+/// Schedules a key's destruction. If `after` is `None`, the cluster's minimum waiting period
+/// applies.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ScheduleKeyDestruction {
     pub target: Target,
@@ -261,13 +265,14 @@ pub struct CancelVersionDestruction {
     pub version: Version,
 }
 
+/// Creates a key with lifecycle settings, such as dates and usage limits.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct CreateKeyWith {
     pub key: CreateKey,
     pub life: LifePatch,
 }
 
-/// As `UpdateKey`, with what format 4 adds.
+/// Updates a key's metadata and the lifecycle settings that state format 4 added.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct AmendKey {
     pub target: Target,
@@ -275,7 +280,8 @@ pub struct AmendKey {
     pub life: LifePatch,
 }
 
-/// Of the key, or of one version. It is answered the one or the other.
+/// Applies a lifecycle transition to a key, or to one version if `version` is set. The receipt
+/// contains the updated key or version.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct TakeStep {
     pub target: Target,
@@ -289,36 +295,39 @@ pub struct SetPrimary {
     pub version: Version,
 }
 
-/// Makes a key of the cluster to which material for the target is sealed. It is answered that key.
+/// Creates and returns a temporary wrapping key, to which the caller encrypts the material to
+/// import.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct BeginImport {
     pub target: Target,
     pub import_key: CreateKey,
 }
 
-/// Gives material to a version that waits for it or has the same, or to the one after the latest.
+/// Imports material into a version that is waiting for it, already has the same material, or
+/// follows the latest version.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct ImportMaterial {
     pub target: Target,
-    /// It is used up.
+    /// The single-use wrapping key of this import, which this change destroys.
     pub import_key: KeyId,
     pub version: Version,
     pub wrapped: Wrapped,
     pub imported: Imported,
 }
 
-/// A key out of its backup.
+/// Restores a single key from its backup.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RestoreKey {
     pub key: Key,
     pub usage: Usage,
-    /// All of them, in order.
+    /// All versions of the key with their usage counters, in ascending order.
     pub versions: Vec<(KeyVersion, Usage)>,
-    /// Only the lineage can have made the backup, so it may add versions to a key that exists.
+    /// Whether the backup provably comes from this cluster's lineage (the clusters linked to it by
+    /// restores). Only then may it add versions to an existing key.
     pub is_of_lineage: bool,
 }
 
-/// Certificates in DER, one after another.
+/// Stores a key version's certificate chain, as concatenated DER certificates.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct StoreChain {
     pub target: Target,
@@ -330,10 +339,11 @@ pub struct StoreChain {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct StageVersion(pub RotateKey);
 
-/// The owner keeps the key as it is, despite every lost HSM, restore and recovery so far.
+/// Records the owner's decision to keep using a key despite all HSM losses, restores and recoveries
+/// so far.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct AcceptExposure {
     pub target: Target,
-    /// For the audit log only.
+    /// The owner's justification, which is used only for the audit log.
     pub reason: String,
 }

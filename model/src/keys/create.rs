@@ -1,4 +1,4 @@
-//! A new key.
+//! Creates keys.
 
 use model_types::{Label, Version};
 
@@ -65,7 +65,7 @@ impl<R: Records> Applying<'_, R> {
         self.changed(key)
     }
 
-    /// For a key that is new to the cluster.
+    /// Registers a new key's name and id. Fails if either is already in use.
     pub(super) fn take_name(&mut self, key: &Key) -> Result<(), Stop> {
         self.cluster()?;
         if self.draft.get(&at::key(&key.namespace, &key.name))?.is_some() {

@@ -1,4 +1,4 @@
-//! What happens to keys when a time has come.
+//! Runs scheduled key transitions: activation, deactivation, expiry and version retirement.
 
 use model_types::{KeyId, Operation, Version};
 
@@ -10,7 +10,8 @@ use super::view;
 use crate::machine::{Applying, Receipt, Records, Stop};
 
 impl<R: Records> Applying<'_, R> {
-    /// What a tick does.
+    /// Runs the scheduled key transitions and destructions that are due. Called for each `Tick`
+    /// command.
     pub(crate) fn do_what_is_due(&mut self) -> Result<Receipt, Stop> {
         for (_, id, _) in view::due(&self.draft, Due::Date, self.now, DUE_AT_ONCE)? {
             self.take_dates(self.key_of(id)?)?;
@@ -42,7 +43,8 @@ impl<R: Records> Applying<'_, R> {
         self.revised(key).map(drop)
     }
 
-    /// Deletion protection keeps the material, and the version is disabled in place of that.
+    /// Deletes a version's expired imported material. With deletion protection, disables the
+    /// version instead.
     fn expire_material(&mut self, id: KeyId, version: Version) -> Result<(), Stop> {
         let mut key = self.key_of(id)?;
         let mut held = self.version_of(&key, version)?;

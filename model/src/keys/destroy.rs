@@ -1,4 +1,4 @@
-//! The end of keys and versions: scheduled, and carried out when it is due.
+//! Schedules and carries out the destruction of keys and key versions.
 
 use model_types::{KeyId, Operation, Span, Time, Version};
 
@@ -10,11 +10,11 @@ use super::view;
 use super::write::allowed;
 use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 
-/// Of each queue, what one tick carries out.
+/// The maximum number of entries that one `Tick` command processes from each schedule queue.
 pub(super) const DUE_AT_ONCE: usize = 64;
 
 impl<R: Records> Applying<'_, R> {
-    /// Of a key with all its versions, or of one version.
+    /// Schedules the destruction of one version, or of the whole key if `version` is `None`.
     pub(super) fn schedule_destruction(
         &mut self,
         target: &Target,
@@ -30,7 +30,8 @@ impl<R: Records> Applying<'_, R> {
             return Err(Reject::WrongState(why.into()).into());
         }
         let at = self.destruction_time(after)?;
-        // Its revision was compared, and its dates may have moved it since.
+        // The expected revision was checked above. Applying due transitions may have changed it
+        // since, so do not check it again.
         let target = Target { revision: None, ..target.clone() };
         self.step(&target, version, &Step::ScheduleDestruction { at })
     }
@@ -45,7 +46,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(self.now.plus(after))
     }
 
-    /// Destroys what is due at the log's time: the wrapped bytes leave the state.
+    /// Destroys the keys and versions whose waiting period has ended, removing their wrapped
+    /// material from the state.
     pub(super) fn destroy_due(&mut self) -> Result<(), Stop> {
         for kind in [Due::DestroyKey, Due::DestroyVersion] {
             for (_, id, version) in view::due(&self.draft, kind, self.now, DUE_AT_ONCE)? {
@@ -69,7 +71,8 @@ impl<R: Records> Applying<'_, R> {
             self.destroy_version(&key, Version(version))?;
         }
         let key = self.revised(key)?;
-        // Nothing names one, and there may be any number of them.
+        // Remove temporary import keys completely: nothing refers to them, and their number is
+        // unbounded.
         if key.is_import_key() {
             self.draft.remove(at::version(id, Version::FIRST));
             self.draft.remove(at::key_name(id));

@@ -16,23 +16,26 @@ use crate::machine::records::read;
 use crate::machine::{Applying, Broken, Receipt, Records, Stop};
 use crate::succession::view::successions;
 
-/// The open decisions about a key that the leader does not rotate.
+/// What a key's owner must still act on after a restore, recovery or lost HSM, for keys that are
+/// not rotated automatically.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct FollowUp {
-    /// The primary version dates from before the incident.
+    /// The primary version predates the restore or recovery, or is exposed by a lost HSM.
     pub needs_rotation: bool,
-    /// A lost HSM can open a version that is still trusted.
+    /// A lost HSM can unwrap a version that is not yet marked as compromised.
     pub is_exposed: bool,
 }
 
-/// The incidents that a key's owner has accepted. A later one needs a new decision.
+/// The HSM losses and restores whose risk a key's owner has accepted. A later incident needs a new
+/// decision.
 #[derive(Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Acceptance {
     lost_hsms: BTreeSet<NodeId>,
     successions: u64,
 }
 
-/// Returns the open decisions about a key. System keys have none, because no command changes them.
+/// Returns what a key's owner must still act on after a restore or lost HSM. System keys report
+/// nothing, because users cannot change them.
 pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, Broken> {
     let is_compromised = key.life.phase.compromise().is_some();
     if key.namespace == Namespace::system() || !key.is_left_to_owner() || is_compromised {
@@ -53,7 +56,8 @@ pub fn key_follow_up(records: &impl Records, key: &Key) -> Result<FollowUp, Brok
         follow_up.needs_rotation = is_inherited || is_exposed(&primary)?;
         follow_up.is_exposed = primary.phase.compromise().is_none() && is_exposed(&primary)?;
     }
-    // Rotation is not enough for these: a forgery made with a replaced version still verifies.
+    // Rotation is not enough for signing and MAC keys: a forgery made with an older version still
+    // verifies.
     if key.has_relying_parties() && !lost.is_empty() {
         for version in (1..=key.latest().0).map(Version) {
             if let Some(held) = view::version(records, key.id, version)?

@@ -1,7 +1,8 @@
-//! Whether a value is given at all, where the value itself may be none.
+//! A serde adapter for `Option<Option<T>>`.
 //!
-//! `MessagePack` writes `None` and `Some(None)` alike. So an inner `Option` travels as one of two variants. The
-//! bytes of stored changes stay those of the plain `Option`, whose place they have.
+//! `MessagePack` encodes `None` and `Some(None)` identically, so the outer `Option` is encoded as a
+//! two-variant enum. In postcard, that enum has the same bytes as an `Option`, so stored commands
+//! are unaffected.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 

@@ -1,4 +1,4 @@
-//! The keys to which imported material is sealed.
+//! Temporary wrapping keys that protect key material during import.
 
 use model_types::{KeyId, KeyName, Namespace};
 
@@ -7,7 +7,8 @@ use super::state::Key;
 const IMPORT_KEY: &str = "import-";
 
 impl Key {
-    /// In `_system`, for a key with this id to which material for `target` is sealed.
+    /// Returns the name, in the `_system` namespace, of the wrapping key `id` for an import into
+    /// `target`.
     pub fn import_key_name(target: KeyId, id: KeyId) -> KeyName {
         KeyName::new(format!("{IMPORT_KEY}{target}-{id}")).expect("ids are hexadecimal")
     }

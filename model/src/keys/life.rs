@@ -1,24 +1,25 @@
-//! What a key has besides what formats 1 to 3 knew: dates, limits, and how far its life has come.
+//! The key attributes that state format 4 added: dates, usage limits and the lifecycle phase.
 
 use model_types::{KeyId, Revision, Span, State, Time, Version};
 use serde::{Deserialize, Serialize};
 
 use crate::machine::Principal;
 
-/// The first format with all of this, and with every algorithm.
+/// The first state format with the full key lifecycle and all algorithms.
 pub const LIFE_FORMAT: u16 = 4;
 
-/// The first format in which a version can be staged.
+/// The first state format in which a key version can be added without becoming primary.
 pub const STAGING_FORMAT: u16 = 5;
 
-/// The default is what a key of an older format means, and is not stored.
+/// A key's lifecycle attributes. The default value describes a legacy key and is not stored.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Life {
     pub owner: Option<Principal>,
-    /// The newest version. `None` until one is made in [`LIFE_FORMAT`]: then it is the primary one.
+    /// The newest version. `None` if no version was created since [`LIFE_FORMAT`], in which case
+    /// the primary version is the newest.
     pub latest: Option<Version>,
     pub phase: Phase,
-    /// The primary version has no material.
+    /// Whether the primary version is waiting for its material to be imported.
     pub awaits_import: bool,
     pub activate_at: Option<Time>,
     pub deactivate_at: Option<Time>,
@@ -29,15 +30,15 @@ pub struct Life {
     pub retirement: Retirement,
     pub limits: Limits,
     pub destruction_unused_for: Option<Span>,
-    /// The primary version has encrypted so many messages that it is replaced.
+    /// Whether the primary version has encrypted so many messages that the key must be rotated.
     pub is_worn: bool,
     pub rules: KeyRules,
 }
 
-/// The key as a scope.
+/// The access control state of a single key.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct KeyRules {
-    /// Moves with all that policies know of the key, and with its own policies.
+    /// Changes whenever the key's own policies change, or a key attribute that policies can read.
     pub revision: Revision,
     pub has_policies: bool,
     pub is_policy_only: bool,
@@ -49,7 +50,8 @@ impl KeyRules {
     }
 }
 
-/// It only goes forward. Disabling and suspending hide it for a while, and `enable` comes back to it.
+/// A key's lifecycle phase, which only advances. Disabling or suspending a key does not change its
+/// phase, so enabling it restores the state for that phase.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Phase {
     PreActive,
@@ -59,6 +61,7 @@ pub enum Phase {
     Compromised(Box<Compromise>),
 }
 
+/// When and why a key or version was declared compromised.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Compromise {
     pub at: Time,
@@ -66,13 +69,15 @@ pub struct Compromise {
     pub reason: String,
 }
 
-/// Replaced versions are disabled in their order, each once: one that is enabled again stays so.
+/// Tracks the automatic disabling of old key versions. Each is disabled once, in order, so a
+/// re-enabled version stays enabled.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Retirement {
     pub after: Option<Span>,
-    /// So many versions, from the first on, are passed.
+    /// The highest version number that automatic retirement has processed.
     pub passed: u32,
-    /// When a version that was primary by choice was last replaced. None counts as replaced before.
+    /// When the primary version last changed outside the normal rotation order. No version's
+    /// retirement delay starts before this time.
     pub not_before: Time,
     pub next_at: Option<Time>,
 }
@@ -84,24 +89,26 @@ pub(crate) enum Staging {
     Promoted { at: Time },
 }
 
-/// Of all that the versions of a key protect.
+/// Limits on protecting operations, such as encryption and signing, summed over all versions of a
+/// key.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Limits {
     pub uses: Option<u64>,
     pub bytes: Option<u64>,
 }
 
-/// What stays of imported material when it is deleted.
+/// Metadata of imported key material. It is kept after the material is deleted.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Imported {
-    /// An HMAC of the material, which tells whether the same comes again.
+    /// An HMAC of the material, used to check that a re-import supplies the same material.
     pub fingerprint: [u8; 32],
     pub expires_at: Option<Time>,
 }
 
+/// One entry in a key's history of state changes.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Transition {
-    /// `None` for the key itself.
+    /// The version whose state changed, or `None` if the state of the whole key changed.
     pub version: Option<Version>,
     pub state: State,
     pub at: Time,
@@ -140,14 +147,14 @@ impl<T> From<Option<T>> for Edit<T> {
     }
 }
 
-/// What callers may set of a [`Life`].
+/// A merge patch for the lifecycle attributes that callers can set on a key.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct LifePatch {
     pub activate_at: Edit<Time>,
     pub deactivate_at: Edit<Time>,
     pub expires_at: Edit<Time>,
-    /// Of the primary version.
+    /// When the primary version's imported material expires.
     pub material_expires_at: Edit<Time>,
     pub decrypt_from: Edit<Version>,
     pub protect_from: Edit<Version>,
@@ -171,7 +178,7 @@ impl Phase {
     }
 }
 
-/// The search for keys that encrypted while nothing was counted.
+/// The progress of the one-time scan for legacy keys, which were used before usage was counted.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) enum Sweep {
     After(KeyId),

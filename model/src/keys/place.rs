@@ -1,4 +1,4 @@
-//! The keys of records about keys.
+//! Storage keys of the records for cryptographic keys and their versions.
 
 use model_types::{KeyId, Namespace, Time, Version};
 
@@ -17,7 +17,7 @@ pub(crate) fn key(namespace: &Namespace, name: &str) -> Vec<u8> {
 pub(crate) fn key_name(id: KeyId) -> Vec<u8> {
     key_of(tables::KEY_NAME, &[&id.0])
 }
-/// Which key a `key_name` record is about.
+/// Extracts the key id from the storage key of an id-to-name index record.
 pub(crate) fn parse_key_name(record: &[u8]) -> Result<KeyId, Broken> {
     let id = record.get(1..).and_then(|id| id.try_into().ok());
     id.map(KeyId).ok_or_else(|| malformed(record))
@@ -44,7 +44,7 @@ pub(crate) fn published(namespace: &Namespace, id: KeyId) -> Vec<u8> {
     [&all_published(namespace)[..], &id.0].concat()
 }
 
-/// The number of a part follows.
+/// The prefix of a certificate chain's chunks. A full storage key adds the chunk number.
 pub(crate) fn chain(id: KeyId, version: Version) -> Vec<u8> {
     key_of(tables::CHAIN, &[&id.0, &version.0.to_be_bytes()])
 }
@@ -64,10 +64,10 @@ pub(crate) fn deletion() -> Vec<u8> {
     vec![tables::DELETION]
 }
 
-/// Stands for the key itself among its versions.
+/// A sentinel version number that refers to the key as a whole.
 pub(crate) const WHOLE: Version = Version(0);
 
-/// What a due record is about: each has a queue of its own.
+/// The type of a scheduled action on a key. Each type has its own time-ordered queue.
 #[derive(Clone, Copy)]
 pub(crate) enum Due {
     DestroyKey = 1,
@@ -85,7 +85,7 @@ pub(crate) fn all_due(kind: Due) -> Vec<u8> {
     key_of(tables::DUE, &[&[kind as u8]])
 }
 
-/// When, which key, which version: what `due` was made from.
+/// Extracts the due time, key id and version from the storage key of a scheduled action.
 pub(crate) fn parse_due(record: &[u8]) -> Result<(Time, KeyId, Version), Broken> {
     let (key, version) = version_of(record, 10)?;
     Ok((time_of(record, 2)?, key, version))

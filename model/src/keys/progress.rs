@@ -1,22 +1,23 @@
-//! How far a walk over all keys has come.
+//! Tracks the rotation of all keys after a restore, recovery or lost HSM.
 
 use model_types::{KeyId, Time};
 use serde::{Deserialize, Serialize};
 
-/// Every primary version made before is rotated, in the order of the keys' ids.
+/// The progress of a bulk rotation, which visits all keys in id order.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Progress {
-    /// Keys there were.
+    /// The number of keys when the bulk rotation started.
     pub keys: u64,
-    /// Of these, how many were looked at.
+    /// The number of keys examined so far.
     pub passed: u64,
-    /// The last of them.
+    /// The id of the last key examined.
     pub upto: Option<KeyId>,
     pub finished_at: Option<Time>,
 }
 
 impl Progress {
-    /// `None` says that there are no more. What was passed before counts once.
+    /// Records a batch of `passed` keys that ends at `upto`. `None` marks the rotation as finished.
+    /// A repeated batch is not counted twice.
     pub(crate) fn advance(&mut self, upto: Option<KeyId>, passed: u64, now: Time) {
         match upto {
             Some(upto) if self.upto.is_none_or(|before| before < upto) => {

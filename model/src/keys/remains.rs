@@ -1,28 +1,29 @@
-//! Destroyed material outside the state.
+//! Tracks copies of destroyed key material that remain in Raft logs, snapshots and backups.
 
 use model_types::{NodeId, Revision, Time};
 use serde::{Deserialize, Serialize};
 
-/// When wrapped material last left the state.
+/// When wrapped key material was last deleted from the state.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Deletion {
     pub at: Time,
     pub revision: Revision,
 }
 
-/// Where wrapped material that left the state still is.
+/// Where copies of deleted, wrapped key material still exist.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Remains {
-    /// Members whose Raft log and snapshots have it.
+    /// The members whose Raft log or snapshots still contain the deleted material.
     pub kept_by: Vec<NodeId>,
-    /// Members that did not say.
+    /// The members that did not report how much of their log they retain.
     pub unknown: Vec<NodeId>,
-    /// The last scheduled backup has it.
+    /// Whether the last scheduled backup contains the deleted material.
     pub in_backup: bool,
 }
 
 impl Remains {
-    /// Of what left at this revision. `keeps` says from which index on each member has its log.
+    /// Finds the remaining copies of material that was deleted at the given revision. `keeps` lists
+    /// the first log index that each member retains.
     pub fn of(
         Revision(left): Revision,
         keeps: impl IntoIterator<Item = (NodeId, Option<u64>)>,

@@ -1,5 +1,4 @@
-//! New versions for every key, in the order of the keys' ids: after a succession, and after a slot was
-//! lost.
+//! Bulk rotation of keys, in id order, after a restore, a recovery or a lost HSM.
 
 use model_types::{Epoch, KeyId, Version};
 use serde::{Deserialize, Serialize};
@@ -9,7 +8,7 @@ use super::state::{Key, Wrapped};
 use super::{place as at, view};
 use crate::machine::{Applying, Broken, Records, Reject, Stop};
 
-/// The next version of a key, if `from` is still its latest one.
+/// A new version for a key. It is added only if `from` is still the key's latest version.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct NextVersion {
     pub key: KeyId,
@@ -18,7 +17,7 @@ pub struct NextVersion {
 }
 
 impl<R: Records> Applying<'_, R> {
-    /// Gives keys their next versions, where `from` is still the latest one.
+    /// Rotates each listed key, unless it was rotated or taken out of use in the meantime.
     pub(crate) fn take_next_versions(
         &mut self,
         active: Epoch,
@@ -36,9 +35,10 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// Writes down which of the `passed` keys after `progress` needed a version that only their owners may give.
+    /// Records the keys in this batch that need rotation but may only be rotated by their owners.
     ///
-    /// Only nodes of 0.2.0 read these records. Later ones use [`crate::view::key_follow_up`].
+    /// Only nodes of release 0.2.0 read these records. Later releases use
+    /// [`crate::view::key_follow_up`].
     pub(crate) fn note_left_out(
         &mut self,
         progress: &Progress,
@@ -48,7 +48,7 @@ impl<R: Records> Applying<'_, R> {
         if !self.knows_life()? {
             return Ok(());
         }
-        // Keys that were made since the leader looked can make it more than one page.
+        // Keys created since the leader prepared the batch can make the range longer than one page.
         let (mut after, page) = (progress.upto, usize::try_from(passed).unwrap_or(1).max(1));
         while after < upto {
             let keys = view::keys_by_id(&self.draft, after, page)?;

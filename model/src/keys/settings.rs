@@ -1,4 +1,4 @@
-//! What the cluster sets for all keys.
+//! Cluster-wide settings that apply to all keys.
 
 use model_types::Span;
 use serde::{Deserialize, Serialize};
@@ -7,9 +7,9 @@ use super::life::Edit;
 
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct KeySettings {
-    /// `None` for the default.
+    /// The shortest rotation period that a key may have. `None` selects the default.
     pub min_rotation_period: Option<Span>,
-    /// What was used within this time is destroyed only by force.
+    /// A key that was used within this period can only be destroyed by force.
     pub destruction_unused_for: Option<Span>,
     pub draft_algorithms: bool,
 }
@@ -23,7 +23,8 @@ pub struct KeySettingsPatch {
 }
 
 impl KeySettings {
-    /// Due rotations are looked for once a second.
+    /// The lower bound for rotation periods. The leader checks for due rotations only once a
+    /// second.
     pub const ROTATION_PERIOD_LEAST: Span = Span(1_000);
 
     pub fn min_rotation_period(&self, is_development: bool) -> Span {

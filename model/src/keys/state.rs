@@ -11,14 +11,15 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::life::{Imported, Life, Phase};
 
-/// Key bytes under the KEK of an epoch: `crypto::wrapped` says how; nothing here can open them.
+/// Key material wrapped under the KEK of one epoch. The `crypto` crate defines the format; this
+/// crate cannot unwrap it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Wrapped {
     pub epoch: Epoch,
     pub blob: Vec<u8>,
 }
 
-/// Of a key or of a version. The places of its variants are stored: new ones come last.
+/// The state of a key or key version. Variant indexes are stored, so add new variants at the end.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum KeyState {
     Enabled,
@@ -33,7 +34,7 @@ pub enum KeyState {
 }
 
 impl KeyState {
-    /// Its row in the table of the lifecycle.
+    /// Returns the state without its timestamp, as used by the table of allowed operations.
     pub const fn word(self) -> State {
         match self {
             Self::Enabled => State::Enabled,
@@ -57,9 +58,10 @@ impl KeyState {
     }
 }
 
-/// What a key was made to be, for good. One byte where it is stored: bit 0 for any export, which was a
-/// byte of its own before format 3, bit 1 for [`Protection::Hsm`], bit 2 for an export in the clear, and
-/// bit 3 for [`Origin::External`].
+/// The immutable properties of a key.
+///
+/// They are stored as one byte: bit 0 for exportable (the only flag before state format 3), bit 1
+/// for [`Protection::Hsm`], bit 2 for plaintext export, and bit 3 for [`Origin::External`].
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Traits {
     pub export: Export,
@@ -68,7 +70,7 @@ pub struct Traits {
 }
 
 impl Traits {
-    /// As it is stored, and bound into wrapped blobs.
+    /// Returns the flag byte that is stored with the key and authenticated in its wrapped material.
     pub fn number(self) -> u8 {
         u8::from(self.is_exportable())
             | (u8::from(self.protection == Protection::Hsm) << 1)
@@ -109,13 +111,14 @@ impl<'de> Deserialize<'de> for Traits {
     }
 }
 
+/// A key's automatic rotation schedule.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Rotation {
     pub period: Span,
     pub next_at: Time,
 }
 
-/// A key without its versions' bytes.
+/// A key's metadata. The key material is in its [`KeyVersion`] records.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Key {
     pub id: KeyId,
@@ -124,7 +127,7 @@ pub struct Key {
     pub algorithm: Algorithm,
     pub purpose: Purpose,
     pub state: KeyState,
-    /// The version that protects.
+    /// The version that encrypts or signs new data by default.
     pub primary: Version,
     pub created_at: Time,
     pub updated_at: Time,
@@ -142,24 +145,25 @@ impl Key {
         self.life.latest.unwrap_or(self.primary)
     }
 
-    /// The oldest version that may process.
+    /// Returns the oldest version that may decrypt or verify.
     pub fn decrypt_from(&self) -> Version {
         self.life.decrypt_from.unwrap_or(Version::FIRST)
     }
 
-    /// The oldest version that may protect: none does what nobody could process.
+    /// Returns the oldest version that may encrypt or sign. It is never older than the oldest
+    /// version that may decrypt.
     pub fn protect_from(&self) -> Version {
         self.life.protect_from.unwrap_or(Version::FIRST).max(self.decrypt_from())
     }
 
-    /// When the cluster rotates it. Only an enabled key has such a time: one that can not be rotated would be
-    /// found due for ever, ahead of those that can.
+    /// Returns when the key is next rotated automatically. Keys that cannot be rotated return
+    /// `None`, or they would block the head of the rotation queue forever.
     pub fn rotates_at(&self) -> Option<Time> {
         let at = if self.life.is_worn { Some(Time(0)) } else { self.rotation.map(|it| it.next_at) };
         at.filter(|_| self.state == KeyState::Enabled && !self.traits.is_imported())
     }
 
-    /// Whether its public keys are in the JWKS.
+    /// Whether the key's public keys are published in its namespace's JWKS.
     pub fn is_published(&self) -> bool {
         self.algorithm.has_public_key()
             && self.state.destroyed_at().is_none()
@@ -176,14 +180,14 @@ impl Key {
         self.labels.iter().any(|label| (label.0.as_str(), label.1.as_str()) == (name, value))
     }
 
-    /// Whether it may still protect, now or later.
+    /// Whether the key can still encrypt or sign new data, now or after being enabled or activated.
     pub fn may_protect_again(&self) -> bool {
         self.state.word().allows(model_types::Operation::Maintain)
             && matches!(self.life.phase, Phase::PreActive | Phase::Active)
     }
 
-    /// Whether a new version would break its callers: they hold the same material elsewhere, or look things
-    /// up by what it always gave.
+    /// Whether an automatic rotation would break the key's users, because they hold the same
+    /// material elsewhere or rely on deterministic output.
     ///
     /// `apply` depends on this, so it must never change. See [`Self::is_left_to_owner`].
     pub(crate) fn is_rotated_by_its_owner(&self) -> bool {
@@ -203,12 +207,13 @@ impl Key {
     }
 }
 
+/// One version of a key, with its wrapped material.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct KeyVersion {
     pub version: Version,
     pub created_at: Time,
     pub state: KeyState,
-    /// `None` once it is destroyed, and while material has to be imported.
+    /// The wrapped key material. `None` if the version is destroyed or waiting for an import.
     pub wrapped: Option<Wrapped>,
     pub revision: Revision,
     pub phase: Phase,
@@ -216,20 +221,21 @@ pub struct KeyVersion {
 }
 
 impl KeyVersion {
-    /// An enabled one; without material, one that waits for it.
+    /// Creates an enabled version or, if `wrapped` is `None`, a version that is waiting for an
+    /// import.
     pub fn new(version: Version, wrapped: Option<Wrapped>, at: Time, revision: Revision) -> Self {
         let state = if wrapped.is_some() { KeyState::Enabled } else { KeyState::PendingImport };
         let (phase, imported) = Default::default();
         Self { version, created_at: at, state, wrapped, revision, phase, imported }
     }
 
-    /// When the material that it has is deleted.
+    /// Returns when the version's imported material expires and is deleted.
     pub fn material_expires_at(&self) -> Option<Time> {
         self.imported.and_then(|imported| imported.expires_at).filter(|_| self.wrapped.is_some())
     }
 
-    /// What a receipt may say of a version. Receipts are remembered, and a memory must not keep
-    /// bytes that were destroyed, or are wrapped under an epoch that is gone.
+    /// Removes the wrapped material for use in a receipt. Receipts are stored for retries, and must
+    /// not retain material after it is destroyed or its KEK is retired.
     #[must_use]
     pub fn without_bytes(mut self) -> Self {
         if let Some(wrapped) = &mut self.wrapped {

@@ -1,4 +1,5 @@
-//! From one state to the next, for a key and for a version alike. `model_types::State::rule` says whether.
+//! State transitions of keys and key versions. `model_types::State::rule` defines which are
+//! allowed.
 
 use model_types::{Operation, Time};
 use serde::{Deserialize, Serialize};
@@ -6,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::life::{Compromise, Phase};
 use super::state::{Key, KeyState, KeyVersion};
 
+/// A lifecycle transition that a caller can request for a key or key version.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Step {
     Activate,
@@ -20,7 +22,7 @@ pub enum Step {
     ScheduleDestruction {
         at: Time,
     },
-    /// It is disabled afterwards: using it again takes a decision of its own.
+    /// Cancels a scheduled destruction. The key is left disabled, so it must be enabled explicitly.
     CancelDestruction,
 }
 
@@ -39,7 +41,7 @@ impl Step {
     }
 }
 
-/// What a key and a version have in common.
+/// Mutable access to the lifecycle fields that keys and key versions have in common.
 pub(crate) struct Standing<'a> {
     state: &'a mut KeyState,
     phase: &'a mut Phase,
@@ -47,7 +49,8 @@ pub(crate) struct Standing<'a> {
 }
 
 impl Standing<'_> {
-    /// Takes a step that the state allows. None but `enable` and `activate` ever allows more than before.
+    /// Applies a transition, which the current state must allow. Only `Enable` and `Activate` ever
+    /// permit additional operations.
     pub(super) fn take(mut self, step: &Step, now: Time) {
         match step {
             Step::Suspend => *self.state = KeyState::Suspended,
@@ -70,7 +73,8 @@ impl Standing<'_> {
         }
     }
 
-    /// Restores a final phase from a tombstone. The first report of a compromise stays.
+    /// Reapplies a deactivation or compromise after a restore. An already recorded compromise is
+    /// kept.
     pub(crate) fn end_in(mut self, phase: &Phase) {
         if self.phase.compromise().is_none() && self.state.destroyed_at().is_none() {
             self.enter(phase.clone());
@@ -82,7 +86,8 @@ impl Standing<'_> {
         self.settle();
     }
 
-    /// The state follows the phase and the material, unless somebody has set a stricter one.
+    /// Recomputes the state from the lifecycle phase and the presence of material, unless a
+    /// stricter state such as `Disabled` was set explicitly.
     pub(super) fn settle(&mut self) {
         let is_held = match *self.state {
             KeyState::Disabled
@@ -124,7 +129,7 @@ impl Key {
         Standing { state: &mut self.state, phase: &mut self.life.phase, has_material }
     }
 
-    /// When its state changes next without anybody asking.
+    /// Returns the time of the key's next scheduled activation, deactivation or expiry.
     pub fn next_date(&self) -> Option<Time> {
         let of_phase = match self.life.phase {
             Phase::PreActive => self.life.activate_at,
@@ -135,9 +140,10 @@ impl Key {
         next.filter(|_| self.state.destroyed_at().is_none())
     }
 
-    /// The key as its dates make it at this time. The log follows within seconds; a use does not wait for that.
+    /// Returns the key with all transitions applied that are due at `now`. The stored state follows
+    /// within seconds, but cryptographic operations do not wait for that.
     ///
-    /// An expiry is a destruction that is due, so it is carried out only by the clocks of a majority.
+    /// Expiry only schedules the destruction, which runs once a majority's clocks confirm the time.
     #[must_use]
     pub fn at(mut self, now: Time) -> Self {
         if self.next_date().is_none_or(|next| next > now) {

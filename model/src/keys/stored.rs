@@ -1,7 +1,8 @@
-//! Keys and versions as they are stored.
+//! The storage encoding of keys and key versions.
 //!
-//! Whatever formats 1 to 3 could say has their bytes. What is newer hides in a further variant of a field that
-//! they had, so a record can also stand in the middle of another one, as it does in a remembered receipt.
+//! Values that state formats 1 to 3 could express keep their original bytes. Newer attributes go
+//! into an extra variant of an existing field rather than at the end, so that a key can still be
+//! nested in another record, such as a stored receipt.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -31,7 +32,8 @@ struct StoredKey<'a> {
     revision: Revision,
 }
 
-/// The places of the first four are the numbers of those traits.
+/// The stored form of a key's immutable properties. The indexes of the first four variants equal
+/// the legacy flag byte.
 #[derive(Deserialize, Serialize)]
 #[expect(clippy::large_enum_variant, reason = "one lives on the stack while a key is read")]
 enum StoredTraits<'a> {

@@ -1,4 +1,4 @@
-//! A caller moves a key, or one of its versions, to another state.
+//! Applies a requested state transition to a key or key version.
 
 use model_types::{Operation, Version};
 

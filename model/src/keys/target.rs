@@ -1,4 +1,4 @@
-//! The key that a change is about, after its dates have had their say.
+//! Loads the key that a change targets, first applying any scheduled transitions that are due.
 
 use model_types::{Operation, Version};
 
@@ -11,7 +11,7 @@ use super::write::allowed;
 use crate::machine::{Applying, Principal, Records, Reject, Stop};
 
 impl<R: Records> Applying<'_, R> {
-    /// The key of a change, as its dates have made it.
+    /// Loads the target key, checks its expected revision, and applies its due transitions.
     pub(super) fn target(&mut self, target: &Target) -> Result<Key, Stop> {
         let key = view::key(&self.draft, &target.namespace, &target.name)?
             .ok_or_else(|| Reject::NotFound(format!("the key {}", target.name)))?;
@@ -31,7 +31,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(key)
     }
 
-    /// Writes down what the dates of a key have done, as the cluster's doing whoever comes by.
+    /// Stores a key's due transitions. They are attributed to the cluster, not to the caller whose
+    /// command triggered them.
     pub(super) fn take_dates(&mut self, before: Key) -> Result<Key, Stop> {
         if before.next_date().is_none_or(|next| next > self.now) {
             return Ok(before);
@@ -51,7 +52,7 @@ impl<R: Records> Applying<'_, R> {
         revised
     }
 
-    /// A leaf for what the cluster did to a key by itself.
+    /// Appends an audit leaf for an action that the cluster performed on a key automatically.
     pub(super) fn append_about(
         &mut self,
         key: &Key,

@@ -1,4 +1,4 @@
-//! Keys as the records tell of them that a command has written.
+//! Derives key change notifications from the records that a command wrote.
 
 use model_types::{KeyId, Time};
 
@@ -6,11 +6,11 @@ use super::place::WHOLE;
 use super::state::{Key, KeyState, KeyVersion};
 use crate::machine::tables::{self, version_of};
 
-/// What a record that was just written says to whoever derives something from keys.
+/// Notifies caches and indexes that a key was changed or used.
 #[derive(Debug)]
 pub enum Touched {
     Key(Box<Key>),
-    /// A version has lost its material, or may not be used as before.
+    /// A version of this key is no longer enabled or has lost its material.
     Version(KeyId),
     Used(KeyId, Time),
 }

@@ -1,4 +1,4 @@
-//! Questions about keys, asked of one view.
+//! Read-only queries for keys and key versions.
 
 use model_types::limits::{CHAIN_MAX, CHAIN_PART_BYTES, PUBLISHED_KEYS_MAX};
 use model_types::{KeyId, Namespace, Revision, Time, Version};
@@ -22,7 +22,7 @@ pub fn key_by_id(records: &impl Records, id: KeyId) -> Result<Option<Key>, Broke
     }
 }
 
-/// Keys of a namespace in the order of their names, from the one after `after`.
+/// Returns a page of a namespace's keys, ordered by name.
 pub fn keys(
     records: &impl Records,
     ns: &Namespace,
@@ -37,7 +37,7 @@ pub fn keys(
         .collect()
 }
 
-/// Keys of all namespaces in the order of their records, from the one after `after`.
+/// Returns a page of all keys, ordered by namespace and name.
 pub fn all_keys(
     records: &impl Records,
     after: Option<&Key>,
@@ -48,7 +48,7 @@ pub fn all_keys(
     found.iter().map(|(record, bytes)| parse(record, bytes)).collect()
 }
 
-/// Keys in the order of their ids, from the one after `after`.
+/// Returns a page of all keys, ordered by id.
 pub fn keys_by_id(
     records: &impl Records,
     after: Option<KeyId>,
@@ -62,7 +62,7 @@ pub fn keys_by_id(
         .collect()
 }
 
-/// How many keys there are, counted from the one after `after` on, `limit` at most; and the last of them.
+/// Counts up to `limit` keys whose id follows `after`. Also returns the last id, for the next page.
 pub fn count_keys(
     records: &impl Records,
     after: Option<KeyId>,
@@ -90,7 +90,7 @@ pub fn staged_version(records: &impl Records, key: &Key) -> Result<Option<KeyVer
     }
 }
 
-/// Versions of a key in order, from the one after `after`.
+/// Returns a page of a key's versions, in ascending order.
 pub fn versions(
     records: &impl Records,
     id: KeyId,
@@ -105,7 +105,8 @@ pub fn versions(
         .collect()
 }
 
-/// The last changes of state, the oldest first. The creation has no record until another follows it.
+/// Returns a key's recent state changes, oldest first. The creation entry is synthesized until the
+/// first change is stored.
 pub fn transitions(records: &impl Records, key: &Key) -> Result<Vec<Transition>, Broken> {
     let created = |by| {
         let (state, at) = (key.state.word(), key.created_at);
@@ -119,13 +120,13 @@ pub fn key_settings(records: &impl Records) -> Result<KeySettings, Broken> {
     Ok(read(records, &at::key_settings())?.unwrap_or_default())
 }
 
-/// The keys of a namespace's JWKS.
+/// Returns the keys that are published in a namespace's JWKS.
 pub fn published(records: &impl Records, namespace: &Namespace) -> Result<Vec<Key>, Broken> {
     let ids = range(records, &at::all_published(namespace), None, PUBLISHED_KEYS_MAX)?;
     ids.into_iter().filter_map(|id| key_by_id(records, id).transpose()).collect()
 }
 
-/// Keys that a restore or a lost HSM left to their owners to rotate.
+/// Returns the keys that their owners must rotate manually after a restore or a lost HSM.
 #[cfg(test)]
 pub fn left_out(records: &impl Records, limit: usize) -> Result<Vec<Key>, Broken> {
     let found = records.scan(&[tables::LEFT_OUT], None, limit)?;
@@ -137,7 +138,8 @@ pub fn last_deletion(records: &impl Records) -> Result<Option<Deletion>, Broken>
     read(records, &at::deletion())
 }
 
-/// The first version after `after` that has certificates, and those in DER.
+/// Returns the first version after `after` that has a certificate chain, together with the chain in
+/// DER.
 pub fn next_chain(
     records: &impl Records,
     id: KeyId,
@@ -156,7 +158,7 @@ pub fn next_chain(
     Ok(Some((tables::version_of(first, 1)?.1, chain)))
 }
 
-/// An import key that is for this target, and neither used nor expired.
+/// Returns the wrapping key for an import into `target`, if it is unused and has not expired.
 pub fn import_key(
     records: &impl Records,
     target: KeyId,
@@ -167,7 +169,7 @@ pub fn import_key(
     Ok(found.map(|key| key.at(now)).filter(|key| key.state == KeyState::Enabled))
 }
 
-/// Whether a tick at `now` would do something to keys, besides destroying.
+/// Whether any scheduled key maintenance other than destruction is due at `now`.
 pub fn has_dates_due(records: &impl Records, now: Time) -> Result<bool, Broken> {
     for kind in [Due::Date, Due::Retire, Due::Material] {
         if !due(records, kind, now, 1)?.is_empty() {
@@ -187,7 +189,7 @@ pub fn rotations_due(
     Ok(due(records, Due::Rotate, now, limit)?.into_iter().map(|(_, id, _)| id).collect())
 }
 
-/// What a tick at `now` would destroy: whole keys, and versions of others.
+/// Returns the keys and individual versions whose destruction is due at `now`.
 pub fn destructions_due(
     records: &impl Records,
     now: Time,

@@ -1,5 +1,7 @@
-//! A version with short random nonces is replaced when it has encrypted half of the messages that are safe.
-//! The other half is the time that the cluster has for it.
+//! Triggers key rotation before random nonces risk colliding.
+//!
+//! A version with short random nonces is flagged once it has encrypted half the safe number of
+//! messages. The other half gives the cluster time to rotate it.
 
 use model_types::Version;
 
@@ -11,7 +13,7 @@ use crate::machine::records::read;
 use crate::machine::{Applying, Broken, Records, Stop};
 use crate::uses;
 
-/// Keys that one tick looks at.
+/// The number of keys that one `Tick` command examines in the scan for legacy keys.
 const SWEPT_AT_ONCE: usize = 1_000;
 
 fn worn_at(key: &Key) -> Option<u64> {
@@ -24,7 +26,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(uses::view::usage(&self.draft, key.id, version)?.protected.uses >= worn)
     }
 
-    /// After counts were written. It moves no revision.
+    /// Flags a key for rotation if its updated usage count has reached the threshold. The key's
+    /// revision does not change.
     pub(crate) fn notice_wear(&mut self, mut key: Key) -> Result<(), Stop> {
         if !key.life.is_worn && self.is_worn(&key, key.primary)? {
             key.life.is_worn = true;
@@ -33,7 +36,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// Nobody knows what a version from before format 4 has encrypted, so it counts as worn.
+    /// Flags versions from before state format 4 for rotation, because the number of messages they
+    /// have encrypted is unknown.
     pub(super) fn sweep_uncounted(&mut self) -> Result<(), Stop> {
         let after = match read(&self.draft, &at::sweep())? {
             Some(Sweep::After(id)) => Some(id),

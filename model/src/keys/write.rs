@@ -1,4 +1,4 @@
-//! How keys and versions are written back, with the queues, counts and transitions that follow them.
+//! Writes keys and versions, keeping their schedule queues, counters and state history up to date.
 
 use model_types::limits::PUBLISHED_KEYS_MAX;
 use model_types::{KeyId, Namespace, Operation, Span, State, Time, Version};
@@ -19,7 +19,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(self.cluster()?.format >= LIFE_FORMAT)
     }
 
-    /// A key's new primary version.
+    /// Adds a new version to a key and makes it primary.
     pub(crate) fn take_next_version(
         &mut self,
         key: Key,
@@ -76,7 +76,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// The key that another record tells of.
+    /// Loads a key that another record refers to. A missing key means that the state is corrupt.
     pub(super) fn key_of(&self, id: KeyId) -> Result<Key, Broken> {
         view::key_by_id(&self.draft, id)?.ok_or_else(|| Broken(format!("the key {id} is missing")))
     }
@@ -86,7 +86,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(view::version(&self.draft, key.id, version)?.ok_or_else(missing)?)
     }
 
-    /// Its key has to be written too, so that the revision of that moves.
+    /// Stores a changed key version. The caller must also write the key, so that the key's revision
+    /// changes.
     pub(crate) fn version_changed(
         &mut self,
         key: &Key,
@@ -95,7 +96,8 @@ impl<R: Records> Applying<'_, R> {
         let before = self.version_of(key, held.version)?;
         let held = KeyVersion { revision: self.revision, ..held };
         self.put_version(key.id, Some(&before), &held);
-        // With the key all its versions end, which would push out all else.
+        // Destroying a key destroys all its versions. Recording each of them would flood the
+        // bounded state history.
         if before.state.word() != held.state.word() && key.state.destroyed_at().is_none() {
             self.note_transition(key, Some(held.version), held.state.word())?;
         }
@@ -141,7 +143,7 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    /// Without a new revision.
+    /// Stores a key and updates its indexes, without changing its revision.
     pub(super) fn put_key(&mut self, key: &Key) -> Result<(), Stop> {
         let record = at::key(&key.namespace, &key.name);
         let before = read::<Key>(&self.draft, &record)?;
@@ -170,7 +172,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// A key leaves that list with a newer primary version, or when it will never protect again.
+    /// Removes a key from the list of keys awaiting manual rotation once it is rotated or
+    /// permanently out of use.
     fn review_left_out(&mut self, key: &Key) -> Result<(), Stop> {
         let record = at::left_out(key.id);
         let has_ended = key.state.destroyed_at().is_some()
@@ -211,7 +214,7 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    /// `key` is as it was before.
+    /// Appends a state change to the key's history. `key` is the value before the change.
     fn note_transition(
         &mut self,
         key: &Key,
@@ -230,7 +233,8 @@ impl<R: Records> Applying<'_, R> {
 }
 
 impl Key {
-    /// Sets the next rotation. Jitter only shortens a period, by a time that follows from the random id.
+    /// Schedules the next rotation. Jitter only shortens the period, and is derived from the random
+    /// key id so that all replicas agree.
     pub(super) fn schedule_rotation(&mut self, since: Time) {
         let turn = u128::from(self.latest().0).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         let drawn = u128::from_be_bytes(self.id.0) ^ turn;
@@ -241,7 +245,7 @@ impl Key {
         }
     }
 
-    /// Of a version that has material, and is not worn.
+    /// Makes `version` primary. It must have key material and be below its message limit.
     pub(super) fn make_primary(&mut self, version: Version) {
         self.primary = version;
         (self.life.is_worn, self.life.awaits_import) = (false, false);
@@ -250,7 +254,7 @@ impl Key {
     }
 }
 
-/// When something stands in a queue.
+/// Returns the time at which a key or version is due in one of the schedule queues.
 type When<T> = fn(&T) -> Option<Time>;
 
 pub(super) fn allowed(key: &Key, operation: Operation) -> Result<(), Reject> {

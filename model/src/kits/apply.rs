@@ -1,4 +1,4 @@
-//! Kits are pinned and dropped; what is wrapped to them ends with its epoch.
+//! Registers and removes recovery kits, and deletes the escrowed copies of retired KEKs.
 
 use model_types::{Epoch, KitId};
 use trust::{KitStatement, decode};
@@ -17,7 +17,8 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    /// The signatures are verified by every node that wraps to it, not here.
+    /// Registers a recovery kit. The operators' signatures are not checked here: each node verifies
+    /// them before wrapping a KEK for the kit.
     fn pin_kit(&mut self, new: &Kit) -> Result<Receipt, Stop> {
         let lineage = self.cluster()?.lineage;
         let statement: KitStatement = decode(&new.statement)
@@ -27,7 +28,8 @@ impl<R: Records> Applying<'_, R> {
         }
         if statement.threshold == 0 || statement.threshold > statement.shares {
             let KitStatement { threshold, shares, .. } = statement;
-            return Err(Reject::Invalid(format!("{threshold} of {shares} shares is no kit")).into());
+            return Err(Reject::Invalid(format!("a kit's threshold must be from 1 to its number of shares, got {threshold} of \
+                 {shares}")).into());
         }
         let record = at::kit(statement.id);
         if let Some(held) = read::<Kit>(&self.draft, &record)? {
@@ -50,7 +52,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Kit(Box::new(pinned)))
     }
 
-    /// Its shares stay until their epochs are over: a new epoch, without it, comes next.
+    /// Removes a recovery kit. KEKs already wrapped for it stay until their epochs are retired; the
+    /// next epoch excludes the kit.
     fn drop_kit(&mut self, id: KitId) -> Result<Receipt, Stop> {
         let record = at::kit(id);
         let dropped = read::<Kit>(&self.draft, &record)?
@@ -59,7 +62,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Kit(Box::new(dropped)))
     }
 
-    /// What is over can be brought back by nobody.
+    /// Deletes all escrowed copies of an epoch's KEK, so that no recovery kit can recover it.
     pub(crate) fn drop_escrow(&mut self, epoch: Epoch) -> Result<(), Stop> {
         for kit in view::escrow(&self.draft, epoch)?.into_keys() {
             self.draft.remove(at::escrow(epoch, kit));

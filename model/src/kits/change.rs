@@ -1,4 +1,4 @@
-//! What can happen to recovery kits.
+//! Commands that register and remove recovery kits.
 
 use model_types::KitId;
 use serde::{Deserialize, Serialize};
@@ -7,7 +7,7 @@ use super::state::Kit;
 use crate::machine::changes;
 
 changes! {
-    /// What can happen to recovery kits.
+    /// A change to the set of recovery kits.
     KitChange {
         PinKit -> Kit,
         DropKit -> Kit,
@@ -15,14 +15,14 @@ changes! {
 }
 
 impl KitChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         match self {
             Self::PinKit(_) | Self::DropKit(_) => 2,
         }
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         match self {
             Self::DropKit(_) => true,
@@ -30,7 +30,7 @@ impl KitChange {
         }
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         match self {
             Self::PinKit(_) => true,
@@ -39,7 +39,7 @@ impl KitChange {
     }
 }
 
-/// From the next epoch on the KEK is wrapped to this kit, too.
+/// Registers a recovery kit. Every later KEK is also wrapped with the kit's public key.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PinKit {
     pub kit: Kit,

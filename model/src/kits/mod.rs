@@ -1,8 +1,7 @@
-//! Recovery kits: to whom every epoch of the KEK is wrapped besides the members.
+//! Recovery kits: offline key pairs to which every KEK is escrowed.
 //!
-//! A kit is a public key whose private half is kept offline, by people. As with members, the state
-//! alone can not introduce one: operators sign a statement about it, and every node verifies that
-//! before it wraps anything to it.
+//! As with members, a record in the replicated state is not enough to make a kit trusted. Operators
+//! sign a statement about it, which each node verifies before wrapping a KEK for the kit.
 
 mod apply;
 mod change;

@@ -1,4 +1,4 @@
-//! The keys of records about recovery kits, and of what is wrapped to them.
+//! Storage keys of recovery kits and escrowed KEKs.
 
 use model_types::{Epoch, KitId};
 
@@ -14,7 +14,7 @@ pub(crate) fn escrow(epoch: Epoch, kit: KitId) -> Vec<u8> {
 pub(crate) fn escrows(epoch: Epoch) -> Vec<u8> {
     key_of(tables::ESCROW, &[&epoch.0.to_be_bytes()])
 }
-/// To which kit an `escrow` record is.
+/// Extracts the recovery kit's id from the storage key of an escrowed KEK.
 pub(crate) fn parse_escrow(record: &[u8]) -> Result<KitId, Broken> {
     let kit = record.get(5..).and_then(|kit| kit.try_into().ok());
     kit.map(KitId).ok_or_else(|| malformed(record))

@@ -1,13 +1,13 @@
-//! A kit that is pinned.
+//! The record of a recovery kit.
 
 use model_types::Time;
 use serde::{Deserialize, Serialize};
 use trust::Signature;
 
-/// Kits that are pinned at the same time, at most: each has a share of every epoch.
+/// The maximum number of recovery kits. Each adds a wrapped copy of every KEK.
 pub(crate) const KITS_MAX: usize = 8;
 
-/// A kit that is pinned.
+/// A registered recovery kit, with the operators' signatures that approve it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Kit {
     /// The signed bytes of a [`trust::KitStatement`].

@@ -1,4 +1,4 @@
-//! Questions about recovery kits, asked of one view.
+//! Read-only queries for recovery kits.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::state::Kit;
 use crate::machine::records::{WHOLE, parse, read, table};
 use crate::machine::{Broken, Records, tables};
 
-/// The pinned recovery kits.
+/// Returns all registered recovery kits.
 pub fn kits(records: &impl Records) -> Result<Vec<Kit>, Broken> {
     table(records, tables::KIT)
 }
@@ -18,7 +18,7 @@ pub fn kit(records: &impl Records, id: KitId) -> Result<Option<Kit>, Broken> {
     read(records, &at::kit(id))
 }
 
-/// The KEK of an epoch as it was wrapped to kits, some of which may have been dropped since.
+/// Returns an epoch's KEK as wrapped for each recovery kit, including kits that were removed since.
 pub fn escrow(records: &impl Records, epoch: Epoch) -> Result<BTreeMap<KitId, Vec<u8>>, Broken> {
     records
         .scan(&at::escrows(epoch), None, WHOLE)?

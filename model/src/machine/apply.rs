@@ -19,27 +19,28 @@ use super::reject::Reject;
 use crate::at;
 use crate::cluster::FORMAT_OLDEST;
 
-/// The largest record that a change may bring in. Stores keep records up to 4 KiB well; the rest is
-/// left for states, times and memories to grow into.
+/// The maximum size of a record that contains caller-supplied text. The store handles records of up
+/// to 4 KiB well; the margin is for later state changes, timestamps and stored receipts.
 const MAX_BROUGHT: usize = 3_900;
 
 /// What a command does to the state and to the audit log.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Effects {
     pub changes: Changes,
-    /// A [bundle](merkle_log::bundle) of entries of the audit log, which stores them as they are.
+    /// The new audit leaves, as a [bundle](merkle_log::bundle) that the audit log stores unchanged.
     pub leaves: Vec<u8>,
-    /// The index of the leaf that records the command. That of a repeated operation is an older one.
+    /// The index of the command's audit leaf. For a retried operation, this is the original leaf.
     pub recorded: Option<u64>,
-    /// The change was made now: it was neither rejected nor remembered.
+    /// Whether the change took effect now, as opposed to being rejected or recognized as a retry.
     pub is_made: bool,
 }
 
-/// Applies the committed command at this term and index. Equal records given equal commands stay equal,
-/// and a rejected command changes nothing but the audit log.
+/// Applies the committed command at this Raft term and index. The result is deterministic, and a
+/// rejected command changes only the audit log.
 ///
 /// # Errors
-/// `Broken` when a record does not decode: the replica must stop, for it can not decide.
+///
+/// Returns `Broken` if a record cannot be decoded. The replica must then stop.
 pub fn apply(
     records: &impl Records,
     (term, index): (u64, u64),
@@ -63,7 +64,8 @@ pub fn apply(
         Err(Stop::Rejected(reject)) => Err(reject),
         Err(Stop::Broken(broken)) => return Err(broken),
     };
-    // The proposer repeats what is refused for its clock.
+    // Write no audit leaf for the cluster's own commands, or for `ClockAhead`, which the proposer
+    // retries.
     if command.by == Principal::Cluster || matches!(outcome, Err(Reject::ClockAhead { .. })) {
         return Ok((Effects::default(), outcome));
     }
@@ -91,7 +93,7 @@ impl<R: Records> Applying<'_, R> {
         {
             return Err(Reject::Superseded(what.into()).into());
         }
-        // Before room is asked for: what is over takes none.
+        // Delete expired records first, so that they do not count against limits.
         self.expire(command)?;
         self.make_room(command)?;
         self.gate(command)?;
@@ -119,7 +121,7 @@ impl<R: Records> Applying<'_, R> {
         Effects { changes: self.draft.into_changes(), leaves: self.leaves, ..Effects::default() }
     }
 
-    /// Refuses what the format in force does not know yet.
+    /// Rejects a change that the active state format does not support yet.
     fn gate(&self, command: &Command) -> Result<(), Stop> {
         if command.change.format() > FORMAT_OLDEST {
             command.change.fits_format(self.cluster()?.format)?;
@@ -149,19 +151,20 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    /// Refuses what brings in more than a record may hold. Only what brings text of its proposer
-    /// is refused, and with room to spare, so that size never stands in the way of a revocation.
+    /// Rejects a change that writes an oversized record. Only changes with caller-supplied text are
+    /// checked, and with a margin, so that a revocation never fails because of size.
     fn bound(&self, command: &Command) -> Result<(), Stop> {
         let bytes = self.draft.largest();
         if command.change.brings_text() && bytes > MAX_BROUGHT {
-            let why = format!("that takes {bytes} bytes, at most {MAX_BROUGHT} are kept");
+            let why = format!("the record takes {bytes} bytes, but must take at most {MAX_BROUGHT}");
             return Err(Reject::Invalid(why).into());
         }
         Ok(())
     }
 }
 
-/// What the cluster does to the audit log itself writes leaves of its own, or none.
+/// Whether a command gets the standard audit leaf. The cluster's routine and audit log commands
+/// write their own leaves, or none.
 fn has_leaf(Command { by, change, .. }: &Command) -> bool {
     *by != Principal::Cluster || !(change.is_routine() || matches!(change, Change::Audit(_)))
 }

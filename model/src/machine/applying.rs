@@ -1,4 +1,4 @@
-//! What the changes of every noun are applied to.
+//! The context in which one command is applied.
 
 use model_types::{OperationId, Revision, Time};
 
@@ -10,7 +10,7 @@ use crate::at;
 use crate::cluster::Cluster;
 use crate::trail::AuditHead;
 
-/// Why a change stops: it is refused, or the state can not be read.
+/// Why applying a command failed: it was rejected, or the state could not be read.
 #[derive(Debug)]
 pub(crate) enum Stop {
     Rejected(Reject),
@@ -29,8 +29,8 @@ impl From<Broken> for Stop {
     }
 }
 
-/// The draft, the revision that a change makes, and the log's time. Each noun adds to it, in its own
-/// folder, what its changes do.
+/// The working state while one command is applied: pending writes, the new revision and the
+/// replicated clock. Each entity's module adds its handlers as methods.
 pub(crate) struct Applying<'a, R> {
     pub(crate) draft: Draft<'a, R>,
     pub(crate) revision: Revision,
@@ -38,7 +38,8 @@ pub(crate) struct Applying<'a, R> {
     pub(crate) term: u64,
     pub(crate) operation: OperationId,
     pub(crate) by: Principal,
-    /// Without it no leaf is written.
+    /// The audit log's Merkle tree head. `None` until the audit log is initialized; no leaves are
+    /// written before then.
     pub(crate) head: Option<AuditHead>,
     pub(crate) leaves: Vec<u8>,
 }

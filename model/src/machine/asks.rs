@@ -1,14 +1,15 @@
-//! How a noun writes down its changes.
+//! The macro with which each entity declares its changes.
 
-/// A change, the noun's group that it belongs to, and what it is answered.
+/// Associates a change type with the enum that contains it and with the type of its result.
 pub trait Asks {
     type Group;
     type Receipt;
 }
 
-/// The changes of one noun, each a type of the same name, with what each is answered.
+/// Defines an entity's change enum from a list of `ChangeType -> ResultType` pairs.
 ///
-/// They are boxed: commands wait in the log's memory, and the largest would set the size of all.
+/// Variants are boxed because commands are buffered in memory, where the largest variant would
+/// determine the size of all.
 macro_rules! changes {
     ($(#[$meta:meta])* $group:ident { $($change:ident -> $receipt:ty,)+ }) => {
         $(#[$meta])*

@@ -1,4 +1,4 @@
-//! What the audit log says of a request besides its caller and its outcome.
+//! Request metadata for the audit log.
 
 use std::net::IpAddr;
 
@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::uses::Basis;
 
+/// The request metadata that an audit leaf records in addition to the caller and the outcome.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Attribution {
     pub action: Action,
@@ -16,9 +17,11 @@ pub struct Attribution {
     /// The node that received the request.
     pub edge: NodeId,
     pub source: Option<IpAddr>,
-    /// Tags, mostly: making them takes a key, which `apply` does not have.
+    /// Extra audit details, mostly HMACs of sensitive text. The proposer computes them because
+    /// `apply` has no access to keys.
     pub details: Vec<(String, String)>,
-    /// Of a change. Uses share theirs in a batch.
+    /// The read set that authorized a change. Cryptographic operations keep their read sets in
+    /// their batch instead.
     pub basis: Option<Box<Basis>>,
 }
 

@@ -1,4 +1,4 @@
-//! All changes there are: one line for each noun.
+//! The `Change` enum, which has one variant for each entity in the state.
 
 use model_types::Scope;
 
@@ -9,33 +9,34 @@ use crate::trail::AuditChange;
 
 macro_rules! nouns {
     ($($noun:ident($group:ident),)+) => {
-        /// A change, complete in itself: ids, times and wrapped bytes were chosen by the proposer, so that
-        /// applying it needs no clock, no randomness and no HSM.
+        /// A self-contained state change. The proposer has chosen all ids, times and wrapped bytes,
+        /// so applying it needs no clock, randomness or HSM.
         #[derive(Clone, Debug, PartialEq)]
         pub enum Change {
             $($noun(crate::$group),)+
         }
 
         impl Change {
-            /// The oldest format of the state in which it may be applied.
+            /// Returns the oldest state format version that supports this change.
             pub fn format(&self) -> u16 {
                 match self {
                     $(Self::$noun(change) => change.format(),)+
                 }
             }
 
-            /// Whether it is still taken in while the disk is nearly full, on what is held back for it.
+            /// Whether this change may use the reserved disk space when the disk is nearly full.
             ///
-            /// That is what takes something away or calls its taking away off, while time goes on and
-            /// destroys what is due; and what is needed to bring another node into the place of the one
-            /// whose disk is full. Re-wrapping everything can wait.
+            /// That is allowed for revocations, for scheduling or cancelling a destruction (its
+            /// timer keeps running), and for the changes needed to replace the full node.
+            /// Re-wrapping can wait.
             pub fn may_use_reserve(&self) -> bool {
                 match self {
                     $(Self::$noun(change) => change.may_use_reserve(),)+
                 }
             }
 
-            /// Whether it brings text of its proposer into the state, so that its size must be bounded.
+            /// Whether this change stores caller-supplied text, so that its record size must be
+            /// checked.
             pub(crate) fn brings_text(&self) -> bool {
                 match self {
                     $(Self::$noun(change) => change.brings_text(),)+
@@ -54,15 +55,15 @@ macro_rules! nouns {
 }
 
 impl Change {
-    /// Refuses what the format in force does not know yet. Who proposes asks too: a program that is older
-    /// than the format would apply it in a way of its own.
+    /// Rejects the change if state format `current` does not support it. Proposers must check this
+    /// too, because a replica on an older release would apply the change differently.
     pub fn fits_format(&self, current: u16) -> Result<(), Reject> {
         let needed = self.format();
         if current < needed { Err(Reject::NeedsFormat { needed, current }) } else { Ok(()) }
     }
 
-    /// Whether the cluster makes many of these on its own, which are of no interest one by one. They get no
-    /// leaf, so the answer for a stored change must stay.
+    /// Whether this is frequent background work that gets no audit leaf of its own. The result for
+    /// an existing change type must never change, because it affects the audit log.
     pub fn is_routine(&self) -> bool {
         matches!(
             self,
@@ -79,12 +80,12 @@ impl Change {
         ) || matches!(self, Self::Issuer(crate::IssuerChange::NoteKeys(it)) if it.keys.is_none())
     }
 
-    /// Whether it only records requests.
+    /// Whether this change only writes audit records and usage counts for requests.
     pub fn is_record(&self) -> bool {
         matches!(self, Self::Use(_) | Self::Audit(AuditChange::Tally(_)))
     }
 
-    /// The namespace, key or cluster whose permit it takes, where the change itself names one.
+    /// Returns the scope that the caller must be authorized for, if the change itself names one.
     pub fn scope(&self) -> Option<Scope> {
         if let Self::Key(change) = self {
             let (namespace, name, _) = change.about();
@@ -93,7 +94,7 @@ impl Change {
         if let Self::Policy(change) = self { Some(change.about().0.clone()) } else { None }
     }
 
-    /// The format that is in force once this is applied.
+    /// Returns the state format that this change activates, if it is a format upgrade.
     pub fn switches_to(&self) -> Option<u16> {
         if let Self::Cluster(crate::ClusterChange::SwitchFormat(switch)) = self {
             return Some(switch.to);

@@ -1,4 +1,4 @@
-//! Time as the log tells it: the maximum of all times seen.
+//! The replicated clock: the latest timestamp of any applied command.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,11 +13,13 @@ use crate::at;
 use crate::cluster::ClusterChange;
 use crate::kek::KekEpoch;
 
-/// How far one clock may carry the log's time ahead. More than that needs a majority's readings.
+/// How far a single node's timestamp may advance the replicated clock. A larger jump needs clock
+/// readings from a majority.
 pub const MAX_JUMP: Span = Span(60_000);
 
 impl<R: Records> Applying<'_, R> {
-    /// One clock alone may not carry the log's time far.
+    /// Advances the replicated clock to the command's time. Rejects a large jump that only one
+    /// node's clock supports.
     pub(super) fn advance(&mut self, command: &Command) -> Result<(), Stop> {
         let first = matches!(command.change, Change::Cluster(ClusterChange::Initialise(_)));
         let told = if let Change::Cluster(ClusterChange::Tick(tick)) = &command.change {
@@ -34,9 +36,11 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// The median of a majority's clocks: no single clock moves it far.
+    /// Returns the median of a majority's clock readings, which a single wrong clock cannot move
+    /// far.
     fn witnessed(&self, readings: &BTreeMap<NodeId, Time>) -> Result<Time, Stop> {
-        // A member that never started has no clock: only those count that took the active KEK.
+        // Count only voters that have acknowledged the active KEK, because a member that never
+        // started cannot report its clock.
         let active = self.cluster()?.active_epoch;
         let held = read::<KekEpoch>(&self.draft, &at::epoch(active))?
             .map(|epoch| epoch.acknowledged)

@@ -1,4 +1,4 @@
-//! What a replica can be told, and what it answers.
+//! The state machine's input and output types.
 
 use model_types::{Namespace, OperationId, Time};
 use serde::{Deserialize, Serialize};
@@ -11,29 +11,30 @@ use super::receipt::Receipt;
 use super::reject::Reject;
 use crate::uses::Basis;
 
-/// One entry of the log: a change, who asked for it and when.
+/// The payload of one Raft log entry: a change, who requested it, and when.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Command {
     /// The proposer's clock.
     pub at: Time,
-    /// The same operation told twice happens once, and is answered twice the same; where the answer
-    /// bore a secret, the second is [`Reject::AlreadyDone`]: only the first knew the secret.
+    /// Deduplicates retries: a repeated operation id returns the first result without applying the
+    /// change again. If that result contained a secret, the retry gets [`Reject::AlreadyDone`].
     pub operation: OperationId,
     pub by: Principal,
     pub idempotency: Option<Idempotency>,
     pub change: Change,
-    /// Stored behind the command, and only once there is an audit log: older programs refuse such bytes.
+    /// Request metadata for the audit log, encoded after the command. It is only set once the audit
+    /// log exists, because older releases reject trailing bytes.
     #[serde(skip)]
     pub attribution: Option<Box<Attribution>>,
 }
 
 impl Command {
-    /// What its decision rested on.
+    /// Returns the read set that the command's authorization depended on.
     pub fn basis(&self) -> Option<&Basis> {
         self.attribution.as_ref()?.basis.as_deref()
     }
 
-    /// The bytes that stand in the log.
+    /// Encodes the command for the Raft log.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = encode(self);
         bytes.extend(self.attribution.iter().flat_map(encode));
@@ -50,21 +51,22 @@ impl Command {
     }
 }
 
-/// The caller's own name for the change.
+/// The caller's `Idempotency-Key` for a change.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Idempotency {
     pub namespace: Namespace,
     pub key: String,
-    /// A keyed hash of the request: another request under the same key is refused.
+    /// A keyed hash of the request. A different request with the same idempotency key is rejected.
     pub fingerprint: [u8; 32],
 }
 
-/// A receipt, and whether it is the memory of an earlier one under the same `Idempotency-Key`.
+/// The result of a successful command, and whether it was replayed from an earlier request with the
+/// same `Idempotency-Key`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Answer {
     pub receipt: Receipt,
     pub replayed: bool,
 }
 
-/// A rejected command changed nothing but the audit log.
+/// The result of applying a command. A rejected command changes only the audit log.
 pub type Outcome = Result<Answer, Reject>;

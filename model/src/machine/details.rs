@@ -1,11 +1,11 @@
-//! The details of a leaf, as every replica writes them.
+//! Formats the detail fields of audit leaves. The output must be identical on all replicas.
 
 use model_types::Span;
 
-/// Those without a value are left out.
+/// The name-value details of an audit leaf. Entries whose value is `None` are omitted.
 pub(crate) type Details = Vec<(&'static str, Option<String>)>;
 
-#[expect(clippy::unnecessary_wraps, reason = "it stands among details that may be absent")]
+#[expect(clippy::unnecessary_wraps, reason = "matches the type of optional details")]
 pub(crate) fn text(value: impl std::fmt::Display) -> Option<String> {
     Some(format!("{value}"))
 }
@@ -20,7 +20,7 @@ pub(crate) fn list(items: impl IntoIterator<Item: ToString>) -> Option<String> {
     text(items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(","))
 }
 
-/// Left out where it is empty.
+/// Joins items with commas. Returns `None` for an empty list, which omits the detail.
 pub(crate) fn listed(items: impl IntoIterator<Item: ToString>) -> Option<String> {
     list(items).filter(|text| !text.is_empty())
 }

@@ -1,4 +1,4 @@
-//! The draft of what a command would change.
+//! Buffers a command's writes until it succeeds.
 
 use std::cmp::Ordering;
 use std::ops::Bound;
@@ -8,7 +8,7 @@ use trust::encode;
 
 use super::records::{Broken, Changes, Record, Records};
 
-/// Records with changes laid over them: what a command sees while it is being applied.
+/// An overlay of pending writes on the stored records, so that a command reads its own writes.
 #[derive(Debug)]
 pub struct Draft<'a, R> {
     below: &'a R,
@@ -28,7 +28,7 @@ impl<'a, R: Records> Draft<'a, R> {
         self.changes.insert(key, None);
     }
 
-    /// The bytes of the largest record among the changes.
+    /// Returns the size in bytes of the largest pending record.
     pub(crate) fn largest(&self) -> usize {
         self.changes.values().flatten().map(Vec::len).max().unwrap_or(0)
     }
@@ -58,7 +58,8 @@ impl<R: Records> Records for Draft<'_, R> {
     }
 }
 
-/// What a scan finds where changes are laid over records; `below` finds up to so many of these.
+/// Merges pending changes into a prefix scan. `below(n)` must return up to `n` matching records
+/// from the underlying store.
 pub fn scan_over(
     changes: &Changes,
     prefix: &[u8],
@@ -71,7 +72,7 @@ pub fn scan_over(
         .range::<[u8], _>((Bound::Included(start), Bound::Unbounded))
         .take_while(|(key, _)| key.starts_with(prefix))
         .filter(|(key, _)| after.is_none_or(|after| key.as_slice() > after));
-    // Only what is removed hides a record without standing for it.
+    // Each pending deletion can hide a stored record, so fetch that many extra records.
     let removed = changed.clone().filter(|(_, change)| change.is_none()).count();
     let mut below = below(limit.saturating_add(removed))?.into_iter().peekable();
     let mut changed = changed.peekable();

@@ -1,4 +1,4 @@
-//! The queue of what goes when its time is over.
+//! The queue of records to delete when they expire.
 
 use model_types::{OperationId, Time};
 use serde::{Deserialize, Serialize};
@@ -16,12 +16,12 @@ pub(crate) enum Expiring {
         by: Principal,
         idempotency: Idempotency,
     },
-    /// The key of a record that has a time of its own.
+    /// The storage key of a record that contains its own expiry time.
     Record(Vec<u8>),
 }
 
 impl<R: Records> Applying<'_, R> {
-    /// Has a record looked at again when its time is over.
+    /// Schedules an expiry check for `record` at time `end`.
     pub(crate) fn lapse_at(&mut self, end: Option<Time>, record: Vec<u8>) {
         if let Some(end) = end {
             let place = key_of(tables::EXPIRY, &[&end.0.to_be_bytes(), &record]);

@@ -1,6 +1,8 @@
-//! What was done already: by operation, for the cluster's own repeats, and by `Idempotency-Key`,
-//! for the callers'. Only committed outcomes are remembered; a rejection changed nothing and is
-//! decided afresh.
+//! Deduplicates commands: by operation id for internal retries, and by `Idempotency-Key` for client
+//! retries.
+//!
+//! Only successful results are stored. A rejected command changed nothing, so its retry is
+//! evaluated again.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,13 +20,13 @@ use super::tables::{self, key_of, time_of};
 use crate::at;
 use crate::cluster::{ClusterChange, Settings};
 
-/// How long an operation is remembered: far longer than a node goes on repeating one.
+/// How long an operation id is kept for deduplication. This is far longer than any node retries.
 const OPERATION_WINDOW: Span = Span(10 * 60 * 1000);
-/// Live idempotency keys a principal may have.
+/// The maximum number of unexpired idempotency keys per principal.
 const MOST_ANSWERED: u64 = 10_000;
 /// Expired records removed with each change: more than a change adds, so none pile up.
 const SWEPT_AT_ONCE: usize = 4;
-/// Expired records removed with each tick, which does little else.
+/// The number of expired records that each periodic `Tick` command removes.
 const SWEPT_BY_TICK: usize = 256;
 
 #[derive(Deserialize, Serialize)]
@@ -36,9 +38,9 @@ pub(crate) struct Answered {
 #[derive(Deserialize, Serialize)]
 pub(crate) enum Memory {
     Kept(Receipt),
-    /// The answer bore a secret, of which only the id is known.
+    /// The response contained a secret, so only the credential's id is stored.
     Secret(TokenId),
-    /// With the index of its leaf in the audit log.
+    /// A stored result together with the index of its audit leaf.
     Recorded(Box<Memory>, u64),
 }
 
@@ -76,7 +78,7 @@ impl Memory {
     }
 }
 
-/// The outcome and the leaf of an operation that was applied before.
+/// Returns the stored result and audit leaf index if this operation was already applied.
 pub(super) fn repeated(
     records: &impl Records,
     operation: OperationId,
@@ -88,7 +90,7 @@ pub(super) fn repeated(
 }
 
 impl<R: Records> Applying<'_, R> {
-    /// The answer of a command that was applied before under the same idempotency key.
+    /// Returns the stored result of an earlier command with the same idempotency key.
     pub(super) fn recall(&self, command: &Command) -> Result<Option<Answer>, Stop> {
         let Some(Idempotency { namespace, key, fingerprint }) = named(command) else {
             return Ok(None);
@@ -103,7 +105,8 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    /// Refuses one idempotency key too many, before anything is done.
+    /// Counts the command's idempotency key against the caller's limit, and rejects the command if
+    /// the limit is reached.
     pub(super) fn make_room(&mut self, command: &Command) -> Result<(), Stop> {
         if named(command).is_none() {
             return Ok(());
@@ -123,7 +126,8 @@ impl<R: Records> Applying<'_, R> {
         receipt: &Receipt,
         leaf: Option<u64>,
     ) -> Result<(), Stop> {
-        // The cluster's own changes are safe to repeat by what they are: they compare and set.
+        // The cluster's own changes use compare-and-set, so they are safe to repeat without
+        // deduplication.
         if command.by == Principal::Cluster {
             return Ok(());
         }
@@ -150,9 +154,10 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// Forgets a few of the memories whose time is over.
+    /// Deletes a bounded number of expired records.
     pub(super) fn expire(&mut self, command: &Command) -> Result<(), Stop> {
-        // They add none, and are too many for a scan each.
+        // Audit-only commands add no expiring records, and are too frequent to scan the queue each
+        // time.
         if command.change.is_record() {
             return Ok(());
         }
@@ -182,19 +187,20 @@ impl<R: Records> Applying<'_, R> {
     }
 }
 
-/// The name that its caller gave a command. The cluster gives none.
+/// Returns the command's idempotency key. The cluster's own commands never have one.
 fn named(command: &Command) -> Option<&Idempotency> {
     command.idempotency.as_ref().filter(|_| command.by != Principal::Cluster)
 }
 
-/// The keys of its records.
+/// Storage keys of the deduplication and expiry records.
 pub(crate) mod place {
     use super::{Broken, Namespace, OperationId, Principal, Time, key_of, tables, time_of};
 
     pub(crate) fn done(operation: OperationId) -> Vec<u8> {
         key_of(tables::DONE, &[&operation.0])
     }
-    /// No principal and no namespace holds a NUL, so none of them runs into the next.
+    /// The storage key for an idempotency key. NUL is a safe separator because principals and
+    /// namespaces cannot contain it.
     pub(crate) fn answered(principal: &Principal, namespace: &Namespace, key: &str) -> Vec<u8> {
         let principal = principal.to_string();
         let parts = [principal.as_bytes(), &[0], namespace.as_bytes(), &[0], key.as_bytes()];
@@ -209,7 +215,7 @@ pub(crate) mod place {
     pub(crate) fn expiries() -> Vec<u8> {
         vec![tables::EXPIRY]
     }
-    /// When what an `expiry` record is about is forgotten.
+    /// Extracts the expiry time from the storage key of an expiry queue entry.
     pub(crate) fn parse_expiry(record: &[u8]) -> Result<Time, Broken> {
         time_of(record, 1)
     }

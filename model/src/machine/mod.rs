@@ -1,6 +1,6 @@
-//! The machine that applies commands: it knows of nouns that they exist, and nothing more.
+//! The core of the state machine, which applies commands independently of any entity.
 //!
-//! What a noun's changes do is in the noun's own folder. What is stored of a command is in `stored`.
+//! Each entity's folder implements its own changes. `stored` defines how changes are encoded.
 
 mod apply;
 mod applying;

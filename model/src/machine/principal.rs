@@ -1,4 +1,4 @@
-//! Who asked for a change.
+//! Principals: the identities that make requests and hold roles.
 
 use std::fmt;
 
@@ -7,24 +7,25 @@ use model_types::text::is_plain_line;
 use model_types::{MachineId, Name, TokenId};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// Written as text in commands, records and the audit log: `token:<id>`, `user:<issuer>/<subject>`,
-/// `service:<issuer>/<subject>`, `machine:<id>`, `cluster`.
+/// The identity of a caller. Commands, records and the audit log store it as text: `token:<id>`,
+/// `user:<issuer>/<subject>`, `service:<issuer>/<subject>`, `machine:<id>` or `cluster`.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Principal {
-    /// The cluster itself: ticks, ceremonies, due rotations.
+    /// The cluster itself, for background work such as clock ticks and scheduled rotations.
     Cluster,
     /// The holder of a bearer token.
     Token(TokenId),
-    /// A person, by the issuer that vouches and what that calls her.
+    /// A person, identified by issuer name and subject.
     User(Name, String),
-    /// A workload, likewise.
+    /// A workload, identified by issuer name and subject.
     Service(Name, String),
     Machine(MachineId),
-    /// A text of a stored command that names none of these. Nobody is let in as such a one.
+    /// Unrecognized principal text from a stored command. No caller can authenticate as this
+    /// variant.
     Recorded(String),
 }
 
-/// Who can hold a role. Written as text too: a principal, or `group:<issuer>/<name>`.
+/// The subject of a role binding: a principal, or a group written as `group:<issuer>/<name>`.
 #[derive(Clone, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Holder {
     Principal(Principal),
@@ -33,10 +34,10 @@ pub enum Holder {
 
 impl Principal {
     const CLUSTER: &str = "cluster";
-    /// Bytes of the longest text.
+    /// The maximum length of a principal's text form, in bytes.
     pub const MAX: usize = "service:/".len() + Name::MAX + SUBJECT_NAME_MAX;
 
-    /// One that can call, by its text.
+    /// Parses the text form of an external caller. `cluster` is not accepted.
     pub fn parse(text: &str) -> Option<Self> {
         let found = match text.split_once(':')? {
             ("token", id) => Self::Token(TokenId::parse(id)?),
@@ -45,7 +46,7 @@ impl Principal {
             ("service", rest) => issued(rest).map(|(issuer, name)| Self::Service(issuer, name))?,
             _ => return None,
         };
-        // Ids have small letters only.
+        // Token and machine ids must be lowercase.
         Some(found).filter(|found| found.issuer().is_some() || !text.contains(char::is_uppercase))
     }
 
@@ -56,7 +57,7 @@ impl Principal {
         }
     }
 
-    /// As a leaf names it.
+    /// Converts the principal to its representation in audit leaves.
     pub fn who(&self) -> merkle_log::Who {
         match self {
             Self::Cluster => merkle_log::Who::Cluster,
@@ -67,7 +68,8 @@ impl Principal {
         }
     }
 
-    /// Every text is read, for what is stored has to be written again as it was.
+    /// Parses a stored principal. Unrecognized text is preserved, because stored data must
+    /// re-encode to the same bytes.
     fn read(text: String) -> Self {
         if text == Self::CLUSTER {
             return Self::Cluster;
@@ -85,7 +87,8 @@ impl Holder {
     }
 }
 
-/// No name holds a NUL, so none runs into the next part of a record's key.
+/// Parses `<issuer>/<name>`. Control characters are rejected, because NUL separates the parts of
+/// storage keys.
 fn issued(text: &str) -> Option<(Name, String)> {
     let (issuer, name) = text.split_once('/')?;
     let fits = (1..=SUBJECT_NAME_MAX).contains(&name.len()) && is_plain_line(name);

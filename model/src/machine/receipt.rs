@@ -1,4 +1,5 @@
-//! What a command did. Receipts are remembered, so they hold no wrapped bytes and no secret.
+//! The results of applied commands. Receipts are stored for retries, so they contain no wrapped
+//! keys or secrets.
 
 use model_types::{KeyId, Revision, TokenId};
 use serde::{Deserialize, Serialize};
@@ -14,12 +15,12 @@ use crate::namespaces::NamespaceRecord;
 use crate::sinks::Sink;
 use crate::uses::Verdicts;
 
-/// The places of its variants are stored: new ones come last.
+/// The result of a successful command. Variant indexes are stored, so add new variants at the end.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub enum Receipt {
     Done,
     Key(Box<Key>),
-    /// The version without its wrapped bytes.
+    /// The changed key version, without its wrapped material.
     Version {
         key: KeyId,
         version: Box<KeyVersion>,
@@ -28,31 +29,32 @@ pub enum Receipt {
     JoinToken(Box<JoinToken>),
     Join(Box<Join>),
     Member(Box<Member>),
-    /// The epoch without its shares.
+    /// The changed KEK epoch, without the wrapped copies of the KEK.
     Epoch(Box<KekEpoch>),
-    /// How many versions changed their epoch; the others had moved on.
+    /// The number of key versions that were re-wrapped, excluding those skipped because they had
+    /// changed.
     Rewrapped(u32),
     Settings(Box<Settings>, Revision),
     Kit(Box<Kit>),
     KekPolicy(Box<Settings>, Box<KekPolicy>, Revision),
     Verdicts(Verdicts),
-    /// Without its secret.
+    /// The created or updated audit sink, without its secret.
     Sink(Box<Sink>),
     Binding(Box<Binding>),
     Machine(Box<Machine>),
-    /// Of a machine.
+    /// The id of a new machine login secret.
     Secret(TokenId),
     Namespace(Box<NamespaceRecord>),
     Put(Put),
 }
 
-/// What one kind of change is answered, out of any receipt.
+/// Extracts the typed result of a specific change from a [`Receipt`].
 pub trait ReceiptOf: Sized {
-    /// The receipt itself where it is another change's.
+    /// Returns the typed result, or gives the receipt back if it is of another variant.
     fn read(receipt: Receipt) -> Result<Self, Receipt>;
 }
 
-/// For changes of which only the kind is known.
+/// The identity conversion, for changes whose result type is not known statically.
 impl ReceiptOf for Receipt {
     fn read(receipt: Receipt) -> Result<Self, Receipt> {
         Ok(receipt)

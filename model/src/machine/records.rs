@@ -1,6 +1,6 @@
-//! Where records are read from.
+//! The key-value interface through which the state is read.
 //!
-//! A record is bytes under a key of bytes; the first byte of a key tells its table.
+//! Keys and values are byte strings. The first byte of a key identifies its table.
 
 use std::collections::BTreeMap;
 
@@ -8,15 +8,16 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 use trust::decode;
 
-/// The state can not be read, so nothing can be decided. The replica stops.
+/// The replicated state is corrupt or unreadable. The replica must stop.
 #[derive(Clone, Debug, Error)]
-#[error("a record can not be read: {0}")]
+#[error("a record cannot be read: {0}")]
 pub struct Broken(pub String);
 
 /// The key and the value of one record.
 pub type Record = (Vec<u8>, Vec<u8>);
 
-/// What holds the records: a snapshot and sled in a replica, a map in a restore and in tests.
+/// Read access to the state. It is backed by a snapshot and sled in a replica, and by a map in
+/// restores and tests.
 pub trait Records {
     fn get(&self, key: &[u8]) -> Result<Option<Vec<u8>>, Broken>;
 
@@ -62,12 +63,12 @@ pub(crate) fn read<T: DeserializeOwned>(
     records.get(key)?.map(|bytes| parse(key, &bytes)).transpose()
 }
 
-/// Decodes a record, saying which one when it does not decode.
+/// Decodes a record. The error includes the record's key.
 pub(crate) fn parse<T: DeserializeOwned>(key: &[u8], bytes: &[u8]) -> Result<T, Broken> {
     decode(bytes).map_err(|error| Broken(format!("record {key:02x?}: {error}")))
 }
 
-/// Reads a table whole: members, epochs, joins, tokens.
+/// Reads all records of a small table, such as members or KEK epochs.
 pub(crate) fn table<T: DeserializeOwned>(
     records: &impl Records,
     table: u8,
@@ -79,7 +80,8 @@ pub(crate) fn table<T: DeserializeOwned>(
         .collect()
 }
 
-/// The records under a prefix, from the one after `prefix` and `after` on.
+/// Reads up to `limit` records under `prefix`. `after` is the key suffix of the previous page's
+/// last record.
 pub(crate) fn range<T: DeserializeOwned>(
     records: &impl Records,
     prefix: &[u8],
@@ -91,5 +93,6 @@ pub(crate) fn range<T: DeserializeOwned>(
     found.iter().map(|(record, bytes)| parse(record, bytes)).collect()
 }
 
-/// More than any table read whole holds.
+/// The scan limit for reading a whole table. It exceeds the size of any table that is read this
+/// way.
 pub(crate) const WHOLE: usize = 100_000;

@@ -1,4 +1,4 @@
-//! Why a command changed nothing.
+//! The reasons for which the state machine rejects a command.
 
 use model_types::{Epoch, Revision, Time, TokenId, Version};
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use thiserror::Error;
 
 use crate::keys::KeyState;
 
-/// The places of its variants are stored: new ones come last.
+/// Why a command was rejected. Variant indexes are stored, so add new variants at the end.
 #[derive(Clone, Debug, Deserialize, Error, PartialEq, Serialize)]
 pub enum Reject {
     #[error("there is no cluster yet")]
@@ -25,7 +25,8 @@ pub enum Reject {
     WrongState(String),
     #[error("the latest version is {current}")]
     StaleVersion { current: Version },
-    /// The bytes are wrapped under an epoch that is not the active one: wrap again.
+    /// The key material is wrapped under a KEK epoch that is no longer active. The proposer must
+    /// wrap it again.
     #[error("the active epoch is {active}")]
     StaleEpoch { active: Epoch },
     #[error("{0}")]
@@ -36,24 +37,25 @@ pub enum Reject {
     ClockUnwitnessed,
     #[error("the idempotency key was used for another request")]
     IdempotencyKeyReused,
-    /// The first answer bore a secret, so it was not kept.
+    /// The command was already applied, but its response contained a secret and cannot be replayed.
     #[error("that was done already, as {id}")]
     AlreadyDone { id: TokenId },
     #[error("too many idempotency keys are live for this principal")]
     TooManyIdempotencyKeys,
     #[error("the join token is unknown, expired, used up or not for this node")]
     JoinRefused,
-    /// The token it was decided on was revoked before it came to be applied.
+    /// The caller's credential was revoked between authorization and commit.
     #[error("the credential is no longer valid")]
     Revoked,
     #[error("that needs format {needed} of the state, which is at format {current}")]
     NeedsFormat { needed: u16, current: u16 },
-    #[error("the material is not that of the key, or its import key is used up")]
+    #[error("the material does not match the key, or the import key was already used")]
     OtherMaterial,
     #[error("{0}")]
     UnsupportedForKey(String),
-    /// Something of this kind, on which its decision rested, has changed: decide afresh.
-    #[error("its {0} changed at the same time")]
+    /// State that the authorization depended on has changed, so the request must be authorized
+    /// again. The string names the kind of record.
+    #[error("the {0} changed while the request was being processed")]
     Superseded(String),
     #[error("{0}")]
     QuotaExceeded(String),
@@ -61,14 +63,15 @@ pub enum Reject {
 
 impl Reject {
     pub fn no_audit_log() -> Self {
-        Self::NotFound("the audit log, which begins with format 4,".into())
+        Self::NotFound("the audit log, which requires state format 4,".into())
     }
 
     pub fn no_access() -> Self {
-        Self::NotFound("this part of access control, which begins with format 4,".into())
+        Self::NotFound("this access control feature, which requires state format 4,".into())
     }
 
-    /// What is not there has the revision 0.
+    /// Fails if an expected revision is given and differs from the current one. A missing record
+    /// has revision 0.
     pub(crate) fn unless_expected(
         expected: Option<Revision>,
         current: Option<Revision>,
@@ -82,11 +85,12 @@ impl Reject {
     }
 
     pub fn not_rotated() -> Self {
-        let why = "the cluster makes no material for an imported key: import with `new_version`";
+        let why = "an imported key cannot be rotated by the cluster: import with `new_version`";
         Self::UnsupportedForKey(why.into())
     }
 
-    /// The outcome in its leaf. What lost a race is made anew by its proposer.
+    /// Returns the outcome to record in the audit leaf. A command that lost a race is `Superseded`,
+    /// and its proposer retries it.
     pub(crate) fn outcome(&self) -> merkle_log::Outcome {
         if matches!(self, Self::StaleVersion { .. } | Self::StaleEpoch { .. } | Self::Superseded(_))
         {
@@ -98,7 +102,7 @@ impl Reject {
         }
     }
 
-    /// The reason in its leaf.
+    /// Returns the reason code to record in the audit leaf.
     pub(crate) fn code(&self) -> &str {
         match self {
             Self::AlreadyExists(_) => "already_exists",

@@ -1,7 +1,8 @@
-//! Changes as they are stored: one flat, append-only list, numbered by place.
+//! The storage encoding of changes: one flat list in which each change is identified by its
+//! position.
 //!
-//! This is the only file that knows numbers. A new change adds a line at the end; no line is ever moved
-//! or removed, for logs are replayed from their first entry on.
+//! Add new changes at the end. Never move or remove a line, because Raft logs are replayed from
+//! their first entry.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
@@ -45,14 +46,15 @@ macro_rules! stored {
         )+
 
         impl Change {
-            /// What it is called in the code. Leaves of the audit log have it, so it is for ever.
+            /// Returns the change's Rust type name. Audit leaves contain this name, so the types
+            /// must never be renamed.
             pub fn name(&self) -> &'static str {
                 match self {
                     $(Self::$noun(crate::$group::$change(_)) => stringify!($change),)+
                 }
             }
 
-            /// Every name, in the order of the numbers.
+            /// The names of all change types, in encoding order.
             pub const NAMES: &[&str] = &[$(stringify!($change)),+];
         }
     };

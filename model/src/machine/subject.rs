@@ -1,4 +1,4 @@
-//! What a change is about, for logs.
+//! Describes the target of a change for log messages.
 
 use super::change::Change;
 use crate::access::AccessChange;
@@ -12,7 +12,7 @@ use crate::sinks::SinkChange;
 use crate::trail::AuditChange;
 
 impl Change {
-    /// The thing that is changed, by its name or its id. Nothing where there is only one.
+    /// Returns the name or id of the changed entity, or `None` for singletons such as the CA.
     pub fn subject(&self) -> Option<String> {
         match self {
             Self::Key(change) => Some(key(change)),
@@ -82,7 +82,7 @@ impl Change {
             }
             Self::Sink(SinkChange::PutSink(it)) => Some(it.id.clone()),
             Self::Sink(SinkChange::DeleteSink(it)) => Some(it.id.clone()),
-            // A kit's id stands in its statement, which only `trust` reads.
+            // A new kit's id is inside its signed statement, which is not decoded just for logging.
             Self::Kit(KitChange::PinKit(_))
             | Self::Audit(_)
             | Self::Use(_)

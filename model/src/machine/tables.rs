@@ -1,7 +1,7 @@
-//! The tables of records, and how their keys are put together.
+//! Table numbers and helpers for building storage keys.
 //!
-//! The numbers are stored: none is ever used for something else. The byte 0 is left to whoever stores
-//! the records, for notes of its own.
+//! The numbers are stored, so never reuse one. Table 0 is reserved for the storage layer's own
+//! metadata.
 
 use model_types::{KeyId, Scope, Time, Version};
 
@@ -89,7 +89,8 @@ pub(crate) const SINGLING: u8 = 79;
 pub(crate) const STAGED: u8 = 80;
 pub(crate) const ACCEPTANCE: u8 = 81;
 
-/// The key of a record: its table, then parts of fixed length, or text that ends it.
+/// Builds a storage key from a table number and parts. Variable-length parts must be delimited or
+/// come last.
 pub(crate) fn key_of(table: u8, parts: &[&[u8]]) -> Vec<u8> {
     let mut key = vec![table];
     for part in parts {
@@ -98,7 +99,7 @@ pub(crate) fn key_of(table: u8, parts: &[&[u8]]) -> Vec<u8> {
     key
 }
 
-/// A scope as a part of a record's key. None is the beginning of another.
+/// Encodes a scope for use in a storage key. No encoding is a prefix of another.
 pub(crate) fn scope_part(scope: &Scope) -> Vec<u8> {
     match scope {
         Scope::Cluster => vec![0],
@@ -107,7 +108,7 @@ pub(crate) fn scope_part(scope: &Scope) -> Vec<u8> {
     }
 }
 
-/// A key and a version that stand in a record's key from this byte on.
+/// Parses a key id and version from a storage key, starting at byte offset `from`.
 pub(crate) fn version_of(record: &[u8], from: usize) -> Result<(KeyId, Version), Broken> {
     let parts = || {
         let (id, version) = record.get(from..)?.split_first_chunk()?;
@@ -116,7 +117,7 @@ pub(crate) fn version_of(record: &[u8], from: usize) -> Result<(KeyId, Version),
     parts().ok_or_else(|| malformed(record))
 }
 
-/// A time that stands in a record's key from this byte on.
+/// Parses a timestamp from a storage key, starting at byte offset `from`.
 pub(crate) fn time_of(record: &[u8], from: usize) -> Result<Time, Broken> {
     let at = record.get(from..).and_then(|rest| rest.split_first_chunk());
     at.map(|(at, _)| Time(u64::from_be_bytes(*at))).ok_or_else(|| malformed(record))

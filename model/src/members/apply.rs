@@ -1,4 +1,4 @@
-//! Members move, stop leading, and go.
+//! Applies address changes, cordoning and removal of cluster members.
 
 use std::collections::BTreeSet;
 
@@ -63,7 +63,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Member(Box::new(member.clone())))
     }
 
-    /// Members that are meant to vote.
+    /// Returns the current members whose configured role is voter.
     pub(crate) fn voters(&self) -> Result<BTreeSet<NodeId>, Stop> {
         Ok(view::members(&self.draft)?
             .into_iter()

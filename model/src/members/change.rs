@@ -1,4 +1,4 @@
-//! What can happen to members, and to the operators who admit them.
+//! Commands that change cluster members and the set of operators.
 
 use model_types::NodeId;
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use super::state::{Member, Standing};
 use crate::machine::changes;
 
 changes! {
-    /// What can happen to members, and to the operators who admit them.
+    /// A change to a cluster member or to the set of operators.
     MemberChange {
         SetStanding -> Member,
         MoveMember -> Member,
@@ -17,7 +17,7 @@ changes! {
 }
 
 impl MemberChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         match self {
             Self::SetStanding(_) | Self::MoveMember(_) => 1,
@@ -25,14 +25,14 @@ impl MemberChange {
         }
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         match self {
             Self::SetStanding(_) | Self::MoveMember(_) | Self::RotateOperators(_) => true,
         }
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         match self {
             Self::MoveMember(_) | Self::RotateOperators(_) => true,
@@ -41,13 +41,14 @@ impl MemberChange {
     }
 }
 
+/// Cordons, uncordons or removes a member.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct SetStanding {
     pub node: NodeId,
     pub standing: Standing,
 }
 
-/// A member says where it is now.
+/// Updates a member's addresses and zone.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct MoveMember {
     pub node: NodeId,
@@ -56,7 +57,7 @@ pub struct MoveMember {
     pub zone: Option<String>,
 }
 
-/// Others may admit members from here on.
+/// Replaces the set of operators whose signatures admit members.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RotateOperators {
     pub link: OperatorsLink,

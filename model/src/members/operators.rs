@@ -1,4 +1,5 @@
-//! Operators hand over to others. The signatures are verified by every node that follows, not here.
+//! Replaces the set of operators. Signatures are not checked here: each node verifies them before
+//! it trusts the new operators.
 
 use trust::{KitStatement, Operators, OperatorsLink, OperatorsStatement, Statement, decode};
 
@@ -15,34 +16,35 @@ impl<R: Records> Applying<'_, R> {
         let links = view::operators_links(&self.draft)?.len();
         let next = u32::try_from(links).unwrap_or(u32::MAX).saturating_add(1);
         if statement.lineage != cluster.lineage {
-            return Err(Reject::Invalid("the statement is of another lineage".into()).into());
+            return Err(Reject::Invalid("the statement is for another lineage".into()).into());
         }
         if statement.number != next || statement.before != cluster.operators {
-            let why = "the operators are others by now: prepare the change anew";
+            let why = "the operators have changed in the meantime: prepare the change again";
             return Err(Reject::WrongState(why.into()).into());
         }
         statement.after.check().map_err(|error| Reject::Invalid(error.to_string()))?;
         if statement.after.keys.len() > Operators::MAX {
             return Err(Reject::Invalid(format!("at most {} operators", Operators::MAX)).into());
         }
-        // A member the new operators do not vouch for would lose its trust, and could cost the quorum.
+        // The new operators must endorse every current member. Any other member would become
+        // untrusted, which could cost the quorum.
         let vouched = |purpose, bytes: &[u8]| {
             statement.vouched.contains(&OperatorsStatement::vouch(purpose, bytes))
         };
         for member in view::members(&self.draft)? {
             let gone = member.standing == Standing::Removed;
             if !gone && !vouched(Statement::VOUCHED, &member.statement) {
-                let why = format!("node {} is not in the statement: prepare it anew", member.node);
+                let why = format!("node {} is not in the statement: prepare it again", member.node);
                 return Err(Reject::WrongState(why).into());
             }
         }
         for kit in kits::view::kits(&self.draft)? {
             if !vouched(KitStatement::VOUCHED, &kit.statement) {
-                let why = "a recovery kit is not in the statement: prepare it anew";
+                let why = "a recovery kit is not in the statement: prepare it again";
                 return Err(Reject::WrongState(why.into()).into());
             }
         }
-        // What the operators before granted ends with them.
+        // Admission grants signed by the previous operators are no longer valid.
         for (record, _) in self.draft.scan(&[tables::GRANT], None, usize::MAX)? {
             self.draft.remove(record);
         }

@@ -1,4 +1,4 @@
-//! The keys of records about members and operators.
+//! Storage keys of member and operator records.
 
 use model_types::NodeId;
 

@@ -4,15 +4,17 @@ use model_types::{MemberRole, NodeId, Time};
 use serde::{Deserialize, Serialize};
 use trust::{Pinned, Refused, Signature, Statement};
 
+/// The administrative status of a cluster member.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Standing {
     Admitted,
-    /// Takes part, but does not lead.
+    /// The member takes part in Raft but does not become leader.
     Cordoned,
-    /// Gone for good; its id is not used again.
+    /// The member was removed permanently. Its node id is never reused.
     Removed,
 }
 
+/// A cluster member, with the operator-signed statement that admitted it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Member {
     pub node: NodeId,
@@ -23,14 +25,15 @@ pub struct Member {
     pub api_address: String,
     pub peer_address: String,
     pub zone: Option<String>,
-    /// What it is meant to be; consensus follows.
+    /// The member's intended role. The Raft membership is adjusted to match.
     pub role: MemberRole,
     pub standing: Standing,
     pub joined_at: Time,
 }
 
 impl Member {
-    /// The statement about it, if enough of the operators signed exactly these bytes.
+    /// Verifies the operators' signatures on the member's admission statement, and returns the
+    /// statement.
     pub fn verified(&self, pinned: &Pinned) -> Result<Statement, Refused> {
         let statement = pinned.verify_member(self.node, &self.statement, &self.signatures)?;
         if statement.name == self.name {

@@ -1,42 +1,43 @@
-//! What the cluster could lose and still serve.
+//! Computes how many node and zone failures the cluster can tolerate.
 
 use std::collections::BTreeMap;
 
 use model_types::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// One voter as `survives` sees it.
+/// A voter's zone and health, as input to the fault tolerance calculation.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Voter {
     pub node: NodeId,
     /// A node without a zone is its own zone.
     pub zone: Option<String>,
-    /// Caught up, slot healthy, holding the active KEK.
+    /// Whether the voter is caught up, has a healthy HSM and holds the active KEK.
     pub fit: bool,
 }
 
-/// How many nodes, and how many zones, may be lost at once, whichever they are.
+/// How many simultaneous node failures, and how many zone failures, the cluster tolerates in the
+/// worst case.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Survives {
     pub nodes: u32,
     pub zones: u32,
 }
 
-/// The minimum over both halves of a joint configuration; zeros where no quorum of fit voters is
-/// left even now.
+/// Computes the fault tolerance, as the minimum over both halves of a joint configuration. Returns
+/// zeros if there is already no quorum of healthy voters.
 pub fn survives(halves: &[Vec<Voter>]) -> Survives {
     let of = |count: fn(&[Voter]) -> u32| halves.iter().map(|half| count(half)).min().unwrap_or(0);
     Survives { nodes: of(nodes), zones: of(zones) }
 }
 
-/// Voters that are unfit already count as lost.
+/// Returns how many more voters can fail. Unhealthy voters count as already failed.
 fn nodes(voters: &[Voter]) -> u32 {
     let fit = voters.iter().filter(|voter| voter.fit).count();
     let quorum = voters.len() / 2 + 1;
     u32::try_from(fit.saturating_sub(quorum)).unwrap_or(u32::MAX)
 }
 
-/// The worst zones go first: those with the most fit voters.
+/// Returns how many zones can fail, assuming that those with the most healthy voters fail first.
 fn zones(voters: &[Voter]) -> u32 {
     let mut by_zone = BTreeMap::<String, usize>::new();
     for voter in voters {

@@ -1,4 +1,4 @@
-//! Questions about members and operators, asked of one view.
+//! Read-only queries for members and operators.
 
 use model_types::NodeId;
 use trust::OperatorsLink;
@@ -16,14 +16,14 @@ pub fn members(records: &impl Records) -> Result<Vec<Member>, Broken> {
     table(records, tables::MEMBER)
 }
 
-/// Those members that were not removed.
+/// Returns the members that have not been removed.
 pub fn present_members(records: &impl Records) -> Result<Vec<Member>, Broken> {
     let mut members = members(records)?;
     members.retain(|member| member.standing != Standing::Removed);
     Ok(members)
 }
 
-/// How the operators changed, from the first on.
+/// Returns the signed history of changes to the operator set, oldest first.
 pub fn operators_links(records: &impl Records) -> Result<Vec<OperatorsLink>, Broken> {
     table(records, tables::OPERATORS)
 }

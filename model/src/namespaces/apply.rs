@@ -1,4 +1,4 @@
-//! The life of a namespace.
+//! Creates, updates, freezes and deletes namespaces.
 
 use model_types::{Namespace, Scope};
 
@@ -49,7 +49,7 @@ impl<R: Records> Applying<'_, R> {
     fn delete_namespace(&mut self, it: &DeleteNamespace) -> Result<Receipt, Stop> {
         let record = self.namespace(&it.name, it.expected)?;
         if it.name == Namespace::DEFAULT {
-            return Err(Reject::WrongState("the namespace default is for good".into()).into());
+            return Err(Reject::WrongState("the namespace default cannot be deleted".into()).into());
         }
         let scope = Scope::Namespace(it.name.clone());
         let Counts { keys, tokens, machines, .. } = view::counts(&self.draft, &scope)?;

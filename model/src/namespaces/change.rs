@@ -1,4 +1,4 @@
-//! What can happen to namespaces.
+//! Commands that change namespaces.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::machine::changes;
 use crate::machine::details::{Details, listed, text};
 
 changes! {
-    /// What can happen to namespaces.
+    /// A change to a namespace.
     NamespaceChange {
         CreateNamespace -> NamespaceRecord,
         UpdateNamespace -> NamespaceRecord,
@@ -22,18 +22,18 @@ changes! {
 }
 
 impl NamespaceChange {
-    /// The oldest format of the state in which it may be applied.
-    #[expect(clippy::unused_self, reason = "every noun is asked the same")]
+    /// Returns the oldest state format version that supports this change.
+    #[expect(clippy::unused_self, reason = "all change enums have the same methods")]
     pub(crate) fn format(&self) -> u16 {
         ACCESS_FORMAT
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         matches!(self, Self::FreezeNamespace(it) if it.is_frozen)
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         matches!(self, Self::CreateNamespace(_) | Self::UpdateNamespace(_))
     }
@@ -82,7 +82,7 @@ pub struct CreateNamespace {
     pub quotas: Quotas,
 }
 
-/// Labels and quotas as they are to be.
+/// Replaces a namespace's labels and quotas.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct UpdateNamespace {
     pub name: Namespace,
@@ -91,7 +91,7 @@ pub struct UpdateNamespace {
     pub expected: Option<Revision>,
 }
 
-/// Or thaws it.
+/// Freezes or unfreezes a namespace.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct FreezeNamespace {
     pub name: Namespace,
@@ -99,13 +99,14 @@ pub struct FreezeNamespace {
     pub expected: Option<Revision>,
 }
 
-/// With its bindings and policies.
+/// Deletes an empty namespace together with its role bindings and policies.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct DeleteNamespace {
     pub name: Namespace,
     pub expected: Option<Revision>,
 }
 
-/// Counts the next keys of `default`: all of a large cluster in one entry would hold up every replica.
+/// Counts the next batch of pre-existing keys in the `default` namespace. Counting them all in one
+/// log entry would stall every replica of a large cluster.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct CountKeys;

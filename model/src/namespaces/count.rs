@@ -1,4 +1,4 @@
-//! Counts what a namespace has, and holds it against its quotas and the limits of every cluster.
+//! Counts each namespace's resources and enforces its quotas and the built-in limits.
 
 use model_types::limits::{BINDINGS_MAX, GROUP_BINDINGS_MAX, NAMESPACES_MAX, SESSIONS_MAX};
 use model_types::{Namespace, Scope};
@@ -12,7 +12,8 @@ use crate::machine::{Applying, Principal, Records, Reject, Stop};
 const COUNTED_AT_ONCE: usize = 2_000;
 
 impl<R: Records> Applying<'_, R> {
-    /// What is of a key counts for its namespace. The cluster's own changes are never refused.
+    /// Adjusts a resource count and enforces its quota. A key's resources count towards its
+    /// namespace. The cluster's own changes are never rejected.
     pub(crate) fn count(&mut self, scope: &Scope, what: Countable, more: i32) -> Result<(), Stop> {
         let scope = scope.namespace().cloned().map_or(Scope::Cluster, Scope::Namespace);
         let (mut counts, quotas) = (view::counts(&self.draft, &scope)?, self.quotas(&scope)?);
@@ -43,7 +44,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// For a key that is written: `before` is what it replaces.
+    /// Updates the key count and enforces the version quota when `key` is written. `before` is its
+    /// previous value.
     pub(crate) fn count_key(&mut self, before: Option<&Key>, key: &Key) -> Result<(), Stop> {
         let lives = |key: &Key| key.state.destroyed_at().is_none();
         let more = i32::from(lives(key)) - i32::from(before.is_some_and(lives));

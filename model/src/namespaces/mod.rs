@@ -1,4 +1,4 @@
-//! Namespaces: tenants, what each of them has, and their quotas.
+//! Namespaces (tenants), with their resource counts and quotas.
 
 mod apply;
 mod change;

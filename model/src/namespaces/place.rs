@@ -1,4 +1,4 @@
-//! The keys of records about namespaces.
+//! Storage keys of namespace records.
 
 use model_types::{Namespace, Scope};
 

@@ -1,4 +1,4 @@
-//! The revision of the rules of a scope.
+//! Tracks the revision of the access rules of the cluster and of each namespace.
 
 use model_types::{Namespace, Revision, Scope};
 
@@ -8,7 +8,8 @@ use crate::access;
 use crate::machine::{Applying, Records, Reject, Stop};
 
 impl<R: Records> Applying<'_, R> {
-    /// Supersedes all that was decided in a scope.
+    /// Bumps the revision of a scope's access rules, which invalidates all pending access decisions
+    /// in that scope.
     pub(crate) fn touch_scope(&mut self, scope: &Scope) -> Result<(), Stop> {
         match scope {
             Scope::Cluster => {

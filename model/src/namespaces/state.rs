@@ -7,7 +7,8 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct NamespaceRecord {
-    /// Moves with `revision`, with its policies, and with the bindings of groups.
+    /// The revision of the namespace's access rules. It changes with the namespace itself, its
+    /// policies and its group bindings.
     pub rules: Revision,
     pub name: Namespace,
     pub state: NamespaceState,
@@ -21,10 +22,12 @@ pub struct NamespaceRecord {
 pub enum NamespaceState {
     Active,
     Frozen,
-    /// Its name stays taken, so that nothing that names it means another.
+    /// The namespace is deleted. Its name stays reserved, so that old references cannot match a new
+    /// namespace.
     Deleted,
 }
 
+/// A namespace's resource and rate limits. `None` means no quota.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Quotas {
     pub keys: Option<u32>,
@@ -37,13 +40,13 @@ pub struct Quotas {
     pub changes_per_second: Option<u32>,
 }
 
-/// What a namespace has, or the cluster itself. No decision rests on it.
+/// The resource counts of a namespace or of the cluster. Access decisions do not depend on them.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Counts {
     pub keys: u32,
     pub tokens: u32,
     pub machines: u32,
-    /// With those of its keys.
+    /// The number of policies, including those attached to the namespace's keys.
     pub policies: u32,
     pub bindings: u32,
     pub group_bindings: u32,
@@ -63,6 +66,6 @@ pub(crate) enum Countable {
     Sessions,
 }
 
-/// While the keys that `default` had at its beginning are counted: the last one that was.
+/// The cursor of the initial key count in the `default` namespace: the last key counted so far.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub(crate) struct KeyCount(pub(crate) Option<KeyName>);

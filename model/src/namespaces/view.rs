@@ -1,4 +1,4 @@
-//! Questions about namespaces, asked of one view.
+//! Read-only queries for namespaces.
 
 use model_types::{Namespace, Scope};
 
@@ -7,7 +7,7 @@ use super::state::{Counts, NamespaceRecord, NamespaceState};
 use crate::machine::records::{range, read};
 use crate::machine::{Broken, Records, tables};
 
-/// `None` for one that was deleted too.
+/// Returns a namespace, or `None` if it does not exist or was deleted.
 pub fn namespace(
     records: &impl Records,
     name: &Namespace,
@@ -16,7 +16,7 @@ pub fn namespace(
     Ok(found.filter(|it| it.state != NamespaceState::Deleted))
 }
 
-/// In the order of their names, with those that were deleted.
+/// Returns a page of namespaces, ordered by name and including deleted ones.
 pub fn namespaces(
     records: &impl Records,
     after: Option<&str>,
@@ -29,7 +29,7 @@ pub fn counts(records: &impl Records, scope: &Scope) -> Result<Counts, Broken> {
     Ok(read(records, &at::counts(scope))?.unwrap_or_default())
 }
 
-/// Whether [`crate::CountKeys`] has more to do.
+/// Whether the `default` namespace still has pre-existing keys for [`crate::CountKeys`] to count.
 pub fn has_uncounted_keys(records: &impl Records) -> Result<bool, Broken> {
     Ok(records.get(&at::key_count())?.is_some())
 }

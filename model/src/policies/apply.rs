@@ -1,4 +1,4 @@
-//! Policies come and go, and each time the revision of their scope moves.
+//! Stores and deletes policies. Each change bumps the revision of the policy's scope.
 
 use model_types::limits::{CLUSTER_POLICIES_MAX, KEY_POLICIES_MAX, NAMESPACE_POLICIES_MAX};
 use model_types::{Namespace, Scope};
@@ -48,7 +48,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(receipt)
     }
 
-    /// Of a namespace that is deleted, and of its keys, which are all destroyed.
+    /// Removes all policies of a deleted namespace and of its destroyed keys.
     pub(crate) fn drop_policies(&mut self, namespace: &Namespace) -> Result<(), Stop> {
         for (record, value) in self.draft.scan(&at::all_in(namespace), None, usize::MAX)? {
             let policy = parse(&record, &value)?;

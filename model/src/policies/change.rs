@@ -1,4 +1,4 @@
-//! What can happen to policies.
+//! Commands that store and delete Cedar policies.
 
 use model_types::{Name, Revision, Scope};
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use crate::machine::changes;
 use crate::machine::details::{Details, text};
 
 changes! {
-    /// What can happen to policies.
+    /// A change to a Cedar policy.
     PolicyChange {
         PutPolicy -> Put,
         DeletePolicy -> (),
@@ -16,13 +16,13 @@ changes! {
 }
 
 impl PolicyChange {
-    /// The oldest format of the state in which it may be applied.
-    #[expect(clippy::unused_self, reason = "every noun is asked the same")]
+    /// Returns the oldest state format version that supports this change.
+    #[expect(clippy::unused_self, reason = "all change enums have the same methods")]
     pub(crate) fn format(&self) -> u16 {
         ACCESS_FORMAT
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         match self {
             Self::PutPolicy(it) => it.only_forbids,
@@ -30,7 +30,7 @@ impl PolicyChange {
         }
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         matches!(self, Self::PutPolicy(_))
     }
@@ -49,16 +49,17 @@ impl PolicyChange {
     }
 }
 
-/// Who proposes it has validated the text.
+/// Creates or replaces a policy. The proposer must have validated the Cedar text.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct PutPolicy {
     pub scope: Scope,
     pub id: Name,
     pub text: String,
     pub description: String,
-    /// Then it is a revocation.
+    /// Whether the policy has only `forbid` statements, in which case the change is treated as a
+    /// revocation.
     pub only_forbids: bool,
-    /// It has a forbid that may hold for one caller and not for another.
+    /// Whether the policy has a `forbid` that can apply to some callers but not to others.
     pub singles_out: bool,
     pub expected: Option<Revision>,
 }

@@ -1,4 +1,5 @@
-//! Policies, as text. Nothing here reads Cedar, so another version of it can not make replicas differ.
+//! Stores policies as plain text. The state machine never parses Cedar, so different Cedar versions
+//! cannot make replicas diverge.
 
 mod apply;
 mod change;

@@ -1,10 +1,10 @@
-//! The keys of records about policies.
+//! Storage keys of policy records.
 
 use model_types::{MachineId, Name, Namespace, Scope};
 
 use crate::machine::tables::{self, key_of, scope_part};
 
-/// Their ids follow.
+/// The prefix of a scope's policies. A full storage key adds the policy id.
 pub(super) fn policies(scope: &Scope) -> Vec<u8> {
     key_of(tables::POLICY, &[&scope_part(scope)])
 }
@@ -13,7 +13,8 @@ pub(super) fn policy(scope: &Scope, id: &Name) -> Vec<u8> {
     [&policies(scope), id.as_bytes()].concat()
 }
 
-/// Its own come first, then those of its keys.
+/// The prefix of all policies in a namespace. The namespace's own policies sort before those of its
+/// keys.
 pub(super) fn all_in(namespace: &Namespace) -> Vec<u8> {
     key_of(tables::POLICY, &[namespace.as_bytes(), &[0]])
 }
@@ -22,12 +23,13 @@ pub(super) fn namings(machine: MachineId) -> Vec<u8> {
     key_of(tables::NAMING, &[&machine.0])
 }
 
-/// That the policy with this record names the machine.
+/// The index key which records that a policy mentions a machine identity.
 pub(super) fn naming(machine: MachineId, policy: &[u8]) -> Vec<u8> {
     [&namings(machine), policy].concat()
 }
 
-/// That the policies with this record, or this beginning of it, single somebody out.
+/// The index key which marks a policy as forbidding only some callers. `policy` is the policy's
+/// storage key, or a prefix of it for scans.
 pub(super) fn singling(policy: &[u8]) -> Vec<u8> {
     key_of(tables::SINGLING, &[&policy[1..]])
 }

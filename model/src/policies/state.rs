@@ -3,7 +3,8 @@
 use model_types::{MachineId, Revision};
 use serde::{Deserialize, Serialize};
 
-/// Its scope and its id stand in the key of the record, so that the longest text fits.
+/// A stored Cedar policy. Its scope and id are only in the storage key, which leaves room for the
+/// longest allowed text.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Policy {
     pub revision: Revision,
@@ -12,7 +13,7 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// The machines whose Cedar ids stand in the text.
+    /// Returns the machine identities that the policy text mentions.
     pub fn machines(&self) -> impl Iterator<Item = MachineId> + use<'_> {
         self.text.split("machine/").skip(1).filter_map(|rest| MachineId::parse(rest.get(..32)?))
     }

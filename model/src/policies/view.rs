@@ -1,4 +1,4 @@
-//! Questions about policies, asked of one view.
+//! Read-only queries for policies.
 
 use model_types::{MachineId, Name, Namespace, Scope};
 
@@ -11,7 +11,8 @@ pub fn policy(records: &impl Records, scope: &Scope, id: &Name) -> Result<Option
     read(records, &at::policy(scope, id))
 }
 
-/// In the order of their ids. They change only with the revision of the scope.
+/// Returns a page of a scope's policies, ordered by id. The result can be cached until the scope's
+/// revision changes.
 pub fn policies(
     records: &impl Records,
     scope: &Scope,
@@ -32,7 +33,8 @@ pub fn has_key_policies(records: &impl Records, namespace: &Namespace) -> Result
     Ok(!records.scan(&at::all_in(namespace), Some(&behind_own), 1)?.is_empty())
 }
 
-/// They change only with the revision of its [`crate::Account`].
+/// Returns the policies that mention a machine. The result can be cached until the revision of the
+/// machine's [`crate::Account`] changes.
 pub fn policies_naming(
     records: &impl Records,
     machine: MachineId,
@@ -40,7 +42,8 @@ pub fn policies_naming(
     range(records, &at::namings(machine), None, WHOLE)
 }
 
-/// The scope of each policy that singles somebody out: in a namespace and at its keys, or anywhere.
+/// Returns the scope of each policy that forbids only some callers. Searches one namespace and its
+/// keys, or everywhere if `namespace` is `None`.
 pub fn singling_out(
     records: &impl Records,
     namespace: Option<&Namespace>,

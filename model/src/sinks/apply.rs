@@ -1,4 +1,4 @@
-//! Sinks come and go, and their positions move forward.
+//! Creates, updates and deletes audit sinks, and advances their delivery positions.
 
 use std::collections::BTreeSet;
 
@@ -56,7 +56,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Sink(Box::new(Sink { secret: None, ..sink })))
     }
 
-    /// The sink whose place the change takes. Refuses if there is no place for it.
+    /// Returns the existing sink that `put` replaces, if any. Fails on a conflict or if there are
+    /// too many sinks.
     fn replaced_sink(&self, put: &PutSink) -> Result<Option<Sink>, Stop> {
         let (mut same, others): (Vec<_>, Vec<_>) =
             view::sinks(&self.draft)?.into_iter().partition(|it| it.id == put.id);
@@ -109,7 +110,8 @@ fn not_found(id: &str) -> Reject {
     Reject::NotFound(format!("the sink {id}"))
 }
 
-/// Also if one file has a name to which the other is rotated.
+/// Whether two sinks would write to the same file, including through a rotated name such as
+/// `audit.log.1`.
 fn shares_file(one: &Destination, other: &Destination) -> bool {
     let (Destination::File { path: one, .. }, Destination::File { path: other, .. }) = (one, other)
     else {

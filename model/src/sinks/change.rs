@@ -1,4 +1,4 @@
-//! What can happen to sinks.
+//! Commands that change audit sinks.
 
 use model_types::Revision;
 use serde::{Deserialize, Serialize};
@@ -8,11 +8,11 @@ use crate::keys::CreateKey;
 use crate::machine::changes;
 use crate::trail::AUDIT_FORMAT;
 
-/// The first format in which a sink can have newline framing or a header of its own.
+/// The first state format in which an audit sink can use newline framing or a custom HTTP header.
 const SINK_TRANSPORT_FORMAT: u16 = 5;
 
 changes! {
-    /// What can happen to sinks.
+    /// A change to an audit sink.
     SinkChange {
         PutSink -> Sink,
         DeleteSink -> (),
@@ -21,7 +21,7 @@ changes! {
 }
 
 impl SinkChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         let Self::PutSink(put) = self else { return AUDIT_FORMAT };
         match put.destination {
@@ -35,13 +35,14 @@ impl SinkChange {
         }
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
-        // It may be what holds up a prune.
+        // A lagging sink can block audit log pruning, so deleting or advancing it can free disk
+        // space.
         matches!(self, Self::DeleteSink(_) | Self::MoveSinks(_))
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         matches!(self, Self::PutSink(_))
     }
@@ -50,14 +51,15 @@ impl SinkChange {
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PutSink {
     pub id: String,
-    /// `None` for a new sink.
+    /// The expected revision of the sink to replace, or `None` to create a new sink.
     pub replaces: Option<Revision>,
     pub destination: Destination,
     pub filter: SinkFilter,
     pub secret: Option<SinkSecret>,
-    /// That of the secret, if it is a new one.
+    /// The system key that encrypts the sink's secret. Set only if the secret is new.
     pub key: Option<CreateKey>,
-    /// Without it a new sink begins with the leaf of this change, and another goes on.
+    /// The index of the next audit leaf to deliver. If `None`, a new sink starts at this change's
+    /// own leaf, and an existing sink keeps its position.
     pub position: Option<u64>,
 }
 
@@ -66,10 +68,11 @@ pub struct DeleteSink {
     pub id: String,
 }
 
+/// Advances the delivery positions of audit sinks.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct MoveSinks(pub Vec<SinkMove>);
 
-/// All below `position` was delivered.
+/// Reports that all audit leaves before `position` were delivered to a sink.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct SinkMove {
     pub id: String,

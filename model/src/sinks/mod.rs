@@ -1,4 +1,5 @@
-//! Sinks: where the leaves of the audit log are sent, and how far each has got. The log is their only spool.
+//! Audit sinks: external destinations for audit records, and their delivery positions. The audit
+//! log itself is their only buffer.
 
 mod apply;
 mod change;

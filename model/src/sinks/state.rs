@@ -1,45 +1,49 @@
-//! The record of a sink.
+//! The record of an audit sink.
 
 use std::collections::BTreeMap;
 
 use model_types::{KeyId, NodeId, Revision};
 use serde::{Deserialize, Serialize};
 
+/// An external destination for audit records, with its filter and delivery progress.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Sink {
     pub id: String,
     pub destination: Destination,
     pub filter: SinkFilter,
     pub secret: Option<SinkSecret>,
-    /// The first leaf that each sender has not delivered yet.
+    /// For each sending node, the index of the next audit leaf to deliver.
     pub positions: BTreeMap<Sender, u64>,
-    /// When a person last set the position. What was delivered before that moves it no more.
+    /// The revision at which a user last set the delivery position. Progress reports from before
+    /// that are ignored.
     pub positioned: Revision,
-    /// Deliveries do not move it.
+    /// The revision of the sink's configuration. Deliveries do not change it.
     pub revision: Revision,
 }
 
+/// The node that delivers audit records to a sink.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub enum Sender {
     Leader,
-    /// Every member writes a file of its own.
+    /// A specific member. Used for file sinks, where every member writes its own file.
     Member(NodeId),
 }
 
-/// `ca` has the authorities to trust in place of the system's, in PEM.
+/// Where an audit sink delivers its records. `ca` holds PEM certificates to trust instead of the
+/// system roots.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Destination {
     File { path: String, rotate_bytes: u64, keep: u32 },
     Syslog { address: String, tls: bool, ca: Option<String> },
     Webhook { url: String, ca: Option<String> },
     Otlp { url: String, ca: Option<String> },
-    // The following need format 5.
+    // The following variants require state format 5.
     SyslogWithNewlines { address: String, tls: bool, ca: Option<String> },
     WebhookWithHeader { url: String, ca: Option<String>, header: String },
     OtlpWithHeader { url: String, ca: Option<String>, header: String },
 }
 
-/// A leaf passes if it has a word of each list that is not empty.
+/// Selects the audit records for a sink. A record must match one entry of every non-empty list.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct SinkFilter {
     pub keys: Vec<String>,
@@ -48,7 +52,8 @@ pub struct SinkFilter {
     pub outcomes: Vec<String>,
 }
 
-/// A secret under a key of its own in `_system`, which is re-wrapped like any other and destroyed with it.
+/// A sink's encrypted credential. It has a dedicated key in `_system`, which is re-wrapped like any
+/// other key and destroyed with the credential.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct SinkSecret {
     pub key: KeyId,
@@ -56,24 +61,27 @@ pub struct SinkSecret {
 }
 
 impl Sink {
-    /// That of its slowest sender.
+    /// Returns the delivery position of the sink's slowest sender.
     pub fn position(&self) -> u64 {
         self.positions.values().copied().min().unwrap_or(0)
     }
 
-    /// A member that joined later begins where the others are.
+    /// Returns a sender's delivery position. A newly joined member starts at the position of the
+    /// slowest sender.
     pub fn position_of(&self, sender: Sender) -> u64 {
         self.positions.get(&sender).copied().unwrap_or_else(|| self.position())
     }
 }
 
 impl Destination {
-    /// As whom this node would send.
+    /// Returns the identity under which `node` tracks its deliveries: itself for a file, and the
+    /// leader otherwise.
     pub fn sender(&self, node: NodeId) -> Sender {
         if let Self::File { .. } = self { Sender::Member(node) } else { Sender::Leader }
     }
 
-    /// Its kind, and as much of its place as a leaf may have: the path of a URL is often a credential.
+    /// Returns the destination's type and address for the audit log. URL paths are omitted because
+    /// they often contain credentials.
     pub(crate) fn recorded(&self) -> (&'static str, &str) {
         match self {
             Self::File { path, .. } => ("file", path),

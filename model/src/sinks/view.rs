@@ -1,4 +1,4 @@
-//! Questions about sinks, asked of one view.
+//! Read-only queries for audit sinks.
 
 use super::state::Sink;
 use crate::machine::records::{read, table};
@@ -9,7 +9,7 @@ pub fn sink(records: &impl Records, id: &str) -> Result<Option<Sink>, Broken> {
     read(records, &place(id))
 }
 
-/// In the order of their ids.
+/// Returns all audit sinks, ordered by id.
 pub fn sinks(records: &impl Records) -> Result<Vec<Sink>, Broken> {
     table(records, tables::SINK)
 }

@@ -1,4 +1,5 @@
-//! One cluster takes the place of another, and gives every key a version that the other never had.
+//! Converts a cluster's state into that of its successor after a restore or recovery, and then
+//! rotates the keys.
 
 use std::collections::BTreeMap;
 
@@ -17,11 +18,12 @@ use crate::machine::records::read;
 use crate::machine::{Applying, Changes, Receipt, Records, Reject, Stop, tables};
 use crate::members::Member;
 
-/// The changes that make the records of one cluster those of the next: same lineage, same
-/// operators, same keys; one member, new to both.
+/// Computes the changes that turn a cluster's records into those of its successor. The lineage,
+/// operators and keys stay; all members are replaced by one new member.
 ///
 /// # Errors
-/// When the plan does not fit the records, or they can not be read. Nothing is changed then.
+///
+/// Fails without changing anything if the plan does not match the records, or they cannot be read.
 pub fn succeed(records: &impl Records, plan: &Plan) -> Result<Changes, NoSuccession> {
     let cluster = cluster::view::cluster(records)?.ok_or(NoSuccession::Uninitialised)?;
     let found = plan.member.node;
@@ -131,7 +133,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// What something is under is shared with the new member alone; what was under way is over.
+    /// Makes the new member the only holder of every KEK still in use, and abandons any unfinished
+    /// KEK distribution.
     fn hand_over_epochs(
         &mut self,
         node: NodeId,
@@ -143,7 +146,8 @@ impl<R: Records> Applying<'_, R> {
             epoch.shares.clear();
             epoch.acknowledged.clear();
             epoch.forgotten.clear();
-            // Its maker is no member any more; the new one answers for what it took in.
+            // The node that generated this KEK is no longer a member, so attribute the KEK to the
+            // new member.
             epoch.made_by = node;
             if epoch.epoch == active || under > 0 {
                 let share = shares.get(&epoch.epoch);
@@ -168,7 +172,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// Compare and set, key by key; what moved on by itself is passed over.
+    /// Rotates a batch of keys after a restore or recovery. Keys that were rotated in the meantime
+    /// are skipped.
     fn rotate_succeeded(
         &mut self,
         upto: Option<KeyId>,
@@ -177,14 +182,14 @@ impl<R: Records> Applying<'_, R> {
     ) -> Result<Receipt, Stop> {
         let last = self.draft.scan(&[tables::SUCCESSION], None, usize::MAX)?.pop();
         let (record, _) =
-            last.ok_or_else(|| Reject::WrongState("no cluster was succeeded".into()))?;
+            last.ok_or_else(|| Reject::WrongState("this cluster was not restored or recovered".into()))?;
         let succession = read::<Succession>(&self.draft, &record)?;
         let mut succession = succession
             .filter(|succession| succession.rotation.finished_at.is_none())
             .ok_or_else(|| Reject::WrongState("every key was rotated already".into()))?;
         let active = self.cluster()?.active_epoch;
         if active <= succession.latest_epoch {
-            let why = format!("epoch {active} was in slots of the old cluster");
+            let why = format!("KEK epoch {active} was in HSMs of the old cluster: the KEK must be rotated first");
             return Err(Reject::WrongState(why).into());
         }
         self.take_next_versions(active, items)?;

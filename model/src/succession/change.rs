@@ -1,4 +1,4 @@
-//! What follows on the succession of a cluster.
+//! Commands that rotate keys after a restore or recovery.
 
 use model_types::KeyId;
 use serde::{Deserialize, Serialize};
@@ -7,28 +7,28 @@ use crate::keys::NextVersion;
 use crate::machine::changes;
 
 changes! {
-    /// What follows on the succession of a cluster.
+    /// A follow-up change after a restore or recovery.
     SuccessionChange {
         RotateSucceeded -> (),
     }
 }
 
 impl SuccessionChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         match self {
             Self::RotateSucceeded(_) => 2,
         }
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         match self {
             Self::RotateSucceeded(_) => false,
         }
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         match self {
             Self::RotateSucceeded(_) => false,
@@ -36,8 +36,10 @@ impl SuccessionChange {
     }
 }
 
-/// Rotates keys of a cluster that succeeded another, up to this one in the order of their ids;
-/// `None` says that there are no more. `passed` were looked at.
+/// Rotates a batch of keys after a restore or recovery.
+///
+/// Keys are scanned in id order. `upto` is the batch's last id, or `None` when the scan is
+/// complete. `passed` is the number of keys examined.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct RotateSucceeded {
     pub upto: Option<KeyId>,

@@ -1,8 +1,8 @@
-//! A cluster that takes the place of another one: made from a backup, or from a surviving node.
+//! Succession: a new cluster replaces an old one, starting from a backup or a surviving node.
 //!
-//! The keys go on, byte for byte; who may take part does not. [`Plan`] says what is new, [`succeed`]
-//! makes the changes, and the record [`Succession`] stays behind: it says what was succeeded and when,
-//! and drives what follows, the rotation of every primary version.
+//! The keys carry over unchanged, but the membership does not. A [`Plan`] describes the new
+//! cluster, and [`succeed`] computes the changes. A [`Succession`] record then identifies the
+//! predecessor and tracks the rotation of every primary key version.
 
 mod apply;
 mod change;

@@ -1,8 +1,8 @@
-//! Tables that are too large to be read at once.
+//! Paged scans of tables that are too large to read at once.
 
 use crate::machine::{Broken, Record, Records};
 
-/// Records read at once.
+/// The number of records per page.
 const PAGE: usize = 1_000;
 
 /// The records under a prefix, a page at a time.

@@ -1,4 +1,4 @@
-//! The keys of records about successions.
+//! Storage keys of the records of restores and recoveries.
 
 use model_types::Revision;
 

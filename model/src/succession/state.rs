@@ -1,4 +1,4 @@
-//! What is new in a cluster that succeeds another, and what it remembers of that.
+//! The parameters and records of a restore or recovery, in which a new cluster succeeds an old one.
 
 use std::collections::BTreeMap;
 
@@ -11,71 +11,76 @@ use crate::keys::{Phase, Progress};
 use crate::machine::{Broken, Reject};
 use crate::members::Member;
 
-/// The first format that knows successions. What succeeds is switched to it: its one member can.
+/// The first state format that supports restore and recovery. A successor cluster is upgraded to at
+/// least this format, which its only member supports.
 pub const SUCCESSION_FORMAT: u16 = 2;
 
-/// How the new cluster came to its state.
+/// Where a successor cluster got its initial state.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Cause {
-    /// From a backup.
+    /// The cluster was restored from a backup.
     Restored,
-    /// From a node that survived the loss of its cluster's quorum.
+    /// The cluster was recovered from a node that survived the loss of the quorum.
     Recovered,
 }
 
-/// What was succeeded, and how far the rotation is that follows from it.
+/// Records a restore or recovery: the predecessor cluster, and the progress of the key rotation
+/// that follows.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Succession {
     pub cause: Cause,
-    /// The cluster that this one takes the place of.
+    /// The id of the predecessor cluster.
     pub from: ClusterId,
-    /// Its last entry that this one has.
+    /// The Raft term of the last entry inherited from the predecessor cluster.
     pub term: u64,
     pub index: u64,
     pub at: Time,
     pub reason: String,
-    /// The first member. Lower ids belonged to members of an earlier cluster, who have no part in this one.
+    /// The new cluster's first member. Lower node ids belong to earlier clusters and are not
+    /// members of this one.
     pub node: NodeId,
-    /// The KEKs up to this epoch were in slots of the old cluster.
+    /// The newest KEK epoch that the old cluster's HSMs held.
     pub latest_epoch: Epoch,
     pub rotation: Progress,
 }
 
-/// All that is new in a cluster that succeeds another.
+/// The parameters of the new cluster that a restore or recovery creates.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub cause: Cause,
     pub cluster: ClusterId,
-    /// The first member, signed for by the operators; its id is the old cluster's next.
+    /// The new cluster's first member, approved by the operators. Its id must be the old cluster's
+    /// next unused node id.
     pub member: Member,
     pub reason: String,
-    /// The last entry of the old log that the records hold.
+    /// The Raft term of the old cluster's last entry that the records include.
     pub term: u64,
     pub index: u64,
-    /// The index at which the new cluster begins.
+    /// The Raft log index at which the new cluster starts.
     pub revision: Revision,
     pub at: Time,
-    /// The first member's share of every KEK that something is wrapped under; empty where its slot
-    /// holds the KEK already.
+    /// Every KEK still in use, wrapped for the first member. A value is empty if the member's HSM
+    /// already holds that KEK.
     pub shares: BTreeMap<Epoch, Vec<u8>>,
     pub callers: Callers,
-    /// The join token that goes on, with its grant. All others are void.
+    /// A join token to keep, together with its admission grant. All other join tokens are dropped.
     pub admits: Option<TokenId>,
     pub tombstones: Option<Tombstones>,
-    /// The first leaf of the audit log that the new cluster has.
+    /// The index of the oldest audit leaf that is available to the new cluster.
     pub audit_from: u64,
 }
 
-/// What becomes of those who called the old cluster.
+/// Whether the old cluster's credentials stay valid in its successor.
 #[derive(Clone, Debug)]
 pub enum Callers {
-    /// Tokens and the memory of their requests stay.
+    /// Keep all tokens and idempotency records.
     Kept,
-    /// All tokens go, and the memory with them. This one begins anew.
+    /// Drop all tokens and idempotency records, and start with a new bootstrap token.
     Dropped { bootstrap: Box<Token> },
 }
 
-/// What was forbidden at one index of the old cluster: all of it, so that no history is needed.
+/// The complete list of disabled and destroyed keys at one Raft index of the old cluster. It
+/// prevents a restore from reviving them.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Tombstones {
     pub cluster: Option<ClusterId>,
@@ -83,20 +88,22 @@ pub struct Tombstones {
     pub list: Vec<Tombstone>,
 }
 
-/// A key, or one version of it, that may not be used.
+/// Marks a key or key version that must stay unusable after a restore.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Tombstone {
     pub key: KeyId,
     pub version: Option<Version>,
     pub forbidden: Forbidden,
-    /// Set if it was deactivated or compromised, which `enable` must not undo.
+    /// Set if the key or version was deactivated or compromised, which enabling it must not undo.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub final_phase: Option<Phase>,
-    /// It was not disabled: `forbidden` only stands in for its final phase, or else for a suspension.
+    /// Whether the key may still decrypt and verify. If so, it is really in `final_phase` or
+    /// suspended, and `forbidden` is only a stricter fallback for older releases.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub still_processes: bool,
 }
 
+/// The state that a tombstone imposes on a restored key or version.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub enum Forbidden {
     Disabled,
@@ -104,7 +111,7 @@ pub enum Forbidden {
     Destroyed,
 }
 
-/// Why these records can not be succeeded like that.
+/// Why a successor cluster cannot be created from the given records and plan.
 #[derive(Clone, Debug, Error)]
 pub enum NoSuccession {
     #[error("there is no cluster in the records")]

@@ -1,4 +1,5 @@
-//! What was forbidden in the cluster before stays forbidden in the one that succeeds it.
+//! Applies tombstones, so that keys disabled or destroyed in the old cluster stay so after a
+//! restore.
 
 use std::collections::BTreeSet;
 
@@ -11,20 +12,21 @@ use crate::keys::{Key, KeyState, KeyVersion, view};
 use crate::machine::{Applying, Records, Stop};
 
 impl<R: Records> Applying<'_, R> {
-    /// Forbids what was forbidden when the list was made.
+    /// Disables or destroys the restored keys and versions that the tombstone list names.
     pub(super) fn bury(
         &mut self,
         records: &R,
         tombstones: &Tombstones,
         plan: &Plan,
     ) -> Result<(), Stop> {
-        // A list that is as new as the records or newer is the truth; an older one only warns.
+        // A tombstone list at least as new as the backup is authoritative. An older list cannot
+        // schedule or cancel a destruction.
         let current = tombstones.index >= plan.index;
         for stone @ Tombstone { key, version, forbidden, .. } in &tombstones.list {
             if self.knows_life()? && self.restore_lifecycle(stone)? {
                 continue;
             }
-            // What is not in the records was made after them.
+            // A key that is missing here was created after the backup.
             let Some(found) = view::key_by_id(&self.draft, *key)? else { continue };
             match version {
                 None => self.bury_key(found, *forbidden, current)?,
@@ -104,7 +106,8 @@ impl<R: Records> Applying<'_, R> {
         self.changed(key).map(drop)
     }
 
-    /// A destruction that the newer list does not know was cancelled since.
+    /// Cancels the backup's scheduled destructions that are absent from the newer tombstone list,
+    /// because the old cluster had cancelled them.
     fn cancel_unnamed(
         &mut self,
         records: &R,
@@ -131,7 +134,7 @@ impl<R: Records> Applying<'_, R> {
     }
 }
 
-/// The state that a tombstone makes of this one, if it is another.
+/// Returns the key state after applying a tombstone, or `None` if it does not change.
 fn buried(state: KeyState, as_of: Forbidden, current: bool) -> Option<KeyState> {
     let next = match as_of {
         _ if state.destroyed_at().is_some() => state,

@@ -1,4 +1,4 @@
-//! Questions about successions, and about what a restore must not bring back.
+//! Read-only queries for past restores and for the keys that a restore must not revive.
 
 use model_types::{KeyId, KeyName, Namespace, Operation, Version};
 
@@ -7,16 +7,16 @@ use crate::keys::{self, Key, KeyState, Phase};
 use crate::machine::records::{parse, table};
 use crate::machine::{Broken, Records, tables};
 
-/// The clusters that this one follows, the oldest first.
+/// Returns the restores and recoveries that led to this cluster, oldest first.
 pub fn successions(records: &impl Records) -> Result<Vec<Succession>, Broken> {
     table(records, tables::SUCCESSION)
 }
 
-/// Where a key stands among those of all namespaces.
+/// A pagination cursor over the keys of all namespaces.
 pub type KeyPlace = (Namespace, KeyName);
 
-/// What is forbidden among some keys of any namespace, from the one after `after`: destroyed, about to
-/// be, or disabled. The second value says where the next ones begin.
+/// Scans a page of keys and returns tombstones for the keys and versions that are disabled,
+/// destroyed or scheduled for destruction. Also returns the cursor of the next page.
 pub fn tombstones(
     records: &impl Records,
     after: Option<(&Namespace, &str)>,
@@ -28,7 +28,7 @@ pub fn tombstones(
     for (record, bytes) in &found {
         let key: Key = parse(record, bytes)?;
         tombstones.extend(tombstone(key.id, None, key.state, &key.life.phase));
-        // With the key everything of it is destroyed.
+        // A destroyed key's tombstone already covers all of its versions.
         if key.state.destroyed_at().is_none() {
             for held in keys::view::versions(records, key.id, None, usize::MAX)? {
                 let is_too_old = held.version < key.decrypt_from()
@@ -42,7 +42,8 @@ pub fn tombstones(
     Ok((tombstones, last.filter(|_| found.len() == limit)))
 }
 
-/// Released programs read the list too, so a state that they do not know stands as a stricter one.
+/// Builds the tombstone for a key or version. Older releases read tombstones too, so states that
+/// they do not know are mapped to a stricter one.
 fn tombstone(
     key: KeyId,
     version: Option<Version>,

@@ -1,4 +1,5 @@
-//! Stories of tokens, bindings, machines, namespaces and issuers, and what is always true of their records.
+//! Tests of tokens, role bindings, machines, namespaces and issuers, and the invariants of their
+//! records.
 
 use model_types::{BindingId, MachineId, Minting, Namespace, Scope, Span, TokenId, TokenRole};
 use proptest::prelude::*;
@@ -11,7 +12,7 @@ use crate::machine::records::table;
 use crate::machine::tables;
 use crate::*;
 
-/// Counts are those of the records, and no index leads to what is gone.
+/// Asserts that the stored counts match the records, and that no index entry is dangling.
 pub(super) fn check(records: &Map) {
     if view::access(records).unwrap().is_none() {
         let is_allowed =
@@ -38,7 +39,7 @@ pub(super) fn check(records: &Map) {
     }
     for Binding { holder, .. } in &bindings {
         if let Holder::Principal(Principal::Token(id)) = holder {
-            assert!(view::token(records, *id).unwrap().is_some(), "{holder} is gone and bound");
+            assert!(view::token(records, *id).unwrap().is_some(), "{holder} was deleted but still has a binding");
         }
     }
     let keys = view::all_keys(records, None, usize::MAX).unwrap();
@@ -101,7 +102,7 @@ fn tokens_of_before_keep_what_they_could_do() {
     assert_eq!(held(TokenId(id(1))).len(), TokenRole::ALL.len(), "the bootstrap token");
     let before = view::access(&replica.records).unwrap();
     replica.ok(BeginAccess { minting: Minting::Within });
-    assert_eq!(view::access(&replica.records).unwrap(), before, "it begins once");
+    assert_eq!(view::access(&replica.records).unwrap(), before, "initialization is idempotent");
 }
 
 #[test]
@@ -234,7 +235,7 @@ fn only_a_new_configuration_of_an_issuer_ends_its_sessions() {
     let rotated = put("kms", Some(issuer_keys(2)));
     assert!(rotated.0 == first.0 && rotated.1 > first.1);
     let other = put("other", None);
-    assert!(other.0 > rotated.1 && other.2.is_empty(), "keys of before vouch for nothing new");
+    assert!(other.0 > rotated.1 && other.2.is_empty(), "a new configuration drops the old keys");
 }
 
 #[test]
@@ -246,7 +247,7 @@ fn a_statement_of_the_operators_recovers_access_once() {
         digest: [token; 32],
         ttl: HOUR,
     };
-    let used = "the state does not allow that: the statement was used: sign anew";
+    let used = "the state does not allow that: the statement was used already: sign a new one";
     replica.story([
         (recover(2, 10).into(), used),
         (recover(1, 10).into(), "token recovery"),
@@ -273,7 +274,8 @@ fn a_restore_lets_no_credential_of_the_backup_in() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(48))]
 
-    /// The replica calls [`check`] after each.
+    /// Applies random changes. The test replica verifies counts and indexes with [`check`] after
+    /// each one.
     #[test]
     fn counts_and_indexes_hold_whatever_is_told(dice in prop::collection::vec((0..14u8, 0..4u8), 60)) {
         let mut replica = with_access();

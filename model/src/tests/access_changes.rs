@@ -1,4 +1,4 @@
-//! Changes of who may do what, as stories tell them.
+//! Builders for the access control changes that tests use.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +17,7 @@ use crate::*;
 
 pub(super) const JOB: MachineId = MachineId([6; 16]);
 
-/// With the namespace `team`, and a caller whom quotas bind.
+/// Returns a test replica with a `team` namespace and a caller that is subject to quotas.
 pub(super) fn with_access() -> Replica {
     let mut replica = audited();
     replica.ok(BeginAccess { minting: Minting::Within });
@@ -71,7 +71,7 @@ pub(super) fn child(number: u8, parents: &[u8]) -> Change {
     })
 }
 
-/// A login of the machine.
+/// Builds the change that creates a session for the test machine `JOB`.
 pub(super) fn login(number: u8, secret: u8) -> Change {
     let session = Session {
         principal: Principal::Machine(JOB),
@@ -166,7 +166,7 @@ fn put_certificates(named: &str) -> Change {
     PutIssuer { name: name(named), config, keys: None, fetch: None, expected: None }.into()
 }
 
-/// One of each change of access.
+/// Applies every type of access control change, for the golden files.
 pub(super) fn life() -> (Replica, Vec<Command>) {
     let mut replica = audited();
     let (somebody, expected) = (Principal::User(name("idp"), "u1".into()), None);

@@ -1,4 +1,4 @@
-//! Stories of the cluster's CA.
+//! Tests of CA rotation.
 
 use model_types::{Namespace, Span};
 
@@ -32,12 +32,12 @@ fn a_ca_is_announced_before_it_issues_and_trusted_after_it_did() {
         (Change::from(DropFormerAuthority), "the state does not allow that: no CA was rotated out"),
         (
             rotate("ca-2", 1, Span::from_hours(24 * 91)),
-            "the CA has to come into force within 90 days",
+            "the new CA must start issuing within 90 days",
         ),
         (rotate("ca-2", 1, HOUR), done),
         (
             rotate("ca-3", 1, HOUR),
-            "the state does not allow that: another rotation of the CA is not over",
+            "the state does not allow that: another rotation of the CA is still in progress",
         ),
         (Change::from(AdvanceAuthority), done),
     ]);
@@ -54,7 +54,7 @@ fn a_ca_is_announced_before_it_issues_and_trusted_after_it_did() {
     );
     replica.story([(
         rotate("ca-3", 1, HOUR),
-        "the state does not allow that: another rotation of the CA is not over",
+        "the state does not allow that: another rotation of the CA is still in progress",
     )]);
     replica.pass(Span::from_hours(24 * 31));
     replica.ok(AdvanceAuthority);

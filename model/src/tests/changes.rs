@@ -1,4 +1,4 @@
-//! Changes as stories propose them, each with good values that a story may alter.
+//! Builders for changes with valid defaults, which tests can override.
 
 use model_types::{
     Algorithm, ClusterId, Epoch, KekId, KeyId, KeyName, KitId, Label, Lineage, MemberRole,
@@ -18,7 +18,7 @@ use crate::{
     Target, Token, Traits, Wrapped,
 };
 
-/// When the stories begin.
+/// The time at which every test starts.
 pub(super) const BEGIN: Time = Time(1_700_000_000_000);
 pub(super) const MINUTE: Span = Span(60_000);
 pub(super) const HOUR: Span = Span::from_hours(1);
@@ -29,7 +29,8 @@ pub(super) const N3: NodeId = NodeId(3);
 pub(super) const V1: Version = Version(1);
 pub(super) const V2: Version = Version(2);
 
-/// What every blob begins with, so that it can be searched for where it must not be.
+/// The prefix of all wrapped test keys, so that tests can detect key material in records where it
+/// does not belong.
 pub(super) const MARK: &[u8] = b"WRAPPED!";
 
 pub(super) fn id(number: u64) -> [u8; 16] {
@@ -39,14 +40,14 @@ pub(super) fn id(number: u64) -> [u8; 16] {
 }
 
 pub(super) fn key_name(text: &str) -> KeyName {
-    KeyName::new(text).expect("stories have good names")
+    KeyName::new(text).expect("test key names are valid")
 }
 
 pub(super) fn label(text: &str) -> Label {
-    Label::value(text).expect("stories have good labels")
+    Label::value(text).expect("test labels are valid")
 }
 
-/// A caller as the first programs could be told one.
+/// Returns a free-form legacy principal, which state formats 1 to 3 accept.
 pub(super) fn alice() -> Principal {
     Principal::Recorded("token:alice".into())
 }
@@ -63,7 +64,7 @@ pub(super) fn at_revision(name: &str, revision: Revision) -> Target {
     Target { revision: Some(revision), ..target(name) }
 }
 
-/// A plain key whose id comes from its name.
+/// Builds a default AES key whose id is derived from its name.
 pub(super) fn new_key(name: &str) -> CreateKey {
     let number = name.bytes().fold(0, |sum, byte| sum * 256 + u64::from(byte));
     CreateKey {
@@ -170,7 +171,7 @@ pub(super) fn signature() -> Signature {
     Signature { by: [9; 32], bytes: vec![8; 64] }
 }
 
-/// Public keys of the size of real ones.
+/// Returns dummy enrolment and identity public keys of realistic size.
 pub(super) fn public_keys(number: u64) -> (Vec<u8>, Vec<u8>) {
     let byte = u8::try_from(number).unwrap();
     (vec![byte; 422], vec![byte; 91])
@@ -182,7 +183,7 @@ pub(super) fn statement(number: u64) -> Statement {
     Statement { lineage, node, name, enrolment, identity }
 }
 
-/// The fields of `Change::RequestJoin` that stories change.
+/// The fields of a `RequestJoin` change that tests can override.
 pub(super) struct Ask {
     pub(super) digest: [u8; 32],
     pub(super) name: String,
@@ -215,7 +216,7 @@ pub(super) fn approve(statement: &Statement) -> Change {
     Change::from(ApproveJoin { node, statement: statement.to_bytes(), signatures })
 }
 
-/// As [`ask`], by a node whose slot answered the challenge of node 1.
+/// Builds a join request from a node whose HSM has passed the challenge of node 1.
 pub(super) fn apply_to_join(
     token: u64,
     number: u64,
@@ -238,7 +239,7 @@ pub(super) fn apply_to_join(
     Change::from(ApplyToJoin(asked))
 }
 
-/// A grant with the bounds of [`join_token`].
+/// Builds an admission grant whose limits match the default [`join_token`].
 pub(super) fn grant(token: u64, with: impl FnOnce(&mut GrantStatement)) -> Change {
     let mut statement = GrantStatement {
         lineage: Lineage(id(2)),
@@ -261,7 +262,7 @@ pub(super) fn admit_granted(statement: &Statement) -> Change {
     Change::from(AdmitGranted { node, statement: statement.to_bytes(), signatures })
 }
 
-/// The fields of `Change::CreateJoinToken` that stories change.
+/// The fields of a `CreateJoinToken` change that tests can override.
 pub(super) struct Invitation {
     pub(super) name: Option<String>,
     pub(super) name_pattern: Option<String>,
@@ -280,7 +281,7 @@ pub(super) fn join_token(number: u64, with: impl FnOnce(&mut Invitation)) -> Cha
     Change::from(CreateJoinToken { id, digest, name, name_pattern, zone, role, uses, ttl })
 }
 
-/// A kit of 2 of 3 shares, with a public key of the size of real ones.
+/// Builds the change that registers a 2-of-3 recovery kit with a public key of realistic size.
 pub(super) fn kit(number: u64, with: impl FnOnce(&mut KitStatement)) -> Change {
     let mut statement = KitStatement {
         lineage: Lineage(id(2)),
@@ -319,7 +320,7 @@ pub(super) fn named(key: &str, fingerprint: u8) -> Idempotency {
     Idempotency { namespace, key: key.into(), fingerprint: [fingerprint; 32] }
 }
 
-/// What a command becomes on its way through the log.
+/// Encodes and decodes a command, as replication through the Raft log does.
 pub(super) fn through_the_log(command: &Command) -> Command {
     decode(&encode(command)).expect("it decodes")
 }

@@ -1,4 +1,4 @@
-//! Stories of the log's time.
+//! Tests of the replicated clock.
 
 use model_types::{NodeId, Span, Time};
 
@@ -28,7 +28,7 @@ fn time_is_the_maximum_of_all_times_seen() {
     replica.now = Time(0);
     replica.ok(token(99));
     let made = view::token(&replica.records, model_types::TokenId(id(99))).unwrap().unwrap();
-    assert_eq!(made.created_at, BEGIN.plus(MINUTE), "what is made is made at the log's time");
+    assert_eq!(made.created_at, BEGIN.plus(MINUTE), "new records use the replicated clock");
 }
 
 #[test]
@@ -86,7 +86,8 @@ fn before_the_beginning_there_is_nothing() {
         join_token(1, |_| {}),
     ];
     for change in all {
-        // A clock of today is far ahead of a log that has seen none.
+        // An empty log's clock is at zero, so a current timestamp would be rejected as too far
+        // ahead.
         let mut command = replica.command(change);
         command.at = Time(0);
         assert_eq!(replica.run(&command), Err(Reject::Uninitialised));

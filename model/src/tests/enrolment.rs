@@ -1,4 +1,4 @@
-//! Stories of nodes that take a member's place, and of those that are let in by a grant.
+//! Tests of node replacement and of admission by grant.
 
 use model_types::{NodeId, TokenId};
 use trust::Statement;
@@ -19,7 +19,7 @@ fn of_format_3() -> Replica {
     replica
 }
 
-/// The slot of `number` asks under the name of node 3, and takes its place.
+/// Builds a join request to replace node 3, using the HSM keys of test node `number`.
 fn in_place_of_3(number: u64) -> Change {
     apply_to_join(1, number, |asked| {
         asked.name = "n3".into();
@@ -38,7 +38,7 @@ fn standing(replica: &Replica, node: NodeId) -> Option<Standing> {
 #[test]
 fn one_goes_as_the_other_comes() {
     let mut replica = of_format_3();
-    // A new slot: the old HSM was destroyed.
+    // The replacement node has new HSM keys, because the old HSM was destroyed.
     replica.story([
         (apply_to_join(1, 9, |asked| asked.name = "n3".into()), "the node n3 exists already"),
         (in_place_of_3(9), "node 4 AwaitingApproval"),
@@ -46,12 +46,12 @@ fn one_goes_as_the_other_comes() {
     ]);
     let enrolment = view::enrolment(&replica.records, N4).unwrap().unwrap();
     assert_eq!((enrolment.replaces, enrolment.proved_to), (Some(N3), N1));
-    assert_eq!(standing(&replica, N3), Some(Standing::Admitted), "asking takes no place");
+    assert_eq!(standing(&replica, N3), Some(Standing::Admitted), "a pending request removes no member");
     replica.story([(approve(&named(N4, 9, "n3")), "node 4 Admitted")]);
     assert_eq!(standing(&replica, N3), Some(Standing::Removed));
     assert_eq!(standing(&replica, N4), Some(Standing::Admitted));
 
-    // The same slot without its volume, twice: each time another id.
+    // The node loses its data volume twice but keeps its HSM. It gets a new id each time.
     let again = |replaced| {
         apply_to_join(1, 9, move |asked| {
             asked.name = "n3".into();
@@ -136,7 +136,7 @@ fn a_grant_has_the_bounds_of_its_token() {
             grant.uses = uses;
         })
     };
-    let differs = "the grant has other bounds than its join token";
+    let differs = "the grant must have the same limits as its join token";
     let invalid = "the grant is for another join token";
     let swapped = |change| {
         let Change::Join(JoinChange::GrantJoins(it)) = change else { return change };

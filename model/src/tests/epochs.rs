@@ -1,4 +1,4 @@
-//! Stories of the KEK's epochs.
+//! Tests of KEK rotation.
 
 use model_types::{Epoch, NodeId, Version};
 
@@ -43,7 +43,7 @@ fn a_kek_is_replaced_without_leaving_a_blob_behind() {
         (rewrap(1, 2, &[1]), "the active epoch is 1"),
         (acknowledge(2, N1), "epoch 2 Distributing"),
         (acknowledge(2, N1), "epoch 2 Distributing"),
-        (acknowledge(2, NodeId(9)), "the state does not allow that: node 9 has no share of it"),
+        (acknowledge(2, NodeId(9)), "the state does not allow that: node 9 has no share of this KEK epoch"),
         (acknowledge(3, N1), "epoch 3 does not exist"),
         (retire(2), "the state does not allow that: 0 versions are under epoch 2"),
         (acknowledge(2, N2), "epoch 2 Active"),
@@ -66,13 +66,13 @@ fn a_kek_is_replaced_without_leaving_a_blob_behind() {
     let rewrapped = replica.version("k", V1);
     assert_eq!(rewrapped.revision, version.revision);
     assert_eq!(rewrapped.wrapped.as_ref().map(|wrapped| wrapped.epoch), Some(Epoch(2)));
-    // The cluster's own key is counted too.
+    // The CA's private key must also be re-wrapped before the old epoch can retire.
     let authority = RewrappedVersion { key: new_key("ca").id, version: V1, wrapped: wrapped(2) };
     replica.story([
         (Change::from(Rewrap { from: Epoch(1), items: vec![authority] }), "rewrapped 1"),
         (retire(1), "epoch 1 Retired"),
         (retire(1), "epoch 1 Retired"),
-        (acknowledge(1, N1), "the state does not allow that: node 1 has no share of it"),
+        (acknowledge(1, N1), "the state does not allow that: node 1 has no share of this KEK epoch"),
         (forget(1, N1), "epoch 1 Retired"),
         (forget(1, N1), "epoch 1 Retired"),
         (forget(2, N1), "the state does not allow that: epoch 2 is in use"),
@@ -104,9 +104,9 @@ fn a_newer_proposal_abandons_one_that_was_not_activated() {
         (propose(2, &ALL), "epoch 2 Distributing"),
         (acknowledge(2, N1), "epoch 2 Distributing"),
         (propose(3, &[N1, N2]), "epoch 3 Distributing"),
-        (acknowledge(2, N2), "the state does not allow that: epoch 2 is over"),
+        (acknowledge(2, N2), "the state does not allow that: epoch 2 is retired or abandoned"),
         (forget(2, N1), "epoch 2 Abandoned"),
-        (acknowledge(3, N3), "the state does not allow that: node 3 has no share of it"),
+        (acknowledge(3, N3), "the state does not allow that: node 3 has no share of this KEK epoch"),
         (acknowledge(3, N2), "epoch 3 Distributing"),
         (acknowledge(3, N1), "epoch 3 Active"),
         (propose(4, &ALL), "epoch 4 Distributing"),

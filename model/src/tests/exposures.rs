@@ -1,4 +1,4 @@
-//! Stories of lost slots, and of the policy of the KEK.
+//! Tests of lost HSMs and of the KEK rotation policy.
 
 use model_types::{Epoch, NodeId, Span, Time, Version};
 
@@ -69,7 +69,7 @@ fn what_a_lost_slot_could_open_is_known_until_it_is_destroyed() {
     replica.story([
         (
             rotate_exposed(Some("k"), 1, 1),
-            "the state does not allow that: epoch 1 is in the slot that was lost",
+            "the state does not allow that: KEK epoch 1 is in the lost HSM: the KEK must be rotated first",
         ),
         (propose(2, &[N1, N2]), "epoch 2 Distributing"),
         (acknowledge(2, N1), "epoch 2 Distributing"),
@@ -97,7 +97,7 @@ fn what_a_lost_slot_could_open_is_known_until_it_is_destroyed() {
     assert_eq!(replica.exposed_at("k", V2), None, "made since");
     assert_eq!(replica.exposed_at("new", V1), None, "made since");
 
-    // A second rotation of the KEK changes nothing of it; destruction does.
+    // Another KEK rotation does not end a version's exposure. Only destroying the version does.
     replica.ok(propose(3, &[N1, N2]));
     replica.ok(acknowledge(3, N1));
     replica.ok(acknowledge(3, N2));
@@ -123,7 +123,7 @@ fn a_slot_of_a_node_that_left_long_ago_exposes_all_there_is() {
     replica.ok(rewrap("ca", 1, 2, V1));
     replica.ok(create("k", |new| new.wrapped = wrapped(2)));
     replica.ok(evict(N3));
-    assert_eq!(replica.exposed(), 2, "nobody knows what it opened when it was a member");
+    assert_eq!(replica.exposed(), 2, "the KEKs of a removed node are unknown");
 }
 
 #[test]

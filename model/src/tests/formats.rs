@@ -1,4 +1,4 @@
-//! Stories of formats: what is gated, and how one switches to the next.
+//! Tests of state format upgrades and of the changes that require them.
 
 use model_types::KitId;
 use trust::{decode, encode};
@@ -42,14 +42,14 @@ fn what_a_newer_format_brings_waits_for_it() {
     replica.story([
         (
             switch(0),
-            "the state does not allow that: format 1 is in force, and does not go back to 0",
+            "the state does not allow that: format 1 is in force and cannot be downgraded to 0",
         ),
         (switch(1), "done"),
         (switch(2), "done"),
         (switch(2), "done"),
         (
             switch(1),
-            "the state does not allow that: format 2 is in force, and does not go back to 1",
+            "the state does not allow that: format 2 is in force and cannot be downgraded to 1",
         ),
     ]);
     for change in gated {
@@ -66,7 +66,8 @@ fn what_a_newer_format_brings_waits_for_it() {
     }
 }
 
-/// Callers of an older program could neither use nor destroy it.
+/// Key names with capitals need state format 4, because older releases could neither use nor
+/// destroy such a key.
 #[test]
 fn names_with_capitals_wait_for_format_4() {
     let mut replica = Replica::of_three();
@@ -77,24 +78,26 @@ fn names_with_capitals_wait_for_format_4() {
     assert_eq!(capitals().fits_format(4), Ok(()));
 }
 
-/// A log is replayed as it was written, whichever program replays it.
+/// A new cluster starts in the oldest state format, so that every release replays its log
+/// identically.
 #[test]
 fn every_log_begins_at_the_oldest_format() {
     let replica = Replica::of_one();
     assert_eq!(view::cluster(&replica.records).unwrap().unwrap().format, FORMAT_OLDEST);
 }
 
-/// Others accept it, so a rejection would be a replica that went its own way.
+/// Newer replicas accept the format upgrade, so an older replica that merely rejected it would
+/// diverge.
 #[test]
 fn a_replica_stops_at_a_format_that_it_does_not_know() {
     let mut replica = Replica::of_one();
     let command = replica.command(switch(FORMAT + 1));
     let Broken(why) = apply(&replica.records, (1, replica.index + 1), &command).unwrap_err();
     assert!(why.contains(&format!("reads up to format {FORMAT}")), "{why}");
-    assert!(replica.no(switch(0)).to_string().contains("go back"));
+    assert!(replica.no(switch(0)).to_string().contains("cannot be downgraded"));
 }
 
-/// Formats that a state of the other would have to be read as: neither is.
+/// Upgrading from state format 1 to 2 does not change how the cluster record is encoded.
 #[test]
 fn records_of_both_formats_are_one_encoding() {
     let mut replica = Replica::of_three();

@@ -1,4 +1,4 @@
-//! The first token of a cluster that founded itself.
+//! Tests of the first admin token of an auto-bootstrapped cluster.
 
 use model_types::TokenId;
 

@@ -1,8 +1,9 @@
-//! The bytes that are on disks already. What an earlier program wrote, this one writes and reads.
+//! Golden tests for the on-disk encoding: this release must read and write the same bytes as
+//! earlier ones.
 //!
-//! The files are lines of `name hex`. When a format is *added*, `GOLDEN=write cargo test -p domain
-//! golden` writes them anew and the difference is read by a person; a line that changes is a
-//! cluster that does not start after an upgrade.
+//! Each line of a golden file is `name hex`. After *adding* a format, regenerate the files with
+//! `GOLDEN=write cargo test -p model golden` and review the diff. If an existing line changes,
+//! clusters will fail to start after an upgrade.
 
 use model_types::{Namespace, Revision, Time, TokenId};
 use trust::{
@@ -27,7 +28,7 @@ use crate::{
 
 type Again = fn(&[u8]) -> Result<Vec<u8>, Undecodable>;
 
-/// Decodes as a `T`, and encodes what was read.
+/// Decodes the bytes as a `T` and encodes the value again.
 fn again<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Result<Vec<u8>, Undecodable> {
     decode::<T>(bytes).map(|value| encode(&value))
 }
@@ -231,7 +232,7 @@ fn commands_are_the_golden_ones() {
     compare("commands-founding.txt", commands(samples::commands_of_founding()));
 }
 
-/// Of a life in which commands have attributions.
+/// Compares the commands, audit leaves and records of a test history with three golden files.
 fn compare_audited((replica, told): (super::replica::Replica, Vec<Command>), files: [&str; 3]) {
     let command = |it: &Command| Sample {
         name: it.change.name().into(),

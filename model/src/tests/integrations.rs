@@ -1,4 +1,4 @@
-//! The options of issuers and sinks that format 5 added.
+//! Tests of the issuer and audit sink options that state format 5 added.
 
 use model_types::Minting;
 use model_types::issuer::JwtOptions;
@@ -9,7 +9,7 @@ use super::sinks::file;
 use super::trail::audited;
 use crate::*;
 
-/// A replica at format 4, and one change for each new variant.
+/// Returns a replica at state format 4, and one change for each option that format 5 added.
 fn changes() -> (Replica, [Change; 4]) {
     let mut replica = audited();
     replica.ok(BeginAccess { minting: Minting::Open });

@@ -1,4 +1,4 @@
-//! The changes to keys that format 5 adds.
+//! Tests of the key changes that state format 5 added.
 
 use model_types::{Algorithm, NodeId, Purpose, Version};
 
@@ -30,13 +30,13 @@ fn with_signing_key() -> Replica {
     replica
 }
 
-/// Whether the signing key needs a rotation, and whether it is exposed.
+/// Returns whether the signing key needs rotation, and whether a lost HSM exposes it.
 fn follow_up(replica: &Replica) -> (bool, bool) {
     let found = view::key_follow_up(&replica.records, &replica.key("s")).unwrap();
     (found.needs_rotation, found.is_exposed)
 }
 
-/// One of each change and record, for the golden files.
+/// Applies each key change that state format 5 added, for the golden files.
 pub(super) fn history() -> (Replica, Vec<Command>) {
     let mut replica = audited();
     let changes = [

@@ -1,4 +1,4 @@
-//! Stories of keys and versions.
+//! Tests of changes to keys and key versions.
 
 use model_types::{KeyId, Label, Namespace, Span, Version};
 
@@ -89,7 +89,7 @@ fn a_key_lives_and_dies_in_order() {
     );
 }
 
-/// A version whose end is near.
+/// The expected error for a version whose destruction is scheduled.
 const SCHEDULED: &str =
     "the state does not allow that: the destruction of version 1 is scheduled: cancel it first";
 
@@ -156,7 +156,8 @@ fn a_scheduled_version_is_destroyed_with_its_key() {
     replica.pass(DAY);
     assert_eq!(replica.version("k", V1).state, KeyState::Destroyed { at: replica.now });
 
-    // One that would have outlived its key does not stay in the queue.
+    // A version that is scheduled for destruction later than its key is destroyed with the key and
+    // leaves the queue.
     replica.ok(create("j", |_| {}));
     let after = Some(Span::from_hours(48));
     replica.ok(ScheduleVersionDestruction { target: target("j"), version: V1, after });
@@ -164,7 +165,7 @@ fn a_scheduled_version_is_destroyed_with_its_key() {
     replica.pass(DAY);
     assert_eq!(replica.version("j", V1).state, KeyState::Destroyed { at: replica.now });
 
-    // And the other way round: the version goes first.
+    // A version that is scheduled for destruction earlier than its key is destroyed first.
     replica.ok(create("l", |_| {}));
     replica.ok(ScheduleVersionDestruction { target: target("l"), version: V1, after: NONE });
     replica.ok(schedule_destruction("l", Some(Span::from_hours(48))));
@@ -173,7 +174,7 @@ fn a_scheduled_version_is_destroyed_with_its_key() {
     let died = replica.version("l", V1);
     replica.pass(DAY);
     assert!(matches!(replica.key("l").state, KeyState::Destroyed { .. }));
-    assert_eq!(replica.version("l", V1), died, "it died once");
+    assert_eq!(replica.version("l", V1), died, "a version is destroyed only once");
 }
 
 #[test]
@@ -197,7 +198,7 @@ fn protection_keeps_from_destruction() {
         (protect(false), "destroyed in 24h"),
     ]);
     let scheduled = Reject::WrongKeyState { state: replica.key("k").state };
-    assert_eq!(replica.no(protect(true)), scheduled, "it would promise what no tick keeps");
+    assert_eq!(replica.no(protect(true)), scheduled, "protection cannot stop a scheduled destruction");
 }
 
 #[test]
@@ -270,7 +271,7 @@ fn only_an_enabled_key_is_due_to_rotate() {
     replica.pass(HOUR);
     assert!(due(&replica));
     replica.ok(disable("k"));
-    assert!(!due(&replica), "a key that can not be rotated stands in nobody's way");
+    assert!(!due(&replica), "a disabled key must not block the rotation queue");
     replica.ok(enable("k"));
     assert!(due(&replica));
     replica.ok(rotate("k", 1));
@@ -317,7 +318,7 @@ fn what_is_too_large_for_a_record_is_refused() {
             .collect();
         new.rotation_period = Some(DAY);
     };
-    // `check` holds every record, memories included, to 4 KiB.
+    // The test replica asserts that every record, including idempotency records, fits in 4 KiB.
     let mut command = replica.command(create("k", largest));
     command.idempotency = Some(named(&"i".repeat(255), 1));
     assert!(replica.run(&command).is_ok());

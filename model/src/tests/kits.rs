@@ -1,4 +1,4 @@
-//! Stories of recovery kits.
+//! Tests of recovery kits and KEK escrow.
 
 use model_types::{Epoch, KitId, Lineage, NodeId};
 
@@ -40,12 +40,12 @@ fn kits_are_pinned_once_under_a_name_of_their_own() {
             kit(41, |kit| kit.public = vec![40; 422]),
             "a kit of this name or public key exists already",
         ),
-        (kit(41, |kit| kit.threshold = 0), "0 of 3 shares is no kit"),
-        (kit(41, |kit| kit.threshold = 4), "4 of 3 shares is no kit"),
+        (kit(41, |kit| kit.threshold = 0), "a kit's threshold must be from 1 to its number of shares, got 0 of 3"),
+        (kit(41, |kit| kit.threshold = 4), "a kit's threshold must be from 1 to its number of shares, got 4 of 3"),
         (kit(41, |kit| kit.lineage = Lineage(id(9))), "the kit is for another lineage"),
         (
             kit(41, |kit| kit.public = vec![41; 3_800]),
-            "that takes 3953 bytes, at most 3900 are kept",
+            "the record takes 3953 bytes, but must take at most 3900",
         ),
         (unpin(40), "kit kit-40"),
         (unpin(40), "the kit a5a5a5a5a5a5a5a50000000000000028 does not exist"),

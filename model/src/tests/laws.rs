@@ -1,7 +1,7 @@
-//! What holds after any sequence of commands, plausible or not.
+//! Property tests over random sequences of valid and invalid commands.
 //!
-//! [`Replica::run`] checks the invariants of the records after each; here are the laws about pairs:
-//! of replicas, and of the same command told twice.
+//! [`Replica::run`] checks the record invariants after each command. The tests here also check that
+//! two replicas agree, and that repeating a command has no further effect.
 
 use model_types::{Epoch, KitId, NodeId, Span, Time, TokenId, Version};
 
@@ -21,7 +21,8 @@ use crate::{
     apply, view,
 };
 
-/// Numbers that a command is made of, with the state at hand: small pools, so that things meet.
+/// Random bytes from which a test command is derived. They select from small pools of names and
+/// ids, so that commands interact.
 pub(super) type Dice = [u8; 6];
 
 pub(super) const NAMES: [&str; 3] = ["a", "b", "c"];
@@ -34,7 +35,7 @@ fn change(replica: &Replica, dice: Dice) -> Change {
     let primary = key.as_ref().map_or(1, |key| key.primary.0);
     let cluster = view::cluster(&replica.records).unwrap().expect("it was initialised");
     let (active, latest) = (cluster.active_epoch.0, cluster.latest_epoch.0);
-    // Mostly what fits, sometimes what does not.
+    // Choose mostly valid arguments, and occasionally invalid ones.
     let version = Version(if b % 4 == 0 { small(c % 5) } else { 1 + small(b) % primary });
     let epoch = if c % 4 == 0 { small(d % 6) } else { active };
     let revision = (d % 5 == 0).then(|| key.as_ref().map(|key| key.revision)).flatten();
@@ -200,8 +201,8 @@ pub(super) fn command(replica: &mut Replica, dice: Dice) -> Command {
     command
 }
 
-/// Tables that repeating one of the cluster's own changes must leave as they are: all but the
-/// memories, which a second telling sweeps, and the cluster's revision.
+/// Returns the records that repeating a cluster-initiated change must not modify: all except the
+/// deduplication records, which may expire, and the cluster record, whose revision changes.
 fn lasting(records: &Map) -> Map {
     let memory = |record: &[u8]| (10..=13).contains(&record[0]) || record[0] == 17;
     records
@@ -211,7 +212,8 @@ fn lasting(records: &Map) -> Map {
         .collect()
 }
 
-/// The changes that the cluster makes itself, and so repeats with no memory to help it.
+/// Whether the cluster issues this change itself. Such changes are not deduplicated, so they must
+/// be idempotent.
 fn compares_and_sets(change: &Change) -> bool {
     let own = [
         "Tick",
@@ -232,8 +234,8 @@ fn compares_and_sets(change: &Change) -> bool {
     own.contains(&change.name())
 }
 
-/// Every blob that a change brings, to be put under another epoch. A new change does not compile
-/// without saying which it brings.
+/// Returns all wrapped key material in a change. The match is exhaustive so that new changes must
+/// be added here.
 fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
     match change {
         Change::Audit(crate::AuditChange::AddAuditKey(it)) => vec![&mut it.key.wrapped],
@@ -326,8 +328,8 @@ fn blobs(change: &mut Change) -> Vec<&mut Wrapped> {
     }
 }
 
-/// The epoch that is active where a change is applied is the one that all its blobs are under, or
-/// nothing is taken in: none can be left behind under one that drains, waits or is over.
+/// Every change must reject key material that is not wrapped under the active KEK epoch, or a KEK
+/// rotation could miss that material.
 #[test]
 fn a_blob_under_another_epoch_is_refused_whatever_brings_it() {
     let lives = [
@@ -345,7 +347,7 @@ fn a_blob_under_another_epoch_is_refused_whatever_brings_it() {
     ];
     let mut brought = std::collections::BTreeSet::new();
     for (mut replica, commands) in lives {
-        // None of them is remembered.
+        // Use fresh operation ids, so that no command is deduplicated.
         replica.operations = 1_000;
         for command in commands {
             let command =
@@ -403,7 +405,7 @@ proptest! {
             let before = replica.records.clone();
             let again = replica.run(&command);
             if command.by != Principal::Cluster {
-                prop_assert_eq!(&replica.records, &before, "told twice, it happened twice");
+                prop_assert_eq!(&replica.records, &before, "a repeated command was applied twice");
                 match (answer.receipt, again) {
                     (Receipt::Token(token), Err(Reject::AlreadyDone { id })) => {
                         prop_assert_eq!(token.id, id);
@@ -412,7 +414,8 @@ proptest! {
                         prop_assert_eq!(token.id, id);
                     }
                     (receipt, again) => {
-                        // What was itself a replay of another operation is one again.
+                        // Compare only the receipts, because either response may be an idempotent
+                        // replay.
                         prop_assert_eq!(Ok(receipt), again.map(|answer| answer.receipt));
                     }
                 }
@@ -422,7 +425,7 @@ proptest! {
         }
     }
 
-    /// A replica that is handed nonsense answers or refuses; it never panics.
+    /// A replica accepts or rejects a corrupted command, but never panics.
     #[test]
     fn a_command_of_damaged_bytes_never_panics(
         dice in any::<Dice>(),
@@ -437,7 +440,8 @@ proptest! {
         if let Ok(command) = trust::decode::<Command>(&bytes) {
             match apply(&replica.records, (1, replica.index + 1), &command) {
                 Ok((changes, outcome)) => prop_assert!(outcome.is_ok() || changes == Effects::default()),
-                // A replica stops where it can not go on as the others do.
+                // The only command that may stop a replica is an upgrade to an unsupported state
+                // format.
                 Err(_) => {
                     let Change::Cluster(ClusterChange::SwitchFormat(switch)) = command.change else {
                         panic!("{command:?} stops a replica")

@@ -1,4 +1,4 @@
-//! The whole life of a key: states, dates, limits, imports and backups.
+//! Tests of the key lifecycle: states, dates, usage limits, imports and backups.
 
 use model_types::{Algorithm, KeyId, Namespace, Operation, Origin, Purpose, Span, State, Version};
 use proptest::prelude::*;
@@ -90,7 +90,7 @@ fn state(replica: &Replica, name: &str) -> State {
     replica.key(name).state.word()
 }
 
-/// One of each change.
+/// Applies every type of key lifecycle change, for the golden files.
 pub(super) fn life() -> (Replica, Vec<Command>) {
     let (mut replica, mut elsewhere) = (audited(), audited());
     elsewhere.ok(create("r", |_| {}));
@@ -167,7 +167,7 @@ proptest! {
             let answer = replica.tell(step("a", of_version.then_some(V1), next.clone()));
             prop_assert_eq!(answer.as_ref().map(drop).map_err(Reject::code), if is_allowed { Ok(()) } else { Err("wrong_state") });
             let (after, later) = of(&replica);
-            prop_assert!(phase.compromise().is_none() || later == phase, "a compromise is for good");
+            prop_assert!(phase.compromise().is_none() || later == phase, "a compromise is permanent");
             prop_assert!(after != State::Enabled || later == Phase::Active);
             let is_looser = |operation| after.allows(operation) && !before.allows(operation);
             let may_loosen = matches!(next, Step::Enable | Step::Activate);
@@ -259,7 +259,7 @@ fn a_chosen_primary_stays_until_the_next_rotation_and_replaced_ones_retire() {
         (primary("a", V1), "enabled, v1"),
         (
             amend("a", LifePatch { decrypt_from: Edit::Set(V2), ..NONE }),
-            "`decrypt_from` is from 1 to the primary version, 1",
+            "`decrypt_from` must be from 1 to the primary version, 1",
         ),
     ]);
     let next_at = replica.key("a").rotation.unwrap().next_at;
@@ -321,7 +321,7 @@ fn what_encrypted_uncounted_is_rotated_once_after_the_switch() {
         (rotate("old", 1), "enabled, v2"),
         (
             primary("old", V1),
-            "the state does not allow that: version 1 has encrypted as many messages as is safe",
+            "the state does not allow that: version 1 has reached the safe limit of encrypted messages",
         ),
     ]);
     replica.pass(MINUTE);
@@ -334,7 +334,7 @@ fn what_encrypted_uncounted_is_rotated_once_after_the_switch() {
 #[test]
 fn an_import_key_is_good_once_and_material_expires() {
     let mut replica = audited();
-    let other = "the material is not that of the key, or its import key is used up";
+    let other = "the material does not match the key, or the import key was already used";
     replica.story([(external("e"), "pending_import, v1"), (external("f"), "pending_import, v1")]);
     for number in 70..74 {
         replica.ok(begin_import("e", number));
@@ -349,7 +349,7 @@ fn an_import_key_is_good_once_and_material_expires() {
         ),
         (
             rotate("e", 1),
-            "the cluster makes no material for an imported key: import with `new_version`",
+            "an imported key cannot be rotated by the cluster: import with `new_version`",
         ),
     ]);
     replica.pass(Span::from_hours(2));
@@ -434,7 +434,7 @@ fn a_chain_is_kept_in_parts_and_ends_with_its_version() {
         Change::from(StoreChain { target: target("k"), version, chain: vec![1; bytes] })
     };
     replica.story([
-        (store(V1, 28_001), "the certificates have 28001 bytes in DER, at most 28000 are kept"),
+        (store(V1, 28_001), "the certificates have 28001 bytes in DER, but must have at most 28000"),
         (store(V1, 28_000), "v1 enabled"),
         (store(V2, 28_000), "v2 enabled"),
         (store(V1, 3_501), "v1 enabled"),

@@ -1,4 +1,4 @@
-//! Stories of nodes that join, move and go.
+//! Tests of nodes that join, change address and are removed.
 
 use model_types::{NodeId, TokenId};
 
@@ -155,7 +155,7 @@ fn a_fingerprint_is_ten_groups_of_five() {
     let groups: Vec<&str> = text.split('-').collect();
     assert_eq!((groups.len(), text.len()), (10, 59));
     assert!(groups.iter().all(|group| group.len() == 5), "{text}");
-    // Where one key ends and the other begins is part of it.
+    // The fingerprint depends on where one public key ends and the other begins.
     let of = trust::fingerprint;
     assert_ne!(of(b"ab", b"c"), of(b"a", b"bc"));
 }

@@ -1,4 +1,4 @@
-//! Stories of commands told twice, and of callers who name their requests.
+//! Tests of deduplication by operation id and by idempotency key.
 
 use model_types::{Namespace, Span, TokenId};
 use trust::encode;
@@ -15,11 +15,11 @@ fn an_operation_told_twice_happens_once() {
     let first = replica.run(&command);
     let before = replica.records.clone();
     assert_eq!(replica.run(&command), first, "and is answered the same");
-    // Another attempt at the same operation may have made other bytes and ids.
+    // A retry of the same operation may carry different key material and ids.
     let mut again = command.clone();
     again.change = create("k", |new| new.id = model_types::KeyId(id(77)));
     assert_eq!(replica.run(&again), first);
-    // However late it comes, and however far its clock has run.
+    // A retry is recognized even if its timestamp is far in the future.
     again.at = BEGIN.plus(DAY);
     assert_eq!(replica.run(&again), first);
     assert_eq!(replica.records, before);
@@ -58,7 +58,8 @@ fn a_named_request_is_replayed_to_its_principal_only() {
     assert!(!first.replayed);
     let again = say("a", "x", 1, create("k", |_| {})).unwrap();
     assert_eq!(again, Answer { receipt: first.receipt.clone(), replayed: true });
-    // Looked up before the revision: the first success made that stale.
+    // The idempotency key is checked before the expected revision, which the first attempt has made
+    // stale.
     let stale = Change::from(DisableKey { target: at_revision("k", model_types::Revision(0)) });
     assert_eq!(say("a", "x", 1, stale), Ok(again));
     assert_eq!(say("a", "x", 2, disable("k")), Err(Reject::IdempotencyKeyReused));
@@ -109,7 +110,7 @@ fn a_name_is_free_again_after_the_window() {
     assert_eq!(replica.run(&again), Err(Reject::IdempotencyKeyReused));
     replica.pass(Span(1));
     assert!(replica.run(&again).is_ok());
-    assert!(!replica.run(&again).unwrap().replayed, "an operation told twice is no replay");
+    assert!(!replica.run(&again).unwrap().replayed, "a repeated operation id is not reported as a replay");
 }
 
 #[test]
@@ -139,7 +140,7 @@ fn a_sweep_leaves_nothing_behind() {
     replica.pass(Span(10 * MINUTE.0));
     replica.pass(Span(10 * MINUTE.0));
     let memories = replica.records.keys().filter(|record| (10..=13).contains(&record[0])).count();
-    // What is left is the memory of the last tick itself.
+    // Only the two deduplication records of the last `Tick` command remain.
     assert_eq!(memories, 2);
 }
 
@@ -148,7 +149,8 @@ fn a_principal_has_ten_thousand_live_names() {
     let mut replica = Replica::of_three();
     let most = 10_000_u64;
     let counted = at::answered_count(&alice());
-    // `run` checks that the count is true, so these are told apart from the replica.
+    // Work on a copy of the records, because the test replica's invariant check would reject the
+    // faked count.
     let mut records = replica.records.clone();
     let mut ask = |records: &Map, key: &str, named_at_all: bool| {
         let mut command = replica.command(create(key, |_| {}));
@@ -174,7 +176,8 @@ fn what_is_over_takes_no_room() {
     command.idempotency = Some(named("x", 1));
     replica.run(&command).unwrap();
     replica.pass(HOUR);
-    // As if this were one of ten thousand, all over, and no tick had swept yet.
+    // Simulate a caller who is at the limit of idempotency keys, which have expired but are not
+    // deleted yet.
     let counted = at::answered_count(&alice());
     replica.records.insert(counted, encode(&10_000_u64));
     replica.records.insert(at::clock(), encode(&BEGIN.plus(DAY)));

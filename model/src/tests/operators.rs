@@ -1,4 +1,4 @@
-//! Stories of operators who hand over to others.
+//! Tests of replacing the set of operators.
 
 use model_types::Lineage;
 use trust::{KitStatement, Operators, OperatorsLink, OperatorsStatement, Statement};
@@ -38,26 +38,26 @@ fn operators_hand_over_and_nobody_is_left_out() {
     replica.ok(SwitchFormat { to: 3 });
     replica.ok(kit(40, |_| {}));
     replica.ok(grant(1, |_| {}));
-    let anew = "the state does not allow that: the operators are others by now: prepare the \
-                change anew";
+    let anew = "the state does not allow that: the operators have changed in the meantime: prepare the \
+         change again";
     let left_out = |number| {
-        let node = format!("node {number} is not in the statement: prepare it anew");
+        let node = format!("node {number} is not in the statement: prepare it again");
         format!("the state does not allow that: {node}")
     };
     let change = |replica: &Replica, with: fn(&mut OperatorsStatement)| hand_over(replica, 1, with);
     for (with, expected) in [
         (
             (|statement| statement.lineage = Lineage(id(9))) as fn(&mut OperatorsStatement),
-            "the statement is of another lineage".to_owned(),
+            "the statement is for another lineage".to_owned(),
         ),
         (|statement| statement.number = 2, anew.into()),
         (|statement| statement.before.threshold = 2, anew.into()),
-        (|statement| statement.after.threshold = 4, "4 of 3 operator keys can not sign".into()),
+        (|statement| statement.after.threshold = 4, "the threshold must be from 1 to the number of operator keys, got 4 of 3".into()),
         (|statement| statement.vouched.clear(), left_out(1)),
         (|statement| statement.vouched[2] = [0; 32], left_out(3)),
         (
             |statement| statement.vouched.truncate(3),
-            "the state does not allow that: a recovery kit is not in the statement: prepare it anew"
+            "the state does not allow that: a recovery kit is not in the statement: prepare it again"
                 .into(),
         ),
     ] {

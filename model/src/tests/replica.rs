@@ -1,4 +1,4 @@
-//! A replica that can be told things, and that checks every invariant after each of them.
+//! An in-memory test replica that checks all state invariants after every command.
 
 use model_types::{
     ClusterId, Epoch, KeyId, Namespace, NodeId, OperationId, Revision, Span, Time, Version,
@@ -26,7 +26,7 @@ pub(super) struct Replica {
     pub(super) index: u64,
     pub(super) now: Time,
     pub(super) operations: u64,
-    /// Who asks for what it is told.
+    /// The principal that new test commands are attributed to.
     pub(super) by: Principal,
 }
 
@@ -38,7 +38,7 @@ impl Replica {
         replica
     }
 
-    /// A cluster of three voters that all hold the first epoch.
+    /// Creates a cluster of three voters that all hold the first KEK.
     pub(super) fn of_three() -> Self {
         let mut replica = Self::empty();
         let first = Initialise { epoch: new_epoch(1, &[N1, N2, N3]), ..initialise() };
@@ -62,7 +62,7 @@ impl Replica {
         }
     }
 
-    /// A new voter asks with the token of [`join_token`] 1 and is signed for.
+    /// Adds a voter by submitting and approving a join request with join token 1.
     pub(super) fn admit(&mut self, node: NodeId) {
         let Receipt::Join(join) = self.ok(ask(1, node.0, |_| {})) else { panic!("not a join") };
         assert_eq!(join.node, node, "ids are given in order");
@@ -83,11 +83,11 @@ impl Replica {
         }
     }
 
-    /// Applies a command and checks all that must hold after any.
+    /// Applies a command and checks all state invariants.
     pub(super) fn run(&mut self, command: &Command) -> Outcome {
         self.index += 1;
         let (effects, outcome) =
-            apply(&self.records, (1, self.index), command).expect("it is whole");
+            apply(&self.records, (1, self.index), command).expect("the state is readable");
         if outcome.is_err() {
             let of_audit =
                 |record: &Vec<u8>| (tables::AUDIT_HEAD..=tables::TOKEN_USE).contains(&record[0]);
@@ -110,7 +110,7 @@ impl Replica {
         outcome
     }
 
-    /// The cluster is succeeded; all that must hold after a command holds after it.
+    /// Converts the state to that of a restored or recovered cluster, and checks all invariants.
     pub(super) fn succeed(&mut self, plan: &Plan) -> Result<(), NoSuccession> {
         let changes = crate::succeed(&self.records, plan)?;
         for (key, change) in changes {
@@ -144,14 +144,14 @@ impl Replica {
         self.tell(change).map_or_else(|reject| reject, |got| panic!("{got:?}: {said}"))
     }
 
-    /// Lets time pass: a tick that all voters witness.
+    /// Advances the replicated clock with a `Tick` that has readings from all voters.
     pub(super) fn pass(&mut self, span: Span) {
         self.now = self.now.plus(span);
         let readings = [N1, N2, N3].map(|node| (node, self.now));
         self.ok(Tick { readings: readings.into() });
     }
 
-    /// Tells a story line by line: what happens, and what is answered.
+    /// Applies each change in order and asserts that its result has the expected summary.
     #[track_caller]
     pub(super) fn story(&mut self, lines: impl IntoIterator<Item = (Change, &'static str)>) {
         for (number, (change, expected)) in lines.into_iter().enumerate() {
@@ -174,7 +174,7 @@ impl Replica {
     }
 }
 
-/// An outcome in a few words; times are hours since the beginning.
+/// Summarizes a result for assertions. Times are shown as hours since the start of the test.
 pub(super) fn text(outcome: &Result<Receipt, Reject>) -> String {
     let hours = |at: Time| (at.0 - BEGIN.0) / HOUR.0;
     match outcome {
@@ -213,7 +213,7 @@ pub(super) fn text(outcome: &Result<Receipt, Reject>) -> String {
     }
 }
 
-/// What must be true of the records after any command.
+/// Asserts the invariants that the records must satisfy after every command.
 pub(super) fn check(records: &Map) {
     let mut under = BTreeMap::<Epoch, BTreeSet<(KeyId, Version)>>::new();
     let (mut dying, mut dying_versions, mut rotating) = Default::default();
@@ -288,7 +288,7 @@ pub(super) fn check(records: &Map) {
     assert_eq!(counted, live, "live idempotency keys by principal");
 }
 
-/// Whatever has a date is in its queue, and nothing else is.
+/// Asserts that the schedule queues contain exactly the dates of all keys and versions.
 fn check_dates(records: &Map, due: impl Fn(Due) -> Queue) {
     let (mut dates, mut retirements, mut materials): (Queue, Queue, Queue) = Default::default();
     for key in view::all_keys(records, None, usize::MAX).unwrap() {
@@ -303,7 +303,8 @@ fn check_dates(records: &Map, due: impl Fn(Due) -> Queue) {
     assert_eq!([Due::Date, Due::Retire, Due::Material].map(due), [dates, retirements, materials]);
 }
 
-/// What is marked is there and under another epoch, counted and listed once.
+/// Asserts that every key version exposed by a lost HSM exists, and is counted and listed exactly
+/// once.
 fn check_exposures(records: &Map) {
     let exposures = view::exposures(records).unwrap();
     for exposure in &exposures {
@@ -362,7 +363,8 @@ fn queue(dying: &mut Queue, rotating: &mut Queue, key: &Key) {
     }
 }
 
-/// A plan that fits: the heir has a share of every KEK, and the callers stay.
+/// Returns a valid recovery plan, in which the new member receives every KEK and credentials are
+/// kept.
 pub(super) fn plan(replica: &Replica) -> Plan {
     let cluster = view::cluster(&replica.records).unwrap().expect("there is a cluster");
     let node = cluster.next_node;

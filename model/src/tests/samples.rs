@@ -1,4 +1,4 @@
-//! One of everything that is ever written down.
+//! Sample histories that cover every stored command, record and result type.
 
 use model_types::{Epoch, KitId, NodeId, Revision, Span, TokenId, Version};
 use trust::Statement;
@@ -19,7 +19,7 @@ use crate::{
     SetStanding, SettingsPatch, Standing, SwitchFormat, Tick, UpdateKey, view,
 };
 
-/// What a change is called in the golden files: `create-key`.
+/// Returns a change's kebab-case name in the golden files, such as `create-key`.
 pub(super) fn name(change: &Change) -> String {
     let mut name = String::new();
     for letter in change.name().chars() {
@@ -31,8 +31,8 @@ pub(super) fn name(change: &Change) -> String {
     name
 }
 
-/// A life of a cluster in which every change is accepted once at least, in the order of the log.
-/// Most are told by a caller who names every third of them.
+/// Returns a history with every change of state format 1. The commands cycle between the cluster, a
+/// caller, and a caller with an idempotency key.
 pub(super) fn commands() -> Vec<Command> {
     let version = |change: fn(crate::Target, Version) -> Change| change(target("k"), V1);
     let patch = KeyPatch {
@@ -86,7 +86,7 @@ pub(super) fn commands() -> Vec<Command> {
         acknowledge(2, N2),
         Change::from(Rewrap { from: Epoch(1), items: vec![ca] }),
         Change::from(PatchSettings(settings)),
-        // A key of each state stays behind.
+        // Leave a key in each state, so that the golden records cover all states.
         create("dead", |new| new.wrapped = wrapped(2)),
         schedule_destruction("dead", None),
         create("doomed", |new| new.wrapped = wrapped(2)),
@@ -131,7 +131,7 @@ pub(super) fn commands() -> Vec<Command> {
     commands
 }
 
-/// How the life of [`commands`] goes on once its format is switched to 2.
+/// Continues the sample history with an upgrade to state format 2 and that format's changes.
 pub(super) fn commands_of_2() -> Vec<Command> {
     let (mut replica, _) = life();
     replica.now = BEGIN.plus(DAY);
@@ -147,11 +147,11 @@ pub(super) fn commands_of_2() -> Vec<Command> {
     .collect()
 }
 
-/// How the life of [`commands_of_2`] goes on once its format is switched to 3.
+/// Continues the format 2 history with an upgrade to state format 3 and a lost HSM.
 pub(super) fn commands_of_3() -> Vec<Command> {
     let (mut replica, _) = life_of_2();
     replica.now = BEGIN.plus(DAY);
-    // None that is remembered.
+    // Use fresh operation ids, so that no command is deduplicated.
     replica.operations = 100;
     let settings =
         SettingsPatch { min_destruction_after: Some(HOUR), idempotency_window: Some(DAY) };
@@ -189,11 +189,12 @@ pub(super) fn commands_of_3() -> Vec<Command> {
     .collect()
 }
 
-/// How the life of [`commands_of_2`] goes on with enrolments of format 3.
+/// Continues the format 2 history with format 3's node admission, CA rotation and operator
+/// rotation.
 pub(super) fn commands_of_enrolment() -> Vec<Command> {
     let (mut replica, _) = life_of_2();
     replica.now = BEGIN.plus(DAY);
-    // None that is remembered.
+    // Use fresh operation ids, so that no command is deduplicated.
     replica.operations = 100;
     let next = view::cluster(&replica.records).unwrap().unwrap().next_node;
     let (replaced, granted) = (next, NodeId(next.0 + 1));
@@ -229,14 +230,15 @@ pub(super) fn commands_of_enrolment() -> Vec<Command> {
     commands
 }
 
-/// What [`commands_of_enrolment`] leaves.
+/// Returns the replica and results after applying [`commands_of_enrolment`].
 pub(super) fn life_of_enrolment() -> (Replica, Vec<Outcome>) {
     let (mut replica, mut outcomes) = life_of_2();
     outcomes.extend(commands_of_enrolment().iter().map(|command| replica.run(command)));
     (replica, outcomes)
 }
 
-/// How a cluster of format 4 hands out its first token, after [`commands_of_enrolment`].
+/// Continues [`commands_of_enrolment`] with the auto-bootstrap and safeguard changes of state
+/// format 4.
 pub(super) fn commands_of_founding() -> Vec<Command> {
     let (mut replica, _) = life_of_enrolment();
     replica.now = BEGIN.plus(DAY);
@@ -266,35 +268,35 @@ pub(super) fn commands_of_founding() -> Vec<Command> {
     .collect()
 }
 
-/// What [`commands_of_founding`] leaves.
+/// Returns the replica and results after applying [`commands_of_founding`].
 pub(super) fn life_of_founding() -> (Replica, Vec<Outcome>) {
     let (mut replica, mut outcomes) = life_of_enrolment();
     outcomes.extend(commands_of_founding().iter().map(|command| replica.run(command)));
     (replica, outcomes)
 }
 
-/// What the life of [`commands`] leaves, and what was answered on the way.
+/// Returns the replica and results after applying [`commands`].
 pub(super) fn life() -> (Replica, Vec<Outcome>) {
     let mut replica = Replica::empty();
     let outcomes = commands().iter().map(|command| replica.run(command)).collect();
     (replica, outcomes)
 }
 
-/// What [`commands_of_2`] leaves after it.
+/// Returns the replica and results after applying [`commands_of_2`].
 pub(super) fn life_of_2() -> (Replica, Vec<Outcome>) {
     let (mut replica, mut outcomes) = life();
     outcomes.extend(commands_of_2().iter().map(|command| replica.run(command)));
     (replica, outcomes)
 }
 
-/// What [`commands_of_3`] leaves after it.
+/// Returns the replica and results after applying [`commands_of_3`].
 pub(super) fn life_of_3() -> (Replica, Vec<Outcome>) {
     let (mut replica, mut outcomes) = life_of_2();
     outcomes.extend(commands_of_3().iter().map(|command| replica.run(command)));
     (replica, outcomes)
 }
 
-/// How the life of [`commands_of_2`] goes on in a cluster that takes its place.
+/// Continues the format 2 history in a recovered cluster, which rotates its KEK and keys.
 pub(super) fn commands_of_an_heir() -> Vec<Command> {
     let mut replica = life_of_2().0;
     replica.now = BEGIN.plus(DAY);
@@ -315,7 +317,7 @@ pub(super) fn commands_of_an_heir() -> Vec<Command> {
     .collect()
 }
 
-/// What [`commands_of_an_heir`] leaves.
+/// Returns the replica and results after a recovery followed by [`commands_of_an_heir`].
 pub(super) fn life_of_an_heir() -> (Replica, Vec<Outcome>) {
     let (mut replica, mut outcomes) = life_of_2();
     replica.succeed(&plan(&replica)).expect("it is succeeded");
@@ -323,7 +325,7 @@ pub(super) fn life_of_an_heir() -> (Replica, Vec<Outcome>) {
     (replica, outcomes)
 }
 
-/// One of each receipt and each rejection.
+/// Returns samples of `Receipt` and `Reject` variants for the golden files.
 pub(super) fn outcomes() -> Vec<(&'static str, Outcome)> {
     let kit = view::kit(&life_of_2().0.records, KitId(id(40))).unwrap().unwrap();
     let (replica, _) = life();
@@ -409,7 +411,8 @@ fn the_life_has_one_of_every_change_and_all_are_accepted() {
 
 #[test]
 fn the_life_leaves_a_record_in_every_table() {
-    // No cluster was succeeded in these, and no one enrolled in the third way.
+    // These histories have no recovery (table 23) and no format 3 admissions or CA rotation (tables
+    // 29 to 32).
     let of_3: BTreeSet<u8> = (1..=28).filter(|table| *table != 23).chain([33]).collect();
     let lives = [
         (life().0, (1..=20).collect()),
@@ -418,11 +421,11 @@ fn the_life_leaves_a_record_in_every_table() {
     ];
     for (replica, all) in lives {
         let tables: BTreeSet<u8> = replica.records.keys().map(|record| record[0]).collect();
-        assert_eq!(tables, all, "0 is left to whoever stores them");
+        assert_eq!(tables, all, "table 0 is reserved for the storage layer");
     }
 }
 
-/// The largest of what a cluster plausibly holds: a store keeps records up to 4 KiB well.
+/// The largest realistic records must stay within 4 KiB, the size that the store handles well.
 #[test]
 fn the_largest_plausible_records_fit() {
     let nodes: Vec<_> = (1..=7).map(NodeId).collect();
@@ -436,7 +439,8 @@ fn the_largest_plausible_records_fit() {
     let size = |records: &Map| records.values().map(Vec::len).max().unwrap();
     assert!(size(&replica.records) < 3_100, "seven members: {}", size(&replica.records));
 
-    // Real shares (RSA-3072) have 384 bytes: this is how many members one record can serve.
+    // A KEK wrapped with RSA-3072 takes 384 bytes per member, which limits how many members fit in
+    // one epoch record.
     let bytes = |members: u64| {
         let nodes: Vec<_> = (1..=members).map(NodeId).collect();
         let mut replica = Replica::of_three();

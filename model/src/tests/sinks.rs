@@ -1,4 +1,4 @@
-//! Sinks and witnesses: how far they have got, and what that holds up.
+//! Tests of audit sink and witness progress, and of how it blocks pruning.
 
 use merkle_log::Leaf;
 use model_types::{Namespace, Revision};

@@ -1,4 +1,4 @@
-//! What goes on when a cluster is succeeded by another, and what does not.
+//! Tests which state carries over to the new cluster in a restore or recovery.
 
 use model_types::{ClusterId, Epoch, NodeId, Revision, TokenId, Version};
 
@@ -105,7 +105,7 @@ fn the_keys_go_on_and_the_members_do_not() {
     for (epoch, state, held) in [(1, Draining, true), (2, Active, true), (3, Abandoned, false)] {
         let found = view::epoch(&replica.records, Epoch(epoch)).unwrap().unwrap();
         assert_eq!(found.state, state, "epoch {epoch}");
-        // Under epoch 2 nothing is yet, but it is the active one.
+        // The new member also gets the KEK of epoch 2, which wraps no keys yet but is active.
         let expected: Vec<NodeId> = held.then_some(five).into_iter().collect();
         assert_eq!(found.shares.keys().copied().collect::<Vec<_>>(), expected, "epoch {epoch}");
         assert_eq!(found.acknowledged.into_iter().collect::<Vec<_>>(), expected);
@@ -114,7 +114,7 @@ fn the_keys_go_on_and_the_members_do_not() {
     assert_eq!((succession.from, succession.index), (old.id, before.index));
     assert_eq!((succession.latest_epoch, succession.rotation.keys), (Epoch(3), 2));
 
-    // It lives on: a member joins, and the clock is its own.
+    // The new cluster works: it admits nodes, and only its own members can advance the clock.
     replica.now = replica.now.plus(DAY);
     replica.story([
         (Change::from(Tick { readings: [(five, replica.now)].into() }), "done"),
@@ -125,7 +125,7 @@ fn the_keys_go_on_and_the_members_do_not() {
         (create("l", |new| new.wrapped = wrapped(2)), "enabled, v1"),
         (ask(1, 1, |_| {}), "the join token is unknown, expired, used up or not for this node"),
         (join_token(3, |_| {}), "join token for 9"),
-        // One of the old nodes, emptied: the slot may stay.
+        // A wiped node of the old cluster can rejoin with the same HSM keys.
         (ask(3, 1, |_| {}), "node 6 AwaitingApproval"),
     ]);
 }
@@ -147,11 +147,12 @@ fn every_key_gets_a_version_under_a_kek_that_the_old_slots_never_held() {
     replica.story([
         (rotate_all(1), "that needs format 2 of the state, which is at format 1"),
         (Change::from(SwitchFormat { to: 2 }), "done"),
-        (rotate_all(1), "the state does not allow that: no cluster was succeeded"),
+        (rotate_all(1), "the state does not allow that: this cluster was not restored or recovered"),
     ]);
     replica.succeed(&plan(&replica)).unwrap();
     replica.story([
-        (rotate_all(1), "the state does not allow that: epoch 1 was in slots of the old cluster"),
+        (rotate_all(1), "the state does not allow that: KEK epoch 1 was in HSMs of the old cluster: the KEK \
+             must be rotated first"),
         (propose(2, &[N4]), "epoch 2 Distributing"),
         (acknowledge(2, N4), "epoch 2 Active"),
         (rotate_all(1), "the active epoch is 2"),
@@ -163,7 +164,7 @@ fn every_key_gets_a_version_under_a_kek_that_the_old_slots_never_held() {
     assert_eq!(
         (progress(&replica).passed, progress(&replica).keys),
         (3, 5),
-        "told twice, it is once"
+        "a repeated batch is counted once"
     );
     for (name, version) in [("a", V2), ("b", V2), ("c", V1), ("d", V1)] {
         assert_eq!(replica.key(name).primary, version, "{name}");
@@ -238,8 +239,8 @@ fn what_was_forbidden_later_is_forbidden() {
     use Forbidden::{Destroyed, Disabled};
     type Before = fn(&mut Replica);
     let scheduled = || Forbidden::DestructionScheduled { at: BEGIN.plus(DAY) };
-    // What the backup has, what the list says, and what comes of it when the list is the newer one
-    // and when it is the older.
+    // Each case lists the key's state in the backup, its tombstone, and the expected state if the
+    // tombstone list is newer or older than the backup.
     let nothing: Before = |_| {};
     let disabled: Before = |replica| drop(replica.ok(disable("k")));
     let was_scheduled: Before = |replica| drop(replica.ok(schedule_destruction("k", Some(DAY))));
@@ -306,7 +307,7 @@ fn a_version_that_was_forbidden_later_is_forbidden() {
         assert!(found.starts_with(expected), "{forbidden:?}: {found}");
         assert!(matches!(replica.version("k", V2).state, KeyState::Enabled));
     }
-    // Of keys and versions that were made after the backup, there is nothing to forbid.
+    // Tombstones for keys and versions that were created after the backup are ignored.
     let mut replica = Replica::of_three();
     replica.ok(create("k", |_| {}));
     let unknown = [stone("l", None, Destroyed), stone("k", Some(V2), Destroyed)];
@@ -329,7 +330,7 @@ fn tombstones() -> impl Strategy<Value = Tombstones> {
     })
 }
 
-/// Versions by key and number, as they stand in the records.
+/// Returns all key versions, indexed by storage key.
 fn versions(records: &Map) -> BTreeMap<Vec<u8>, KeyVersion> {
     let of_versions = records.iter().filter(|(record, _)| record[0] == VERSION);
     of_versions.map(|(record, value)| (record.clone(), trust::decode(value).unwrap())).collect()
@@ -338,8 +339,9 @@ fn versions(records: &Map) -> BTreeMap<Vec<u8>, KeyVersion> {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 128, ..ProptestConfig::default() })]
 
-    /// Whatever happened before: what no tombstone names keeps its bytes, what was destroyed stays so,
-    /// nobody of the old cluster is left, and every command still finds the records whole.
+    /// After any history, a successor cluster keeps all key material that no tombstone destroys,
+    /// revives nothing, has none of the old members, and preserves the invariants under further
+    /// commands.
     #[test]
     fn a_successor_has_the_keys_and_nobody_of_the_old_cluster(
         story in prop::collection::vec(any::<Dice>(), 1..60),

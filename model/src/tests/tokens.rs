@@ -1,4 +1,4 @@
-//! Stories of bearer tokens and settings.
+//! Tests of bearer tokens and cluster settings.
 
 use model_types::{Span, TokenId};
 
@@ -38,7 +38,7 @@ fn what_a_token_asked_for_is_not_done_after_its_revocation() {
     let itself = by_token(&mut replica, Change::from(RevokeToken { id: TokenId(id(20)) }));
     assert!(replica.run(&itself).is_ok());
     assert_eq!(replica.run(&decided), Err(Reject::Revoked));
-    assert!(replica.run(&itself).is_ok() && replica.run(&before).is_ok(), "told again");
+    assert!(replica.run(&itself).is_ok() && replica.run(&before).is_ok(), "retries return the stored results");
 
     let mut replica = Replica::of_one();
     replica.ok(token(20));

@@ -1,4 +1,4 @@
-//! What may not be used, as a list to take along.
+//! Tests of the tombstone list, which keeps disabled and destroyed keys unusable after a restore.
 
 use model_types::{KeyName, Namespace};
 

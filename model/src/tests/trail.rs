@@ -1,4 +1,4 @@
-//! The audit log: what gets a leaf, and what `apply` says to uses.
+//! Tests of audit leaves and of read-set validation for cryptographic operations.
 
 use merkle_log::{Frontier, Leaf, Tag};
 use model_types::{
@@ -44,7 +44,8 @@ pub(super) fn attribution(action: Action) -> Attribution {
     }
 }
 
-/// An encryption of two items with `k` that is decided now, and rests on these records.
+/// Builds a batch with one request that encrypts two items with key `k` and has `records` as its
+/// read set.
 pub(super) fn decided(replica: &Replica, records: &[Vec<u8>]) -> Uses {
     let anchor = |record: &Vec<u8>| match Anchored::of(
         record,
@@ -96,7 +97,7 @@ fn records(replica: &Replica) -> [Vec<u8>; 4] {
     ]
 }
 
-/// The last leaf in words. The head must be that of all leaves.
+/// Summarizes the last audit leaf, after asserting that the stored tree head matches all leaves.
 fn last(replica: &Replica) -> String {
     let mut tree = Frontier::default();
     replica.leaves.iter().for_each(|leaf| tree.push(leaf));
@@ -110,7 +111,7 @@ fn tally(number: u64) -> Change {
         .into()
 }
 
-/// One of each change of the audit log.
+/// Applies every type of audit log change, for the golden files.
 pub(super) fn life() -> (Replica, Vec<Command>) {
     let mut replica = audited();
     let (settings, kek, safeguards) = Default::default();
@@ -233,10 +234,10 @@ fn only_the_marked_head_is_signed_and_strangers_are_counted_seldom() {
     replica.story([
         (
             SealHead { signed: Some((8, "line".into())), offer: false }.into(),
-            "the state does not allow that: size 8 is not the marked one",
+            "the state does not allow that: size 8 is not the tree size that was marked for signing",
         ),
         (tally(1), "done"),
-        (tally(2), "the state does not allow that: its strangers were counted just now"),
+        (tally(2), "the state does not allow that: the node reported unauthenticated requests too recently"),
     ]);
     replica.pass(Span(10_000));
     replica.ok(tally(2));

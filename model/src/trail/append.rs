@@ -1,5 +1,5 @@
-//! How a leaf gets into the tree. Its time and its place in the Raft log are set here, so that no proposer
-//! can choose them.
+//! Appends leaves to the audit log's Merkle tree. The timestamp and Raft position are set here, so
+//! a proposer cannot choose them.
 
 use merkle_log::{Leaf, LeafOf, Stamp, Text, Tile};
 use model_types::Span;
@@ -9,16 +9,18 @@ use crate::machine::{Applying, Broken, Principal, Records};
 use crate::members;
 
 impl<R: Records> Applying<'_, R> {
-    /// Returns the index of the leaf; `None` while there is no log.
+    /// Appends an audit leaf and returns its index, or `None` if the audit log is not initialized.
     pub(crate) fn append<'t>(&mut self, mut leaf: LeafOf<impl Text<'t>>) -> Option<u64> {
         let head = self.head.as_mut()?;
-        // A rejected command has a time, but does not move the clock.
+        // Keep leaf times monotonic: a rejected command's leaf can be ahead of the replicated
+        // clock.
         head.end.at = head.end.at.max(self.now);
         leaf.stamp =
             Stamp { at: head.end.at.0, index: self.revision.0, term: self.term, ..leaf.stamp };
         let bytes = leaf.push_to(&mut self.leaves);
         head.end.bytes += bytes.len() as u64;
-        // A tile that spans several segments is served whole when the first of them is pruned.
+        // If a tile spans several segment files, keep its hashes in the state, so that it can still
+        // be served after the first file is pruned.
         let spans_segments = head.segment_level < 2 * Tile::HEIGHT;
         head.tree.push_telling(bytes, |subtree, hash| {
             if subtree.level >= head.segment_level
@@ -33,7 +35,7 @@ impl<R: Records> Applying<'_, R> {
         Some(head.tree.size() - 1)
     }
 
-    /// A leaf about something that the cluster did by itself.
+    /// Builds an audit leaf for an action that the cluster initiated.
     pub(crate) fn event<'n>(
         &self,
         action: &str,
@@ -47,14 +49,15 @@ impl<R: Records> Applying<'_, R> {
         }
     }
 
-    /// A verifier learns from this detail whose signatures to expect.
+    /// Returns the `members` detail of an audit leaf, which tells verifiers whose cosignatures to
+    /// expect.
     pub(crate) fn members_detail(&self) -> Result<(&'static str, String), Broken> {
         let members = members::view::present_members(&self.draft)?;
         let ids: Vec<_> = members.iter().map(|member| member.node.to_string()).collect();
         Ok(("members", ids.join(",")))
     }
 
-    /// Notes that a token was shown, at most once a second.
+    /// Updates a token's last-used time, at most once a second.
     pub(crate) fn note_shown(&mut self, by: &Principal) -> Result<(), Broken> {
         if let Principal::Token(id) = by
             && view::token_use(&self.draft, *id)?.is_none_or(|at| at.plus(Span(1_000)) <= self.now)

@@ -1,4 +1,4 @@
-//! The log begins, is signed, and goes on in a cluster that succeeds this one.
+//! Initializes the audit log, stores its signed checkpoints, and continues it after a restore.
 
 use merkle_log::{Leaf, Outcome, Who};
 use model_types::limits::WITNESSES_MAX;
@@ -14,7 +14,7 @@ use crate::machine::{Applying, Receipt, Records, Reject, Stop};
 use crate::members;
 use crate::succession::{Cause, Plan};
 
-/// Between two leaves about the strangers of one node.
+/// The minimum interval between two audit leaves that count one node's unauthenticated requests.
 const TALLY_PAUSE: Span = Span(10_000);
 
 impl<R: Records> Applying<'_, R> {
@@ -38,7 +38,7 @@ impl<R: Records> Applying<'_, R> {
         let log = AuditLog::new(begin.name.clone(), cluster.id, 0);
         if !merkle_log::is_name(&log.origin()) || !(2..=16).contains(&begin.segment_level) {
             return Err(
-                Reject::Invalid("no audit log has such a name or such segments".into()).into()
+                Reject::Invalid("the audit log's name or segment size is invalid".into()).into()
             );
         }
         self.head = Some(AuditHead { segment_level: begin.segment_level, ..AuditHead::default() });
@@ -71,7 +71,7 @@ impl<R: Records> Applying<'_, R> {
     fn seal_head(&mut self, seal: &SealHead) -> Result<(), Stop> {
         let mut log = self.audit_log()?;
         if let Some((signed, line)) = &seal.signed {
-            let unmarked = || Reject::WrongState(format!("size {signed} is not the marked one"));
+            let unmarked = || Reject::WrongState(format!("size {signed} is not the tree size that was marked for signing"));
             let (size, root) =
                 log.marked.filter(|(size, _)| size == signed).ok_or_else(unmarked)?;
             log.checkpoint = Some(SignedHead { size, root, line: line.clone(), at: self.now });
@@ -114,7 +114,7 @@ impl<R: Records> Applying<'_, R> {
         };
         if !strangers.is_empty() {
             if self.now < last.strangers_at.plus(TALLY_PAUSE) {
-                return Err(Reject::WrongState("its strangers were counted just now".into()).into());
+                return Err(Reject::WrongState("the node reported unauthenticated requests too recently".into()).into());
             }
             last.strangers_at = self.now;
             let counts = strangers.iter().map(|(from, count)| (from.as_str(), count.to_string()));
@@ -149,7 +149,7 @@ impl<R: Records> Applying<'_, R> {
         }
         if settings.witnesses_required as usize > WITNESSES_MAX {
             return Err(Reject::Invalid(format!(
-                "`audit.witnesses_required` is at most {WITNESSES_MAX}"
+                "`audit.witnesses_required` must be at most {WITNESSES_MAX}"
             ))
             .into());
         }
@@ -157,14 +157,15 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// The tree goes on under another origin and another key: the old cluster may have signed more than
-    /// this one has, and may still be signing.
+    /// Continues the audit log after a restore or recovery, with a new origin and signing key. The
+    /// old cluster may have signed a longer log, and may still be signing.
     pub(crate) fn succeed_audit(&mut self, plan: &Plan) -> Result<(), Stop> {
         let Some(mut head) = view::audit_head(&self.draft)? else { return Ok(()) };
         let (old, size) = (self.audit_log()?, head.tree.size());
         let kept_from = plan.audit_from.min(size).max(old.kept_from);
         let mut new = AuditLog::new(old.name.clone(), plan.cluster, kept_from.max(old.minimum));
-        // Tiles need the pruned part of the first segment too.
+        // Keep the whole first segment file, because serving its tiles also needs the pruned
+        // leaves.
         new.kept_from = kept_from.max(new.minimum >> head.segment_level << head.segment_level);
         let signed = |head: &SignedHead| {
             format!("{}\n{}", old.checkpoint_of(head.size, head.root), head.line)

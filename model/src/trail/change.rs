@@ -1,4 +1,4 @@
-//! What can happen to the audit log besides new leaves.
+//! Commands that initialize, sign and prune the audit log.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::keys::CreateKey;
 use crate::machine::changes;
 
 changes! {
-    /// What can happen to the audit log besides new leaves.
+    /// A maintenance change to the audit log.
     AuditChange {
         BeginAudit -> (),
         AddAuditKey -> (),
@@ -22,67 +22,70 @@ changes! {
 }
 
 impl AuditChange {
-    /// The oldest format of the state in which it may be applied.
-    #[expect(clippy::unused_self, reason = "every noun is asked the same")]
+    /// Returns the oldest state format version that supports this change.
+    #[expect(clippy::unused_self, reason = "all change enums have the same methods")]
     pub(crate) fn format(&self) -> u16 {
         AUDIT_FORMAT
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
-        // A prune for age frees its files only once it is signed and cosigned.
+        // Allow signing on a nearly full disk: pruning by age frees files only after a checkpoint
+        // that covers it is signed and cosigned.
         !matches!(self, Self::Tally(_))
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         matches!(self, Self::BeginAudit(_))
     }
 }
 
-/// Writes leaf 0, unless there is a log.
+/// Initializes the audit log and writes its first leaf. Does nothing if the log exists.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct BeginAudit {
     pub name: String,
     pub segment_level: u32,
 }
 
-/// Makes one of the keys in `_system` that the audit log needs.
+/// Creates one of the audit log's keys in the `_system` namespace.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct AddAuditKey {
     pub key: CreateKey,
-    /// Its public half, if it is the log key.
+    /// The public verifier key, if the new key is the one that signs checkpoints.
     pub vkey: Option<String>,
 }
 
-/// Takes the signature over the marked head, and marks the present one. So only roots are signed that
-/// every replica has computed.
+/// Stores the signature for the previously marked Merkle tree head, and marks the current head to
+/// be signed next. This way, only roots that every replica has computed are signed.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct SealHead {
-    /// The marked size, and the log key's line.
+    /// The tree size that was signed, and the checkpoint's signature line.
     pub signed: Option<(u64, String)>,
-    /// The newest checkpoint is the next to be cosigned, and the mark stays.
+    /// If true, offers the newest checkpoint to the members for cosigning instead of marking a new
+    /// tree head.
     pub offer: bool,
 }
 
-/// Signatures over the offered checkpoint. The proposer has verified them.
+/// Stores the members' cosignatures of an audit checkpoint. The proposer must have verified them.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Cosign {
     pub size: u64,
     pub members: BTreeMap<NodeId, Vec<u8>>,
 }
 
-/// What one node has counted.
+/// Records one node's counts of requests that do not get individual audit leaves.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Tally {
-    /// Counts that are sent again have the same one.
+    /// Identifies this report, so that a retry is not counted twice.
     pub id: [u8; 16],
     pub node: NodeId,
-    /// By network.
+    /// The number of unauthenticated requests from each source network.
     pub strangers: Vec<(String, u64)>,
     pub callers: Vec<Counted>,
 }
 
+/// Prunes all audit leaves whose index is below `before`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct PruneAudit {
     pub before: u64,

@@ -1,7 +1,7 @@
-//! The leaf of a change.
+//! Builds the audit leaf for a change.
 //!
-//! Every replica must write the same bytes, whichever release it runs. So nothing here uses `Debug` or a
-//! message for people, and a golden file holds the leaves of a whole life.
+//! Every replica must write the same bytes, whichever release it runs. This code therefore never
+//! uses `Debug` output or error messages, and golden files pin the leaves.
 
 use merkle_log::{KeyUseOf, Leaf, Outcome, Text};
 use model_types::{Label, Namespace, Retention, Roles, Version};
@@ -65,7 +65,7 @@ impl<R: Records> Applying<'_, R> {
         Ok(self.append(leaf))
     }
 
-    /// A key as a leaf names it; with its primary version where none is given.
+    /// Builds an audit leaf's reference to a key. `version` defaults to the primary version.
     pub(crate) fn key_named<'t, T: Text<'t>>(
         &self,
         namespace: &Namespace,
@@ -85,7 +85,8 @@ impl<R: Records> Applying<'_, R> {
 }
 
 impl Change {
-    /// The caller's texts in it that stand in its leaf as tags, with their names.
+    /// Returns the change's sensitive caller-supplied fields as name-value pairs. The audit leaf
+    /// stores only HMACs of the values.
     pub fn sensitive(&self) -> Vec<(String, &str)> {
         let label = |name: &Label| format!("label {}", name.as_str());
         let mut texts = Vec::new();
@@ -186,7 +187,7 @@ fn of_patch(patch: &KeyPatch) -> Details {
     ]
 }
 
-/// Times are milliseconds since 1970.
+/// Returns the audit details of a lifecycle patch. Times are milliseconds since the Unix epoch.
 fn of_life(life: &LifePatch) -> Details {
     let (time, length) = (|at: model_types::Time| text(at.0), |it| span(Some(it)));
     vec![
@@ -322,7 +323,8 @@ fn snake_case(name: &str) -> String {
     snake
 }
 
-/// The namespace whose auditors must see a change that is not asked of it.
+/// Returns the namespace whose auditors must see this change, even though the request was not
+/// addressed to that namespace.
 fn concerned(change: &Change) -> Option<&Namespace> {
     if let Change::Access(AccessChange::IssueToken(token)) = change {
         let details = &token.details;

@@ -1,7 +1,7 @@
-//! The audit trail as the state knows it: the head of its tree, its checkpoints, and what is kept of it.
+//! The audit log's replicated state: its Merkle tree head, checkpoints and retention.
 //!
-//! The leaves themselves are no records: `apply` returns them, and the replica keeps them in files. Equal
-//! states therefore prove equal audit logs.
+//! The leaves are not part of the state: `apply` returns them, and each replica stores them in
+//! files. Since the state includes the tree head, equal states imply equal audit logs.
 
 mod append;
 mod apply;

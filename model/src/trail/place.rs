@@ -1,4 +1,4 @@
-//! The keys of records about the audit log.
+//! Storage keys of the audit log's state records.
 
 use merkle_log::Subtree;
 use model_types::{NodeId, TokenId};

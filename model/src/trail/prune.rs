@@ -1,4 +1,4 @@
-//! The oldest leaves are given up, and a leaf says so.
+//! Prunes the oldest audit leaves, and records the pruning in a new leaf.
 
 use merkle_log::Leaf;
 use model_types::Retention;

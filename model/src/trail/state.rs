@@ -1,4 +1,4 @@
-//! The records about the audit log.
+//! The audit log's records in the replicated state.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -9,40 +9,44 @@ use serde::{Deserialize, Serialize};
 
 use crate::machine::Principal;
 
-/// The first format that has an audit log.
+/// The first state format that has an audit log.
 pub const AUDIT_FORMAT: u16 = 4;
 
-/// What every leaf changes.
+/// The part of the audit log's state that changes with every appended leaf.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct AuditHead {
     pub tree: Frontier,
-    /// A segment has 2^this leaves.
+    /// The base-2 logarithm of the number of leaves per segment file.
     pub segment_level: u32,
     pub end: AuditMark,
-    /// The term of the last batch of uses.
+    /// The Raft term of the last batch of audited operations.
     pub term: u64,
-    /// The results of all leaves below this were handed to their requests, or are named as lost.
+    /// For every audit leaf below this index, the result was either passed to its request or
+    /// recorded as lost.
     pub answered: u64,
-    /// The leaf of a succession, which is made outside of the Raft log. It is the next one.
+    /// The pending audit leaf of a restore or recovery, which happens outside the Raft log. The
+    /// next command appends it.
     pub(crate) owed: Option<Box<Leaf>>,
 }
 
-/// Where the log stood after some leaf. Kept for the end of each segment.
+/// The audit log's time and total size after a leaf. One is stored for the end of each segment
+/// file.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct AuditMark {
     pub at: Time,
-    /// Of all leaves from the first on.
+    /// The total size of all audit leaves up to this point.
     pub bytes: u64,
 }
 
-/// What is signed of the log, and what is kept of it.
+/// The audit log's signing and retention state.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct AuditLog {
     pub name: String,
     pub cluster: ClusterId,
-    /// No leaf below this is served.
+    /// The index of the oldest audit leaf that is still served.
     pub minimum: u64,
-    /// Files below this may be removed. It follows `minimum` once the prune is cosigned.
+    /// Files with leaves below this index may be deleted. It catches up with `minimum` once the
+    /// members have cosigned the pruning.
     pub kept_from: u64,
     pub pruned: Option<Pruned>,
     pub log_key: Option<LogKey>,
@@ -78,36 +82,39 @@ impl AuditLog {
     }
 }
 
-/// The last prune.
+/// The most recent pruning of the audit log: its cause, and the leaf that records it.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Pruned {
     pub leaf: u64,
     pub cause: PruneCause,
 }
 
+/// Why the audit log was pruned.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum PruneCause {
     Age,
-    /// Waits for no signature.
+    /// Disk space is low. Files are freed immediately, without waiting for a cosigned checkpoint.
     Disk,
-    /// By a person, who may name the SHA-256 of an export.
+    /// A user requested the pruning, optionally giving the SHA-256 of an exported archive.
     Asked {
         archived: Option<Hash>,
     },
 }
 
+/// The key that signs audit checkpoints.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct LogKey {
     pub key: KeyId,
-    /// Its public half, as c2sp.org/signed-note writes it.
+    /// The public verifier key, in the format of c2sp.org/signed-note.
     pub vkey: String,
 }
 
+/// A signed checkpoint of the audit log.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct SignedHead {
     pub size: u64,
     pub root: Hash,
-    /// The log key's line of the signed note.
+    /// The checkpoint's signature line, in signed-note format.
     pub line: String,
     pub at: Time,
 }
@@ -116,18 +123,19 @@ pub struct SignedHead {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Cosigned {
     pub head: SignedHead,
-    /// ECDSA signatures of their identity keys.
+    /// Each member's ECDSA signature of the checkpoint, made with its identity key.
     pub members: BTreeMap<NodeId, Vec<u8>>,
 }
 
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct AuditSettings {
-    /// Reads are counted by principal and action, and get no leaf each.
+    /// If true, read requests are counted per principal and action instead of getting individual
+    /// audit leaves.
     pub counts_reads: bool,
     pub retention: Retention,
     pub checkpoint_interval: Span,
     pub cosign_interval: Span,
-    /// With fewer witnesses that follow the log, it is degraded.
+    /// The audit log is reported as degraded if fewer witnesses than this keep up with it.
     pub witnesses_required: u32,
 }
 
@@ -165,7 +173,7 @@ pub struct AuditSettingsPatch {
     pub witnesses_required: Option<u32>,
 }
 
-/// Requests of a known caller that got no leaf each.
+/// A count of an authenticated caller's requests that did not get individual audit leaves.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Counted {
     pub by: Principal,
@@ -175,17 +183,18 @@ pub struct Counted {
     pub since: Time,
 }
 
-/// The last counts of one node.
+/// Identifies a node's last report of request counts, for deduplication and rate limiting.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Tallied {
     pub(crate) id: [u8; 16],
     pub(crate) strangers_at: Time,
 }
 
-/// What members say of their copies. It is asked of them, and is no record.
+/// The state of the members' copies of the audit log. It is queried from the members and not
+/// stored.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct AuditCopies {
     pub minimum: u64,
-    /// Of each that answers.
+    /// For each member that responded, the ranges of audit leaves that it lacks.
     pub missing: BTreeMap<NodeId, Vec<Range<u64>>>,
 }

@@ -1,4 +1,4 @@
-//! Questions about the audit log, asked of one view.
+//! Read-only queries for the audit log's state.
 
 use merkle_log::{Hash, Subtree};
 use model_types::{Time, TokenId};
@@ -9,7 +9,7 @@ use crate::machine::records::read;
 use crate::machine::{Broken, Records};
 use crate::{sinks, witnesses};
 
-/// `None` until the log has begun.
+/// Returns the audit log's tree head, or `None` if the log is not initialized.
 pub fn audit_head(records: &impl Records) -> Result<Option<AuditHead>, Broken> {
     read(records, &at::audit_head())
 }
@@ -22,17 +22,18 @@ pub fn cosigned(records: &impl Records) -> Result<Option<Cosigned>, Broken> {
     read(records, &at::cosigned())
 }
 
-/// The hash of a complete subtree that is a segment or larger, or that stands in a tile over several segments.
+/// Returns a stored Merkle subtree hash. Hashes are stored for subtrees of at least one segment
+/// file, and for tiles that span several segments.
 pub fn audit_subtree(records: &impl Records, subtree: Subtree) -> Result<Option<Hash>, Broken> {
     read(records, &at::audit_subtree(subtree))
 }
 
-/// Where the log stood at the end of the segment with this number.
+/// Returns the audit log's time and total size at the end of a segment file.
 pub fn audit_mark(records: &impl Records, segment: u64) -> Result<Option<AuditMark>, Broken> {
     read(records, &at::audit_mark(segment))
 }
 
-/// When a token last had a leaf, to the second.
+/// Returns when a token last appeared in the audit log, to within a second.
 pub fn token_use(records: &impl Records, id: TokenId) -> Result<Option<Time>, Broken> {
     read(records, &at::token_use(id))
 }
@@ -41,7 +42,8 @@ pub fn audit_settings(records: &impl Records) -> Result<AuditSettings, Broken> {
     Ok(read(records, &at::audit_settings())?.unwrap_or_default())
 }
 
-/// Each sink and witness, with the first leaf that it has not got.
+/// Returns each sink and witness with the index of the first audit leaf that it still needs. The
+/// labels appear in audit leaves and must not change.
 pub fn leaves_needed(records: &impl Records) -> Result<Vec<(String, u64)>, Broken> {
     let sinks = sinks::view::sinks(records)?
         .into_iter()

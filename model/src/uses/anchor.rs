@@ -1,4 +1,5 @@
-//! The things that a decision can rest on.
+//! Read-set entries: the records that an access decision depends on, which are validated again at
+//! commit.
 
 use model_types::{KeyId, Namespace, Revision, TokenId, Version};
 use serde::{Deserialize, Serialize};
@@ -9,10 +10,12 @@ use crate::keys::{self, Key, KeyVersion};
 use crate::machine::records::parse;
 use crate::machine::{Broken, Records, tables};
 
-/// One record as a decision saw it. A revision is the index of the last change, so none comes back.
+/// One record as an access decision read it. A revision is the Raft index of the last change, so
+/// revisions never repeat.
 #[derive(Clone, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub enum Anchor {
-    /// Tokens do not change, and their ids are not used again.
+    /// The token must still exist. No revision is needed, because tokens are immutable and their
+    /// ids are never reused.
     Token(TokenId),
     Key {
         id: KeyId,
@@ -25,29 +28,33 @@ pub enum Anchor {
         version: Version,
         revision: Revision,
     },
-    /// There is no record with this key.
+    /// The record with this storage key must still be absent.
     Absent(Vec<u8>),
-    /// A record about access. It begins with a revision that moves with all that it stands for.
+    /// An access control record must still have this revision. Its first field is the revision,
+    /// which also changes with related bindings and policies.
     Revised {
         record: Vec<u8>,
         revision: Revision,
     },
-    /// What policies know of a key. Changes rest on this alone, or they would supersede one another.
+    /// The key attributes that policies can read must be unchanged. Key changes depend only on
+    /// these, so that concurrent changes to one key do not invalidate each other.
     KeyRules {
         namespace: Namespace,
         name: String,
-        /// `None` where roles alone decided: that holds until the key has rules of its own.
+        /// The revision of the key's access rules. `None` if roles alone granted access, which
+        /// stays valid until the key gets its own rules.
         revision: Option<Revision>,
     },
 }
 
-/// What it means for a decision to have read a record.
+/// How a record that an access decision has read is validated at commit.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Anchored {
     By(Anchor),
-    /// It comes and goes with a record that is read too, or it is a time, which `apply` compares by itself.
+    /// The read needs no read-set entry: another entry covers the record, or it is a time that
+    /// `apply` checks separately.
     Implied,
-    /// Nothing compares it, so no use may depend on it.
+    /// The read cannot be validated at commit, so a cryptographic operation must not depend on it.
     No,
 }
 
@@ -77,7 +84,8 @@ impl Anchored {
     }
 }
 
-/// The word for a table whose records begin with their revision.
+/// Returns the audit log's name for the record's type, if records of that type start with their
+/// revision.
 fn revised(record: &[u8]) -> Option<&'static str> {
     match *record.first()? {
         tables::ACCESS => Some("cluster"),
@@ -95,7 +103,8 @@ fn revision_of(record: &[u8], value: &[u8]) -> Result<Revision, Broken> {
 }
 
 impl Anchored {
-    /// The same for a change, which compares by itself what else it needs.
+    /// Returns the read-set entry for a record that was read while authorizing a change. Only
+    /// access control state is tracked, because `apply` checks a change's other preconditions.
     pub fn of_change(record: &[u8], value: Option<&[u8]>) -> Result<Option<Anchor>, Broken> {
         Ok(match (record, value) {
             ([tables::KEY, ..], Some(value)) => Some(Anchor::of_rules(&parse(record, value)?)),
@@ -158,9 +167,9 @@ impl Anchor {
         }
     }
 
-    /// An absence as a leaf lists it; the others stand with its caller and its keys. An absent id is bytes of
-    /// what was sent as a ciphertext, and is left out. So is what is about access: the place of the leaf says
-    /// which changes of that were in force.
+    /// Returns this entry as listed in an audit leaf. Only absent records are listed: tokens and
+    /// keys have their own leaf fields, and the leaf's position implies the access rules in force.
+    /// An absent key id is left blank because it is part of the caller's ciphertext.
     pub(super) fn listed(&self) -> Option<merkle_log::Anchor> {
         let Self::Absent(record) = self else { return None };
         if revised(record).is_some() {

@@ -1,4 +1,5 @@
-//! A verdict for each basis, then a leaf for each use.
+//! Applies a batch of operations: validates each read set, then writes one audit leaf per
+//! operation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,16 +12,18 @@ use super::change::{Intent, Use, UseChange, Uses, Verdict, Verdicts};
 use super::count::Counts;
 use crate::machine::{Applying, Broken, Receipt, Records, Reject, Stop};
 
-/// What depends on the time of a decision is off by this much at most.
+/// The maximum age of an access decision at commit. This bounds the error of time-based access
+/// rules.
 const AGE_MAX: Span = Span(5_000);
 
-/// A little more than the leaf of a usual use has.
+/// The estimated size of an operation's audit leaf, used for preallocation.
 const LEAF_BYTES: usize = 192;
 
-/// A basis, compared with the state.
+/// A read set after validation against the current state.
 struct Judged<'a> {
     basis: &'a Basis,
-    /// The kind of what has changed since.
+    /// The kind of record that has changed since it was read, or `None` if the read set is still
+    /// valid.
     moved: Option<&'static str>,
     keys: BTreeMap<KeyId, (&'a str, u64)>,
     versions: BTreeMap<(KeyId, Version), u64>,
@@ -44,7 +47,7 @@ impl<R: Records> Applying<'_, R> {
         for one in &batch.uses {
             let judged = judged
                 .get(one.basis)
-                .ok_or_else(|| Reject::Invalid("a use has no basis".into()))?;
+                .ok_or_else(|| Reject::Invalid("an operation has no read set".into()))?;
             let too_old = |at: model_types::Time| (at.plus(AGE_MAX) < self.now).then_some("age");
             let moved = one.decided_at.and_then(|at| judged.moved.or(too_old(at)));
             let (verdict, outcome, reason) = match (moved, &one.intent) {
@@ -73,7 +76,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(Receipt::Verdicts(Verdicts { first, each }))
     }
 
-    /// Tells auditors which results did not, or may not, have reached their callers.
+    /// Writes audit leaves that identify results which did not, or may not, have reached their
+    /// callers.
     fn account_for_answers(&mut self, batch: &Uses) -> Result<(), Stop> {
         let head = self.head.as_mut().ok_or_else(Reject::no_audit_log)?;
         let (unsure, size) = (head.answered, head.tree.size());
@@ -99,7 +103,8 @@ impl<R: Records> Applying<'_, R> {
         let mut judged = Judged { basis, moved, keys: BTreeMap::new(), versions: BTreeMap::new() };
         for anchor in &basis.anchors {
             match anchor {
-                // A ciphertext may name a key of another namespace, which this one's auditors must not see.
+                // A ciphertext may refer to a key in another namespace, which this namespace's
+                // auditors must not see.
                 Anchor::Key { namespace, .. } if basis.namespace.as_ref() != Some(namespace) => {}
                 Anchor::Key { id, name, revision, .. } => {
                     judged.keys.extend([(*id, (name.as_str(), revision.0))]);
@@ -147,8 +152,9 @@ impl<R: Records> Applying<'_, R> {
 }
 
 impl<'a> Judged<'a> {
-    /// The versions that were used. Where none was, those that were looked at, or their keys. A `released`
-    /// leaf thus never names a key that refused its items.
+    /// Returns the key versions to list in an operation's audit leaf: those that were used or, for
+    /// an unsuccessful operation that used none, those that were read. A successful operation's
+    /// leaf never lists a key that rejected its items.
     fn keys_of(&self, one: &Use, outcome: Outcome) -> Vec<KeyUseOf<&'a str>> {
         let named = |key: KeyId, version: Version, items, failed| {
             let (name, revision) = self.keys.get(&key).copied().unwrap_or_default();

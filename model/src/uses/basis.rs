@@ -1,4 +1,4 @@
-//! What a decision was made of.
+//! The read set of an access decision, used for optimistic concurrency control.
 
 use std::collections::BTreeSet;
 
@@ -8,26 +8,29 @@ use serde::{Deserialize, Serialize};
 use super::anchor::Anchor;
 use crate::machine::{Broken, Principal, Records};
 
-/// Who asked, and all that the decision rested on. Uses that have it in common share it.
+/// The caller of a request and all state that its access decision depended on. Operations in a
+/// batch share identical read sets.
 #[derive(Clone, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub struct Basis {
-    /// The key that the request names, whether or not the decision came to look at it.
+    /// The key named in the request, even if the access decision did not read it.
     pub key: Option<KeyName>,
     pub by: Principal,
-    /// Those that the caller holds there.
+    /// The caller's roles in the request's scope.
     pub roles: Roles,
-    /// `None` for what is asked of the cluster.
+    /// The request's namespace, or `None` for a cluster-level request.
     pub namespace: Option<Namespace>,
-    /// Those that decided.
+    /// The policies that determined the access decision.
     pub policies: Vec<String>,
     pub anchors: Vec<Anchor>,
     pub valid_until: Option<Time>,
 }
 
 impl Basis {
-    /// The kind of the first thing that is not as the decision saw it.
+    /// Validates the read set. Returns the kind of the first entry that is out of date, or `None`
+    /// if all are current.
     ///
-    /// `held` has the anchors that were found to hold on these records. The callers of a batch share most.
+    /// The last argument caches entries that were already validated, since requests in a batch
+    /// share most of them.
     pub(crate) fn moved<'a>(
         &'a self,
         records: &impl Records,

@@ -1,4 +1,4 @@
-//! A batch of uses, and what `apply` says to each.
+//! The command that commits a batch of audited operations, and its per-operation results.
 
 use merkle_log::Tag;
 use model_types::{KeyId, NodeId, OperationId, Time, Version};
@@ -9,97 +9,107 @@ use crate::machine::{Attribution, changes};
 use crate::trail::AUDIT_FORMAT;
 
 changes! {
-    /// What is committed for the sake of its leaves.
+    /// A command that is committed to write audit records for a batch of operations.
     UseChange {
         Uses -> Verdicts,
     }
 }
 
-#[expect(clippy::unused_self, reason = "every noun is asked the same")]
+#[expect(clippy::unused_self, reason = "all change enums have the same methods")]
 impl UseChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         AUDIT_FORMAT
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
         false
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         false
     }
 }
 
+/// A batch of cryptographic operations and other requests to validate and audit.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
 pub struct Uses {
     pub leader: NodeId,
-    /// See [`crate::AuditHead::answered`].
+    /// The audit leaf index below which all results are delivered or reported as lost: see
+    /// [`crate::AuditHead::answered`].
     pub answered: u64,
-    /// `released` leaves whose callers were gone.
+    /// The audit leaf indexes of successful operations whose callers disconnected before receiving
+    /// the result.
     pub lost: Vec<u64>,
     pub bases: Vec<Basis>,
     pub uses: Vec<Use>,
 }
 
+/// One request in a batch of audited operations.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Use {
     pub operation: OperationId,
     pub attribution: Attribution,
-    /// Its place in [`Uses::bases`].
+    /// The index of this operation's read set in [`Uses::bases`].
     pub basis: usize,
-    /// `None` for what was decided behind a barrier: then there is nothing to compare.
+    /// When access was decided. `None` if it was decided after a linearizable read barrier, so that
+    /// the read set needs no validation.
     pub decided_at: Option<Time>,
     pub intent: Intent,
     pub versions: Vec<VersionUse>,
     pub aad: Option<Tag>,
-    /// The `released` leaf of an earlier attempt.
+    /// For a retry, the audit leaf index of the earlier successful attempt.
     pub again: Option<u64>,
 }
 
-/// What the caller will be told if the basis holds, with the code of the reason.
+/// The outcome that the caller receives if the read set is still valid at commit. The strings are
+/// reason codes.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Intent {
     Release,
     Fail(String),
     Deny(String),
-    /// A change that was refused before it was proposed.
+    /// A change was rejected before it was proposed to Raft.
     Reject(String),
-    /// Something was done that is no change of the state.
+    /// An action succeeded that does not change the replicated state.
     Confirm,
-    /// Nobody waits for it.
+    /// An informational audit record. No response waits for its commit.
     Note(String),
 }
 
+/// How much one request used a key version.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct VersionUse {
     pub key: KeyId,
     pub version: Version,
     pub items: u16,
     pub failed: u16,
-    /// Of the items that did not fail, those that protected something.
+    /// The number of successful items that protected new data, for example by encrypting or signing
+    /// it.
     pub protected: u16,
-    /// Of the items that did not fail, and of those that protected.
+    /// The total size of the request's successful items.
     pub bytes: u32,
     pub protected_bytes: u32,
 }
 
-/// The uses of a batch have the leaves from `first` on.
+/// The commit results of a batch of operations. Their audit leaves are consecutive, starting at
+/// index `first`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct Verdicts {
     pub first: u64,
     pub each: Vec<Verdict>,
 }
 
+/// The commit result of one audited operation.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Verdict {
-    /// The answer may leave.
+    /// The access decision is still valid, so the response may be sent to the caller.
     Stands,
-    /// Its basis moved: decide afresh.
+    /// The read set is out of date, so the request must be authorized again.
     Superseded,
-    /// The key would have protected more than its limits allow.
+    /// The operation would exceed the key's configured usage limits.
     LimitReached,
     /// A version would have encrypted more messages than its algorithm allows.
     BoundReached,

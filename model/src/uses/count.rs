@@ -1,4 +1,4 @@
-//! Counts the uses of one batch, and holds them against limits.
+//! Counts key usage for a batch of operations and enforces usage limits.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -11,18 +11,19 @@ use crate::at::WHOLE;
 use crate::keys::{self, Key};
 use crate::machine::{Applying, Broken, Records, Stop};
 
-/// Each record is read and written once a batch.
+/// Caches usage counters, so that each record is read and written only once per batch.
 #[derive(Default)]
 pub(super) struct Counts {
     usage: BTreeMap<(KeyId, Version), Usage>,
-    /// Those that protected something.
+    /// The keys that encrypted or signed data in this batch, whose limits must be checked.
     keys: BTreeMap<KeyId, Option<Key>>,
-    /// What the request in hand has changed, as it was before.
+    /// The counter values before the current request, for rollback if it exceeds a limit.
     undo: Vec<((KeyId, Version), Usage)>,
 }
 
 impl Counts {
-    /// Counts a request whole, or not at all.
+    /// Adds a request's usage to the counters. If it exceeds a limit, none of its items are
+    /// counted.
     pub(super) fn count(
         &mut self,
         records: &impl Records,
@@ -50,7 +51,7 @@ impl Counts {
         Ok(Verdict::Stands)
     }
 
-    /// Returns what is protected then.
+    /// Adds `used` to one counter and returns the new total that usage limits apply to.
     fn add(
         &mut self,
         records: &impl Records,

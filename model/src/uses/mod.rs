@@ -1,7 +1,9 @@
-//! Uses of keys, and other requests that change nothing: each is committed before its answer leaves.
+//! Commits cryptographic operations and other non-modifying requests before their responses are
+//! sent.
 //!
-//! The leader decides on its own view, and names all that the decision rested on. `apply` compares that with
-//! the state at the commit, so a use that stands behind a revocation in the log is never released.
+//! This is optimistic concurrency control. The leader authorizes a request on its local state and
+//! records the read set. `apply` validates the read set at commit, so an operation that follows a
+//! revocation in the Raft log never returns its result.
 
 mod anchor;
 mod apply;

@@ -1,4 +1,4 @@
-//! What is counted of each key and of each version. Counts move no revision.
+//! Usage counters of keys and key versions. Updating them does not change a key's revision.
 
 use model_types::{KeyId, Time, Version};
 use serde::{Deserialize, Serialize};
@@ -8,23 +8,25 @@ use crate::machine::records::{parse, read};
 use crate::machine::tables::{self, key_of};
 use crate::machine::{Broken, Records};
 
+/// A number of operations and their total size.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Count {
     pub uses: u64,
     pub bytes: u64,
 }
 
-/// Of the items of `released` leaves.
+/// The usage counters of a key or key version. Only successful operations are counted.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Usage {
     pub all: Count,
-    /// What limits count.
+    /// Operations that protect new data, such as encryption and signing. Usage limits apply to this
+    /// count.
     pub protected: Count,
     pub last: Option<Time>,
 }
 
 impl Usage {
-    /// How much more may be protected.
+    /// Returns how many operations and bytes remain under `limits`.
     pub fn left_of(&self, limits: Limits) -> Limits {
         let left = |limit: Option<u64>, used| limit.map(|limit| limit.saturating_sub(used));
         Limits {
@@ -34,15 +36,16 @@ impl Usage {
     }
 }
 
-/// Of all its versions together.
+/// Returns a key's usage, summed over all versions.
 pub fn key_usage(records: &impl Records, key: KeyId) -> Result<Usage, Broken> {
     usage(records, key, crate::at::WHOLE)
 }
 
-/// Where a walk over the counts goes on.
+/// A pagination cursor over the usage counters.
 type Counted = Option<(KeyId, Version)>;
 
-/// When keys were last used, among the next `limit` counts of keys and versions.
+/// Scans the next `limit` usage records and returns each key's last-used time, with the next
+/// cursor.
 pub fn last_uses(
     records: &impl Records,
     after: Counted,

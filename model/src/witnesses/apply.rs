@@ -1,4 +1,4 @@
-//! Witnesses are listed, and what they cosigned is kept.
+//! Stores the audit log's witnesses and their latest cosignatures.
 
 use super::change::{KeepCosignature, WitnessChange};
 use super::state::{Witness, Witnessed};
@@ -43,7 +43,8 @@ impl<R: Records> Applying<'_, R> {
         Ok(())
     }
 
-    /// For a new origin, of which no witness has seen anything.
+    /// Resets all witness cosignatures when a restore gives the audit log a new origin, which no
+    /// witness has seen.
     pub(crate) fn forget_cosignatures(&mut self) -> Result<(), Broken> {
         for (witness, _) in view::witnesses(&self.draft)? {
             self.draft.put(place(WITNESSED, &witness), &self.nothing_witnessed());

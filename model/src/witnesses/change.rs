@@ -1,4 +1,4 @@
-//! What can happen to witnesses.
+//! Commands that configure audit log witnesses and store their cosignatures.
 
 use merkle_log::Hash;
 use serde::{Deserialize, Serialize};
@@ -8,37 +8,37 @@ use crate::machine::changes;
 use crate::trail::AUDIT_FORMAT;
 
 changes! {
-    /// What can happen to witnesses.
+    /// A change to the audit log's witnesses.
     WitnessChange {
         SetWitnesses -> (),
         KeepCosignature -> (),
     }
 }
 
-#[expect(clippy::unused_self, reason = "every noun is asked the same")]
+#[expect(clippy::unused_self, reason = "all change enums have the same methods")]
 impl WitnessChange {
-    /// The oldest format of the state in which it may be applied.
+    /// Returns the oldest state format version that supports this change.
     pub(crate) fn format(&self) -> u16 {
         AUDIT_FORMAT
     }
 
-    /// Whether it is taken in while the disk is nearly full: see [`crate::Change::may_use_reserve`].
+    /// Whether this change is allowed on a nearly full disk: see [`crate::Change::may_use_reserve`].
     pub(crate) fn may_use_reserve(&self) -> bool {
-        // It may be what holds up a prune.
+        // A lagging witness can block audit log pruning, so these changes can free disk space.
         true
     }
 
-    /// Whether it brings text of its proposer.
+    /// Whether this change stores caller-supplied text, so that its record size must be checked.
     pub(crate) fn brings_text(&self) -> bool {
         matches!(self, Self::SetWitnesses(_))
     }
 }
 
-/// Replaces the list. One whose key stays keeps its cosignature.
+/// Replaces the list of witnesses. A witness whose key is unchanged keeps its last cosignature.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct SetWitnesses(pub Vec<Witness>);
 
-/// The proposer has verified the signature with this key.
+/// Stores a witness's cosignature. The proposer must have verified it with `vkey`.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub struct KeepCosignature {
     pub vkey: String,

@@ -1,25 +1,27 @@
-//! The two records of a witness. An ML-DSA key and its signature do not fit into one.
+//! The records of an audit log witness. Its key and cosignature are stored separately, because with
+//! ML-DSA they exceed the size of one record.
 
 use merkle_log::Hash;
 use model_types::Time;
 use serde::{Deserialize, Serialize};
 
+/// An external service that cosigns audit checkpoints.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Witness {
     pub name: String,
     pub url: String,
-    /// Its public key, as c2sp.org/signed-note writes it.
+    /// The witness's public key, in the format of c2sp.org/signed-note.
     pub vkey: String,
 }
 
-/// The last checkpoint that a witness cosigned; of size 0 before the first.
+/// The last checkpoint that a witness cosigned. `size` is 0 if it has cosigned none.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Witnessed {
     pub size: u64,
-    /// When it reached this size.
+    /// When the witness first cosigned a checkpoint of this size.
     pub at: Time,
     pub signature: Vec<u8>,
-    /// The hashes within its segment with which every proof from this size begins. With them a witness that
-    /// was away can go on after that segment was pruned.
+    /// The first hashes of every consistency proof from `size`, which come from one segment file.
+    /// Storing them lets an offline witness catch up after that file is pruned.
     pub proof_start: Vec<Hash>,
 }

@@ -1,10 +1,10 @@
-//! Questions about witnesses, asked of one view.
+//! Read-only queries for audit log witnesses.
 
 use super::state::{Witness, Witnessed};
 use crate::machine::records::table;
 use crate::machine::{Broken, Records, tables};
 
-/// In the order of their names.
+/// Returns all witnesses with their latest cosignatures, ordered by name.
 pub fn witnesses(records: &impl Records) -> Result<Vec<(Witness, Witnessed)>, Broken> {
     Ok(table(records, tables::WITNESS)?
         .into_iter()

@@ -1,15 +1,15 @@
-//! How statements, records and commands become bytes: a format byte, then postcard.
+//! The encoding of statements, records and commands: a format byte followed by postcard.
 //!
-//! Unknown formats and trailing bytes are refused, so nothing is read as something it is not.
+//! Unknown formats and trailing bytes are rejected, so that data is never misinterpreted.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
-/// The only format so far.
+/// The version byte that starts every encoded value. There is only one version so far.
 const FORMAT: u8 = 1;
 
-/// Bytes that are not what this version of the program writes.
+/// Why bytes could not be decoded.
 #[derive(Clone, Debug, Error, PartialEq)]
 pub enum Undecodable {
     #[error("there are no bytes")]
@@ -31,7 +31,7 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Undecodable> {
     if rest.is_empty() { Ok(value) } else { Err(Undecodable::Trailing(rest.len())) }
 }
 
-/// A value, and the bytes that follow it.
+/// Decodes one value and returns it with the remaining bytes.
 pub fn decode_first<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, &[u8]), Undecodable> {
     let (format, body) = bytes.split_first().ok_or(Undecodable::Empty)?;
     if *format != FORMAT {

@@ -1,4 +1,4 @@
-//! What people compare before they sign.
+//! Human-readable fingerprints, which operators compare before they sign.
 
 use sha2::{Digest, Sha256};
 
@@ -7,8 +7,8 @@ pub fn fingerprint(enrolment: &[u8], identity: &[u8]) -> String {
     groups(b"strongroom.enrol.v1", &[enrolment, identity])
 }
 
-/// Ten groups of five base-32 digits, 250 bits of the SHA-256 of a label and the parts, each with its
-/// length.
+/// Hashes a label and length-prefixed parts with SHA-256, and formats the first 250 bits as ten
+/// groups of five base-32 digits.
 pub(crate) fn groups(label: &[u8], parts: &[&[u8]]) -> String {
     const DIGITS: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
     let digest = digest(label, parts);
@@ -28,7 +28,8 @@ pub(crate) fn groups(label: &[u8], parts: &[&[u8]]) -> String {
     text
 }
 
-/// SHA-256 of a label and the parts, each behind its length: no two lists of parts are one message.
+/// Returns the SHA-256 of a label and parts. Each part is length-prefixed, so the encoding is
+/// unambiguous.
 pub(crate) fn digest(label: &[u8], parts: &[&[u8]]) -> [u8; 32] {
     let mut hash = Sha256::new();
     hash.update(label);

@@ -1,17 +1,19 @@
-//! Grants: what operators sign so that nodes are admitted without them.
+//! Admission grants, which operators sign in advance so that nodes can join unattended.
 
 use model_types::{Lineage, MemberRole, Time, TokenId};
 use serde::{Deserialize, Serialize};
 
 use crate::{Signature, encode};
 
-/// The bounds of a grant. Within them, the holder of the private half of `key` admits nodes.
+/// The terms of an admission grant. The holder of the private key for `key` may admit nodes within
+/// these limits.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct GrantStatement {
     pub lineage: Lineage,
-    /// The join token that it belongs to.
+    /// The join token that this grant belongs to.
     pub token: TokenId,
-    /// Ed25519. Its private half is in the token's text, and is not shown to the cluster.
+    /// The grant's Ed25519 public key. The private key is part of the join token and is never sent
+    /// to the cluster.
     pub key: [u8; 32],
     pub name: Option<String>,
     pub name_pattern: Option<String>,
@@ -22,18 +24,18 @@ pub struct GrantStatement {
 }
 
 impl GrantStatement {
-    /// The bytes that are signed.
+    /// Encodes the statement for signing.
     pub fn to_bytes(&self) -> Vec<u8> {
         encode(self)
     }
 
-    /// Whether a node of this name may be admitted with it.
+    /// Whether the grant allows a node with this name to join.
     pub fn fits(&self, name: &str) -> bool {
         name_fits(self.name.as_deref(), self.name_pattern.as_deref(), name)
     }
 }
 
-/// A grant that operators signed.
+/// An operator-signed grant that lets nodes join without individual approval.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct AdmissionGrant {
     /// The signed bytes of a [`GrantStatement`].
@@ -41,23 +43,23 @@ pub struct AdmissionGrant {
     pub signatures: Vec<Signature>,
 }
 
-/// Stands in the place of an operator's signature under a member's statement: the signature of a
-/// grant's key, and the grant. Whoever knows the operators can verify it without the state.
+/// Proves that a member was admitted under a grant, and replaces the operators' signatures on its
+/// statement. Verifying it needs only the operators' public keys.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Voucher {
     pub grant: AdmissionGrant,
-    /// By the grant's key, over the member's statement.
+    /// The signature of the member's statement, made with the grant's key.
     pub signature: Vec<u8>,
 }
 
-/// Whether a name is the only allowed one, and fits a pattern in which `*` stands for any run of
-/// characters. `None` allows every name.
+/// Whether `name` equals `only` and matches `pattern`, in which `*` is a wildcard. A constraint
+/// that is `None` allows every name.
 pub fn name_fits(only: Option<&str>, pattern: Option<&str>, name: &str) -> bool {
     only.is_none_or(|only| only == name) && pattern.is_none_or(|pattern| matches(pattern, name))
 }
 
-/// Each piece between stars is taken where it first fits: that never spoils a later one, so the
-/// time is that of reading the name, whatever the pattern.
+/// Matches a `*` wildcard pattern in linear time. Taking the first occurrence of each literal part
+/// is always correct, so no backtracking is needed.
 fn matches(pattern: &str, name: &str) -> bool {
     let mut pieces = pattern.split('*');
     let head = pieces.next().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! What operators sign to have every epoch of the KEK wrapped to a recovery kit.
+//! The statement that operators sign to approve a recovery kit.
 
 use model_types::{KitId, Lineage};
 use serde::{Deserialize, Serialize};
@@ -6,30 +6,32 @@ use serde::{Deserialize, Serialize};
 use crate::encode;
 use crate::fingerprint::groups;
 
+/// Describes a recovery kit: an offline key pair to which every KEK is escrowed.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct KitStatement {
     pub lineage: Lineage,
     pub id: KitId,
     pub name: String,
-    /// `SubjectPublicKeyInfo` (RSA-3072 or more): KEK shares are wrapped to it.
+    /// The kit's public key as `SubjectPublicKeyInfo` (RSA-3072 or larger), used to wrap KEKs.
     pub public: Vec<u8>,
-    /// How many of the shares bring the private key back.
+    /// The number of shares needed to reconstruct the kit's private key.
     pub threshold: u16,
-    /// Into how many shares the private key was split; one where it is whole, or in a spare HSM.
+    /// The number of shares that the private key was split into. It is 1 if the key is not split or
+    /// is in a spare HSM.
     pub shares: u16,
 }
 
 impl KitStatement {
-    /// The purpose under which an operators' change vouches for it.
+    /// The domain separation label with which new operators endorse an existing recovery kit.
     pub const VOUCHED: &str = "recovery-kit";
 
-    /// The bytes that are signed.
+    /// Encodes the statement for signing.
     pub fn to_bytes(&self) -> Vec<u8> {
         encode(self)
     }
 
-    /// What a person compares before signing: ten groups of five base-32 digits over the id and the
-    /// public key.
+    /// Returns the fingerprint of the kit's id and public key, which operators compare before they
+    /// sign.
     pub fn fingerprint(&self) -> String {
         groups(b"strongroom.kit.v1", &[&self.id.0, &self.public])
     }

@@ -1,9 +1,8 @@
-//! What operators sign, and how it is verified.
+//! The statements that operators sign, and their verification.
 //!
-//! A cluster's members, recovery kits, admission grants and changes of its operators are believed
-//! because enough operators signed a statement about them. The statements, their bytes and their
-//! verification are here, for everybody who signs or verifies: nodes, and the operator's own machine.
-//! There is no state here, no slot, no I/O and no private key.
+//! Members, recovery kits, admission grants and changes of operators are trusted only if a
+//! threshold of operators signed a statement about them. Both nodes and the operators' tools use
+//! this crate. It has no state, HSM access, I/O or private keys.
 #![forbid(unsafe_code)]
 
 mod encoding;

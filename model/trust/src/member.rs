@@ -1,34 +1,34 @@
-//! What operators sign to admit a node.
+//! The statement that operators sign to admit a node.
 
 use model_types::{Lineage, NodeId};
 use serde::{Deserialize, Serialize};
 
 use crate::{encode, fingerprint};
 
-/// Every node verifies it against the operator keys that it pinned when it joined; the replicated
-/// state alone can not introduce a member.
+/// Binds a member's id and name to its public keys. Every node verifies it against the operator
+/// keys that it pinned when it joined, so the replicated state alone cannot introduce a member.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Statement {
     pub lineage: Lineage,
     pub node: NodeId,
     pub name: String,
-    /// `SubjectPublicKeyInfo` of the enrolment key (RSA-3072): KEK shares are wrapped to it.
+    /// The node's RSA-3072 enrolment key as `SubjectPublicKeyInfo`, used to wrap KEKs for the node.
     pub enrolment: Vec<u8>,
-    /// `SubjectPublicKeyInfo` of the identity key (ECDSA P-256): the node's TLS between peers.
+    /// The node's ECDSA P-256 identity key as `SubjectPublicKeyInfo`, used for TLS between nodes.
     pub identity: Vec<u8>,
 }
 
 impl Statement {
-    /// The purpose under which an operators' change vouches for it.
+    /// The domain separation label with which new operators endorse an existing member.
     pub const VOUCHED: &str = "member";
 
-    /// The bytes that are signed.
+    /// Encodes the statement for signing.
     pub fn to_bytes(&self) -> Vec<u8> {
         encode(self)
     }
 
-    /// What a person compares before signing: ten groups of five base-32 digits over the node's two
-    /// public keys.
+    /// Returns the fingerprint of the node's two public keys, which operators compare before they
+    /// sign.
     pub fn fingerprint(&self) -> String {
         fingerprint(&self.enrolment, &self.identity)
     }

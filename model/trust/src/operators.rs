@@ -1,5 +1,5 @@
-//! Who may admit members, and how that changes: by links of a chain, each signed by the operators
-//! before it.
+//! The set of operators who may admit members. Changes to the set form a chain, in which each link
+//! is signed by the previous operators.
 
 use std::collections::BTreeSet;
 
@@ -17,20 +17,22 @@ pub struct Operators {
     pub threshold: u16,
 }
 
-/// Why these keys can not decide anything, or mean more than they say.
+/// Why a set of operator keys is invalid.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum NoOperators {
     #[error("an operator key is named twice")]
     NamedTwice,
-    #[error("{threshold} of {keys} operator keys can not sign")]
+    #[error("the threshold must be from 1 to the number of operator keys, got {threshold} of {keys}")]
     Threshold { threshold: usize, keys: usize },
 }
 
 impl Operators {
-    /// As many operators as can sign, at most: a link with all their signatures is one record.
+    /// The maximum number of operators. A change of operators, with all signatures, must fit in one
+    /// record.
     pub const MAX: usize = 16;
 
-    /// Whether they can decide anything, and not less than they mean to.
+    /// Checks that the keys are distinct and that the threshold is between 1 and the number of
+    /// keys.
     pub fn check(&self) -> Result<(), NoOperators> {
         let distinct: BTreeSet<_> = self.keys.iter().collect();
         let (keys, threshold) = (self.keys.len(), usize::from(self.threshold));
@@ -43,41 +45,41 @@ impl Operators {
         Ok(())
     }
 
-    /// The digest that join tokens carry.
+    /// Returns the digest of the operator set, which is embedded in join tokens.
     pub fn digest(&self) -> [u8; 32] {
         Sha256::digest(encode(self)).into()
     }
 }
 
-/// What operators sign to hand over to others.
+/// The statement that replaces one set of operators with another.
 ///
-/// Enough of those `before` sign it, and every one of those `after`, who so prove that they have their
-/// keys and say the same.
+/// A threshold of the old operators must sign it. So must every new operator, to prove possession
+/// of their key and agreement.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct OperatorsStatement {
     pub lineage: Lineage,
-    /// 1 for the first change.
+    /// The sequence number of this change of operators, starting at 1.
     pub number: u32,
     pub before: Operators,
     pub after: Operators,
-    /// Which of the statements signed before stay good, each by [`OperatorsStatement::vouch`]: a key
-    /// that was lost signs nothing new.
+    /// The digests ([`OperatorsStatement::vouch`]) of earlier statements that stay valid. Listing
+    /// them ensures that a stolen former operator key cannot sign new ones.
     pub vouched: Vec<[u8; 32]>,
 }
 
 impl OperatorsStatement {
-    /// The bytes that are signed.
+    /// Encodes the statement for signing.
     pub fn to_bytes(&self) -> Vec<u8> {
         encode(self)
     }
 
-    /// How a link names a signed statement: a hash over what it is for and its bytes.
+    /// Returns the digest with which new operators endorse an earlier signed statement.
     pub fn vouch(purpose: &str, statement: &[u8]) -> [u8; 32] {
         digest(b"strongroom.vouch.v1", &[purpose.as_bytes(), statement])
     }
 }
 
-/// A change of the operators.
+/// A signed change of the operator set: one link in the chain of such changes.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct OperatorsLink {
     /// The signed bytes of an [`OperatorsStatement`].

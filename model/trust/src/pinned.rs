@@ -1,8 +1,8 @@
-//! Whom a node trusts, and what they signed.
+//! Verifies statements against a node's pinned operator keys.
 //!
-//! Every node pins the operators' keys and the lineage in its own directory. A member is believed
-//! because enough of these keys signed a statement about it: the replicated state can carry such a
-//! member, it can not invent one.
+//! Every node stores the operators' keys and the lineage id in its own data directory. It trusts a
+//! member only if enough of these keys signed the member's statement, so tampering with the
+//! replicated state cannot add a member.
 
 use std::collections::BTreeSet;
 
@@ -17,58 +17,58 @@ use crate::{
     OperatorsStatement, SettingsStatement, Statement, Voucher, decode, encode,
 };
 
-/// What a node is told once and then holds against everyone.
+/// A node's root of trust: the operator keys and cluster lineage that it has pinned locally.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Pinned {
     pub lineage: Lineage,
-    /// As they are now.
+    /// The current operator keys and signature threshold.
     pub operators: Operators,
-    /// How often they changed.
+    /// How many times the operator set has changed.
     pub number: u32,
-    /// Statements of earlier operators that the present ones vouch for, as in the link that brought
-    /// them.
+    /// The digests of statements that earlier operators signed and that the current operators
+    /// endorsed when they took over.
     pub vouched: BTreeSet<[u8; 32]>,
 }
 
-/// Why a statement is not believed.
+/// Why a signed statement failed verification.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 pub enum Refused {
     #[error("the statement does not decode")]
     Malformed,
     #[error("the statement is about node {found}, expected node {expected}")]
     OtherNode { expected: NodeId, found: NodeId },
-    #[error("the statement is of another lineage, {found}")]
+    #[error("the statement is for another lineage, {found}")]
     ForeignLineage { found: Lineage },
     #[error("the statement names {found:?}, expected {expected:?}")]
     OtherName { expected: String, found: String },
     #[error("{found} operators signed the statement, expected {expected}")]
     TooFewSigners { expected: u16, found: usize },
-    #[error("the grant does not let {0} in")]
+    #[error("the grant does not allow the node name {0}")]
     NotGranted(String),
     #[error("the grant's key did not sign the statement")]
     NotVouched,
-    #[error("the change of the operators does not follow on those that are pinned")]
+    #[error("the change of operators does not start from the pinned operators")]
     NoLink,
     #[error("not every new operator signed the change")]
     NotProved,
 }
 
-/// A change of the operators at which the pins stay behind.
+/// A change of operators that failed verification, so the node keeps its previously pinned keys.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
-#[error("change {number} of the operators is not followed: {refused}")]
+#[error("change {number} of the operators is not accepted: {refused}")]
 pub struct Unfollowed {
     pub number: u32,
     pub refused: Refused,
 }
 
 impl Pinned {
-    /// The operators that a cluster begins with.
+    /// Pins the initial operators of a cluster.
     pub fn first(lineage: Lineage, operators: Operators) -> Self {
         Self { lineage, operators, number: 0, vouched: BTreeSet::new() }
     }
 
-    /// The operators of a state that is believed: a cluster that takes another's place has nothing
-    /// else. What the latest change vouches for, they vouch for.
+    /// Pins the operators and endorsements found in a state that is already trusted. Used by
+    /// restore and recovery, which have no other root of trust.
     pub fn latest(lineage: Lineage, operators: Operators, links: &[OperatorsLink]) -> Self {
         let latest = links.last().and_then(|link| proved_link(lineage, link).ok());
         match latest.filter(|statement| statement.after == operators) {
@@ -77,14 +77,14 @@ impl Pinned {
         }
     }
 
-    /// As these operators say that they are, in a link that they signed.
+    /// Pins the new operators named in a change of operators, which the caller must have verified.
     pub fn of_link(lineage: Lineage, statement: OperatorsStatement) -> Self {
         let OperatorsStatement { number, after, vouched, .. } = statement;
         Self { lineage, operators: after, number, vouched: vouched.into_iter().collect() }
     }
 
-    /// The pins after those changes that follow on them. Pins move along signed links only: at a
-    /// change that does not follow they stay, and it is returned besides.
+    /// Follows a chain of signed operator changes and returns the updated pins. Stops at the first
+    /// change that fails verification, and returns that error too.
     pub fn after(&self, links: &[OperatorsLink]) -> (Self, Option<Unfollowed>) {
         let mut pinned = self.clone();
         for link in links {
@@ -101,8 +101,8 @@ impl Pinned {
         (pinned, None)
     }
 
-    /// The statement about a node, if enough of the operators signed exactly these bytes, or the key
-    /// of a grant did that they signed.
+    /// Verifies and decodes a member's statement. It must be signed by enough operators, or by the
+    /// key of a grant that they signed.
     pub fn verify_member(
         &self,
         node: NodeId,
@@ -116,7 +116,8 @@ impl Pinned {
         if self.vouched.contains(&OperatorsStatement::vouch(Statement::VOUCHED, bytes)) {
             return Ok(statement);
         }
-        // A member under a grant has one signature, that of the grant's key, in which the grant is.
+        // A member admitted under a grant has a single signature field, which holds an encoded
+        // `Voucher`.
         let voucher = match signatures {
             [Signature { bytes, .. }] if bytes.len() != signature::BYTES => {
                 Some(decode::<Voucher>(bytes).map_err(|_| Refused::Malformed)?)
@@ -130,7 +131,8 @@ impl Pinned {
         Ok(statement)
     }
 
-    /// The grant's bounds that are its own: how often it was used and until when, the log knows.
+    /// Verifies a member's admission under a grant. The grant's use count and expiry are enforced
+    /// by the state machine, not here.
     fn check_voucher(
         &self,
         voucher: &Voucher,
@@ -146,7 +148,7 @@ impl Pinned {
             .map_err(|_| Refused::NotVouched)
     }
 
-    /// The statement of a grant, if enough of the operators signed exactly these bytes.
+    /// Verifies the operators' signatures on an admission grant and returns its statement.
     pub fn verify_grant(&self, grant: &AdmissionGrant) -> Result<GrantStatement, Refused> {
         let AdmissionGrant { statement: bytes, signatures } = grant;
         let statement = self.read(bytes, |statement: &GrantStatement| statement.lineage)?;
@@ -154,7 +156,7 @@ impl Pinned {
         Ok(statement)
     }
 
-    /// The statement about a recovery kit, if enough of the operators signed exactly these bytes.
+    /// Verifies the operators' signatures on a recovery kit and returns its statement.
     pub fn verify_kit(
         &self,
         bytes: &[u8],
@@ -167,7 +169,7 @@ impl Pinned {
         Ok(statement)
     }
 
-    /// The statement about settings, if enough of the operators signed exactly these bytes.
+    /// Verifies the operators' signatures on a settings change and returns its statement.
     pub fn verify_settings(
         &self,
         bytes: &[u8],
@@ -178,7 +180,8 @@ impl Pinned {
         Ok(statement)
     }
 
-    /// Whether enough of the operators signed these names for this lineage.
+    /// Verifies that enough operators signed this list of certificate names for the pinned cluster
+    /// lineage.
     pub fn verify_names(
         &self,
         names: &BTreeSet<String>,
@@ -188,7 +191,8 @@ impl Pinned {
         check_signers(&self.operators, signature::NAMES, &encode(&statement), signatures)
     }
 
-    /// A statement of this lineage, of which these are the only bytes.
+    /// Decodes a canonically encoded statement and checks that it is for the pinned cluster
+    /// lineage.
     fn read<T: DeserializeOwned + Serialize>(
         &self,
         bytes: &[u8],
@@ -200,8 +204,8 @@ impl Pinned {
     }
 }
 
-/// The statement of a change of the operators, if it follows on `before`: enough of these signed it, and
-/// every new one.
+/// Verifies a change of operators. It must directly follow `before`, and be signed by enough old
+/// operators and by every new one.
 pub fn verify_link(
     lineage: Lineage,
     number: u32,
@@ -216,7 +220,8 @@ pub fn verify_link(
     Ok(statement)
 }
 
-/// A change that every new operator signed: worth what their word is worth, and no more.
+/// Verifies only that every new operator signed a change of operators. This does not prove that the
+/// previous operators approved it.
 pub fn proved_link(lineage: Lineage, link: &OperatorsLink) -> Result<OperatorsStatement, Refused> {
     let statement: OperatorsStatement = exact(&link.statement)?;
     if statement.after.check().is_err() {
@@ -234,9 +239,9 @@ pub fn proved_link(lineage: Lineage, link: &OperatorsLink) -> Result<OperatorsSt
     Ok(statement)
 }
 
-/// Names the signer of each signature: callers send only the bytes, 64 for each operator.
+/// Splits concatenated 64-byte signatures and finds the operator key that made each one.
 ///
-/// What none of these keys signed is left out.
+/// Signatures that match none of the keys are dropped.
 pub fn attribute(
     keys: &[[u8; 32]],
     domain: &str,
@@ -248,11 +253,11 @@ pub fn attribute(
             .find(|key| OperatorPublic(**key).verify(domain, statement, signature).is_ok())
             .map(|by| Signature { by: *by, bytes: signature.to_vec() })
     };
-    // As many as there are operators: more would only be work.
+    // Check no more signatures than there are operators, to bound the work.
     signatures.chunks(signature::BYTES).take(keys.len()).filter_map(signed_by).collect()
 }
 
-/// Signed bytes have one reading and one spelling.
+/// Decodes a signed statement, rejecting non-canonical encodings.
 fn exact<T: DeserializeOwned + Serialize>(bytes: &[u8]) -> Result<T, Refused> {
     let statement: T = decode(bytes).map_err(|_| Refused::Malformed)?;
     if encode(&statement) == bytes { Ok(statement) } else { Err(Refused::Malformed) }
@@ -264,8 +269,8 @@ fn check_signers(
     bytes: &[u8],
     signatures: &[Signature],
 ) -> Result<(), Refused> {
-    // One signature of each operator is looked at: strangers bring statements too, and a crowd of
-    // forged signatures must not keep a node busy.
+    // Verify at most one signature per operator. Unauthenticated peers can submit statements, and
+    // must not be able to exhaust the CPU with forged signatures.
     let signed = |key: &&[u8; 32]| {
         let signature = signatures.iter().find(|signature| signature.by == **key);
         signature.is_some_and(|signature| {
@@ -273,7 +278,7 @@ fn check_signers(
         })
     };
     let signers: BTreeSet<&[u8; 32]> = operators.keys.iter().filter(signed).collect();
-    // A threshold of nobody would admit everybody.
+    // A threshold of zero would accept unsigned statements.
     let expected = operators.threshold.max(1);
     if signers.len() < usize::from(expected) {
         return Err(Refused::TooFewSigners { expected, found: signers.len() });

@@ -1,42 +1,46 @@
-//! What operators sign about the settings of a cluster.
+//! The statements that operators sign to approve sensitive cluster settings.
 
 use std::collections::BTreeSet;
 
 use model_types::{ClusterId, Lineage, Minting, Retention, Span, Time};
 use serde::{Deserialize, Serialize};
 
-/// Allows a change that takes away the time in which people can stop a destruction, or evidence of what
-/// was done.
+/// The operators' approval of a change that weakens a safeguard, such as the key destruction delay
+/// or audit retention.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct SettingsStatement {
     pub lineage: Lineage,
     pub cluster: ClusterId,
-    /// Exactly what the change loosens.
+    /// The exact list of safeguards that the change weakens.
     pub allows: Vec<Loosening>,
     pub expires_at: Time,
 }
 
 impl SettingsStatement {
-    /// Signatures must not lie in a drawer until somebody steals a token.
+    /// The longest validity of an approval, so that old signatures cannot be combined with a token
+    /// stolen later.
     pub const VALID_MAX: Span = Span::from_hours(24);
 }
 
-/// These bytes are signed: append variants only.
+/// A weakening of a safeguard that needs operator approval. The encoding is signed, so only append
+/// variants.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub enum Loosening {
     MinDestructionAfter(Span),
-    /// From then on nothing of this needs a signature.
+    /// Enables development mode, after which weakening a safeguard needs no signatures.
     Development,
-    /// A shorter one than is in force.
+    /// Shortens the audit log's retention.
     AuditRetention(Retention),
-    /// Leaves that are still young are pruned.
+    /// Prunes recent audit leaves.
     Prune {
         before: u64,
         archived: Option<[u8; 32]>,
     },
-    /// Either way: no admin decides what binds admins.
+    /// Changes the rule for which roles admins may grant. Both directions need approval, because
+    /// admins must not control their own limits.
     Minting(Minting),
-    /// A token with every role is made. It counts the recoveries of a cluster, so a statement serves once.
+    /// Issues an emergency token with every role. `number` counts the cluster's recoveries, so each
+    /// approval works only once.
     RecoverAccess {
         number: u32,
     },
@@ -47,7 +51,8 @@ impl Loosening {
         wanted.filter(|wanted| *wanted < in_force).map(Self::AuditRetention)
     }
 
-    /// What a change loosens in a cluster that is not for development, and waits for `in_force`.
+    /// Returns the approvals that a settings change needs in a production cluster. `in_force` is
+    /// the current key destruction delay, and `wait` the requested one.
     pub fn of(in_force: Span, wait: Option<Span>, development: Option<bool>) -> Vec<Self> {
         let wait = wait.filter(|wait| *wait < in_force.min(Span::from_hours(24)));
         let development = (development == Some(true)).then_some(Self::Development);
@@ -55,7 +60,7 @@ impl Loosening {
     }
 }
 
-/// The names that every member of a cluster may have in its certificate, from its founding on.
+/// The host names that every member's certificate may include, as signed at cluster bootstrap.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct NamesStatement {
     pub lineage: Lineage,

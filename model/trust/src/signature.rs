@@ -1,36 +1,36 @@
 //! Ed25519 signatures (RFC 8032) by operators.
 //!
-//! Every signature is over `label 0x00 | u16 length of the domain | domain | message`, so a signature
-//! made for one purpose is worth nothing for another. Signatures are checked strictly: no small-order
-//! keys, no second form of the same signature.
+//! The signed bytes are `label 0x00 | u16 length of the domain | domain | message`, so a signature
+//! for one purpose is invalid for any other. Verification is strict: it rejects small-order keys
+//! and non-canonical signatures.
 
 use std::fmt;
 
 use ed25519_dalek::VerifyingKey;
 use serde::{Deserialize, Serialize};
 
-/// The domain of signatures over members' statements.
+/// The domain separator for operator signatures that admit a member.
 pub const MEMBER: &str = "member";
 
-/// The domain of signatures over recovery kits' statements.
+/// The domain separator for operator signatures that approve a recovery kit.
 pub const KIT: &str = "recovery-kit";
 
-/// The domain of signatures over grants: nodes are admitted without a person at hand.
+/// The domain separator for operator signatures on grants, which let nodes join unattended.
 pub const GRANT: &str = "grant";
 
-/// The domain of signatures by a grant's key over members' statements.
+/// The domain separator for signatures with which a grant's key admits a member.
 pub const GRANTED_MEMBER: &str = "granted-member";
 
-/// The domain of signatures over changes of the operators.
+/// The domain separator for signatures that change the set of operators.
 pub const OPERATORS: &str = "operators";
 
-/// The domain of signatures over changes that loosen the settings.
+/// The domain separator for signatures that approve weaker security settings.
 pub const SETTINGS: &str = "settings";
 
-/// The domain of signatures over the names that certificates may have.
+/// The domain separator for signatures on the list of names allowed in node certificates.
 pub const NAMES: &str = "certificate-names";
 
-/// Bytes of one signature.
+/// The length of an Ed25519 signature in bytes.
 pub const BYTES: usize = 64;
 
 /// An operator's signature over a statement.
@@ -41,12 +41,12 @@ pub struct Signature {
     pub bytes: Vec<u8>,
 }
 
-/// A signature that is not by this key, or not over this message in this domain.
+/// The signature is not valid for this key, domain and message.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-#[error("the signature does not fit")]
+#[error("the signature is not valid")]
 pub struct Unsigned;
 
-/// The public key of an operator, raw.
+/// An operator's raw Ed25519 public key.
 #[derive(Clone, Copy, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub struct OperatorPublic(pub [u8; 32]);
 
@@ -65,7 +65,7 @@ impl fmt::Debug for OperatorPublic {
     }
 }
 
-/// The bytes that are signed for a message.
+/// Returns the bytes to sign: the message with its domain separation prefix.
 pub fn separated(domain: &str, message: &[u8]) -> Vec<u8> {
     let length = u16::try_from(domain.len()).expect("domains are short constants of this program");
     let mut bytes = b"strongroom.signature.v1\0".to_vec();

@@ -1,4 +1,4 @@
-//! Who is believed, and for what.
+//! Tests the verification of operator-signed statements.
 
 use crypto::sign::OperatorKey;
 use model_types::{KitId, Lineage, MemberRole, NodeId, Time, TokenId};
@@ -34,7 +34,7 @@ fn signed_by(keys: &[&OperatorKey], domain: &str, bytes: &[u8]) -> Vec<Signature
     keys.iter().map(sign).collect()
 }
 
-/// A node with what was signed about it.
+/// A test node with its admission statement and signatures.
 #[derive(Clone)]
 struct Node {
     id: NodeId,
@@ -77,7 +77,7 @@ fn only_enough_pinned_operators_admit_exactly_this_member() {
         ("nobody signed", node(&good, &[]), few(0)),
         ("one signed", node(&good, &[a]), few(1)),
         ("one signed twice", node(&good, &[a, a]), few(1)),
-        ("a stranger signed", node(&good, &[a, &strangers[0], &strangers[1]]), few(1)),
+        ("an unknown key signed", node(&good, &[a, &strangers[0], &strangers[1]]), few(1)),
         ("a signature was changed", wrong_signature, few(1)),
         ("a signature for something else", other_purpose, few(1)),
         ("the enrolment key was swapped", swapped_enrolment, few(0)),
