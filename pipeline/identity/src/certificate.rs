@@ -1,6 +1,6 @@
-//! The path from a client's certificate to a root (RFC 5280, section 6).
+//! Validates the path from a client certificate to a trusted root (RFC 5280, section 6).
 //!
-//! That the client holds the private key is proved in the handshake, not here.
+//! Possession of the private key is proved in the TLS handshake, not here.
 
 use std::cmp::Reverse;
 use std::ops::Range;
@@ -19,7 +19,7 @@ use crate::name_constraints::{self, MaskedCertificate, UnmaskingAlgorithm, unmas
 use crate::names;
 use crate::subject::{Identity, groups_of};
 
-/// `chain` is what the client showed, in DER, its own certificate first.
+/// Verifies a client's certificate chain (DER, leaf first) and returns the client's identity.
 pub fn verify_chain(
     chain: &[Vec<u8>],
     rules: &CertificateRules,
@@ -38,7 +38,8 @@ pub fn verify_chain(
     let leaf = parse(&chain[0]).ok_or(Refused::Malformed)?;
     let usage = leaf.key_usage().map_err(|_| Refused::Malformed)?.map(|it| it.value);
     let is_misused = usage.is_some_and(|usage| {
-        // X509-SVID, section 5.2.
+        // A SPIFFE leaf certificate must not be able to sign certificates or CRLs (X509-SVID,
+        // section 5.2).
         let is_signer = usage.key_cert_sign() || usage.crl_sign();
         !usage.digital_signature() || (is_signer && rules.trust_domain.is_some())
     });
@@ -57,7 +58,7 @@ pub fn verify_chain(
     })
 }
 
-/// Whether a certificate can be a root of an issuer. It need not be self-signed.
+/// Checks that a certificate can be used as a trusted root. It need not be self-signed.
 pub fn check_root(der: &[u8]) -> Result<(), Unfit> {
     root(der).map(drop)
 }
@@ -69,8 +70,10 @@ fn root(der: &[u8]) -> Result<(TrustAnchor<'static>, X509Certificate<'_>), Unfit
     if may_sign(&certificate, 0) { Ok((anchor, certificate)) } else { Err(Unfit::NoAuthority) }
 }
 
-/// Finds a path, and says when all its certificates are valid. webpki refuses a leaf that is a CA, and every
-/// encoding but DER. It reads neither the dates and the path length of a root nor any key usage: that is done here.
+/// Builds a certificate path and returns the period in which all of its certificates are valid.
+///
+/// webpki rejects CA certificates as leaves, and encodings other than DER. It ignores key usages
+/// and the root's dates and path length, so those are checked here.
 fn path(
     leaf: &CertificateDer<'_>,
     intermediates: &[Vec<u8>],
@@ -81,7 +84,7 @@ fn path(
         .map_err(|error| cause(&error).unwrap_or(Refused::Malformed))?;
     let mut roots: Vec<_> = roots.iter().filter_map(|der| root(der).ok()).collect();
     roots.retain(|(_, root)| validity(root).contains(&now));
-    // Of a root and its renewal, the later end counts.
+    // If a root was renewed, prefer the certificate that expires last.
     roots.sort_by_key(|(_, root)| Reverse(validity(root).end));
     let (anchors, roots): (Vec<_>, Vec<_>) = roots.into_iter().unzip();
 
@@ -146,14 +149,16 @@ fn parse(der: &[u8]) -> Option<X509Certificate<'_>> {
     x509_parser::parse_x509_certificate(der).ok().map(|(_, certificate)| certificate)
 }
 
-/// Whether it is an authority that may have so many others below it.
+/// Whether the certificate is a CA that may sign certificates with `below` intermediate CAs under
+/// it.
 fn may_sign(certificate: &X509Certificate<'_>, below: u32) -> bool {
     let constraints = certificate.basic_constraints().ok().flatten().map(|it| it.value);
     constraints.is_some_and(|it| it.ca && it.path_len_constraint.is_none_or(|max| below <= max))
         && certificate.key_usage().is_ok_and(|it| it.is_none_or(|it| it.value.key_cert_sign()))
 }
 
-/// It ends as `notAfter` begins, which is a second before RFC 5280 demands it.
+/// Returns a certificate's validity period. It excludes `notAfter`, so it ends one second earlier
+/// than RFC 5280 requires.
 fn validity(certificate: &X509Certificate<'_>) -> Range<Time> {
     let time = |at: ASN1Time| Time(u64::try_from(at.timestamp()).unwrap_or(0).saturating_mul(1000));
     time(certificate.validity().not_before)..time(certificate.validity().not_after)

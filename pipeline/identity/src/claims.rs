@@ -1,4 +1,4 @@
-//! The claims of a JWT whose signature is good (RFC 7519, section 4.1).
+//! Validates the claims of a JWT whose signature has been verified (RFC 7519, section 4.1).
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::error::Refused;
 use crate::json;
 use crate::subject::{Identity, groups_of, matches};
 
-/// How far the issuer's clock may be from ours.
+/// The allowed clock skew between the JWT issuer and this node.
 const LEEWAY: Span = Span(30_000);
 
 pub(crate) fn identity(
@@ -35,7 +35,8 @@ pub(crate) fn identity(
     if now < valid_from {
         return Err(Refused::Early);
     }
-    // Providers choose lifetimes of up to a day. The age is what limits the use of a stolen token.
+    // Providers issue tokens that last up to a day, so `max_age` limits how long a stolen token
+    // works.
     if now > oldest_at {
         return Err(Refused::TooOld);
     }
@@ -57,19 +58,21 @@ pub(crate) fn identity(
     })
 }
 
-/// Seconds since the epoch, with or without a fraction.
+/// Parses a time claim: seconds since the Unix epoch, optionally with a fraction.
 pub(crate) fn time(claims: &Value, name: &'static str) -> Result<Time, Refused> {
     let since = claims[name].as_f64().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     since.and_then(|since| since.as_millis().try_into().ok()).map(Time).ok_or(Refused::Claim(name))
 }
 
-/// By its name, by a path such as `realm_access.roles`, or by a JSON pointer. `null` if it is absent.
+/// Looks up a claim by name, by a dotted path such as `realm_access.roles`, or by a JSON pointer.
+/// Returns `null` if it is absent.
 pub(crate) fn claim<'a>(claims: &'a Value, name: &str) -> &'a Value {
     let found = if name.starts_with('/') { claims.pointer(name) } else { at_path(claims, name) };
     found.unwrap_or(&Value::Null)
 }
 
-/// Names may contain dots themselves, as `kubernetes.io` does. The longest name that exists wins.
+/// Resolves a dotted claim path. Names such as `kubernetes.io` contain dots themselves, so the
+/// longest existing name wins.
 fn at_path<'a>(value: &'a Value, path: &str) -> Option<&'a Value> {
     value.get(path).or_else(|| {
         path.rmatch_indices('.')
@@ -84,7 +87,7 @@ fn subject<'a>(
 ) -> Result<&'a str, Refused> {
     let subject = claim(claims, &rules.subject_claim).as_str().ok_or(Refused::Subject)?;
     let is_verified = match claims.get("email_verified") {
-        // Some providers write the flag as a string.
+        // Some providers send `email_verified` as a string.
         Some(flag) => flag == true || flag == "true",
         None => options.require_verified_email != Some(true),
     };
@@ -97,8 +100,8 @@ fn subject<'a>(
 
 fn groups(claims: &Value, name: &str, options: &JwtOptions) -> Result<Vec<String>, Refused> {
     let claimed = claim(claims, name);
-    // Groups that are too many for a token are left out and pointed to (OIDC Core, section 5.6.2), or replaced by
-    // Entra ID's `hasgroups`. That is not the same as having none.
+    // If a user has too many groups for a token, providers send a reference (OIDC Core, section
+    // 5.6.2) or Entra ID's `hasgroups` instead. This must not be treated as having no groups.
     let is_replaced = claimed.is_null()
         && matches!(name, "groups" | "/groups")
         && claims.get("hasgroups").is_some();
@@ -113,7 +116,8 @@ fn groups(claims: &Value, name: &str, options: &JwtOptions) -> Result<Vec<String
     Ok(names.filter(|name| passes_group_filter(options, name)).map(str::to_owned).collect())
 }
 
-/// Whether the issuer keeps a claimed group of this name.
+/// Whether a group from a JWT matches the issuer's group filter. An empty filter matches all
+/// groups.
 pub fn passes_group_filter(options: &JwtOptions, group: &str) -> bool {
     options.groups_filter.is_empty() || options.groups_filter.iter().any(|it| matches(it, group))
 }

@@ -5,7 +5,8 @@ use crate::json;
 
 const URL_MAX: usize = 2_048;
 
-/// Where the document says that the keys of `issuer` are. The caller judges whether it may connect there.
+/// Checks that a discovery document is for `issuer`, and returns its `jwks_uri`. The caller must
+/// check that it may connect to that URL.
 pub fn jwks_uri(discovery: &[u8], issuer: &str) -> Result<String, Unfit> {
     let document = json::object(discovery).ok_or(Unfit::NoDiscovery)?;
     if document["issuer"].as_str().ok_or(Unfit::NoDiscovery)? != issuer {

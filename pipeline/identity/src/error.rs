@@ -1,11 +1,12 @@
-//! Why a credential is refused, and why a key, a root or a fetched document can not be used.
+//! Errors for rejected credentials and for unusable issuer keys, roots and documents.
 
 use model_types::limits::{
     CLIENT_CHAIN_BYTES_MAX, CLIENT_CHAIN_MAX, GROUPS_BYTES_MAX, GROUPS_MAX, ISSUER_KEYS_MAX,
     JWT_MAX, SUBJECT_NAME_MAX,
 };
 
-/// For logs and `issuer check`. The caller who presented the credential gets the same 401 for all of these.
+/// Why a credential was rejected. Shown only in logs and by `issuer check`: the client always gets
+/// the same 401.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum Refused {
     #[error("it is not a well-formed signed JWT or X.509 certificate")]
@@ -85,22 +86,23 @@ pub enum Refused {
     StaleKeys,
 }
 
-/// Shown to admins. No message repeats what was pasted or fetched.
+/// Why an issuer's key, root or fetched document is unusable. Shown to admins; no message echoes
+/// the input.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum Unfit {
     #[error("a key must be a JWK: a JSON object with `kty`")]
     NoJwk,
     #[error("the key has the private member `{0}`: give the public key only")]
     Private(&'static str),
-    #[error("the key is a shared secret (`oct`): only public keys are taken")]
+    #[error("the key is a shared secret (`oct`): only public keys are accepted")]
     Symmetric,
     #[error("the key must be `RSA`, `EC` on P-256 or P-384, or `OKP` on Ed25519")]
     KeyType,
     #[error("the key's `use` or `key_ops` says that it does not verify signatures")]
     NotForSigning,
-    #[error("the key's `alg` is no algorithm of signatures for its `kty` and `crv`")]
+    #[error("the key's `alg` must be a signature algorithm for its `kty` and `crv`")]
     Algorithm,
-    #[error("the key is for none of the issuer's `algorithms`")]
+    #[error("the key matches none of the issuer's `algorithms`")]
     NotAllowed,
     #[error("the key's `kid` must be one line of text of at most {max} bytes")]
     Kid { max: usize },
@@ -112,13 +114,15 @@ pub enum Unfit {
     RsaBits(usize),
     #[error("an RSA key needs an odd `n`, and an odd `e` of 2 to 32 bits")]
     RsaNumbers,
-    #[error("the key is no point of its curve")]
+    #[error("the key is not a point on its curve")]
     Point,
-    #[error("the answer is no JWKS: a JSON object with a list `keys`, and no member twice")]
+    #[error("the response is not a JWKS: it must be a JSON object with a `keys` list and no \
+         duplicate members")]
     NoJwks,
     #[error("the JWKS has {0} usable keys, and an issuer may have {ISSUER_KEYS_MAX}")]
     TooManyKeys(usize),
-    #[error("the answer is no discovery document: a JSON object with `issuer` and `jwks_uri`")]
+    #[error("the response is not a discovery document: it must be a JSON object with `issuer` and \
+         `jwks_uri`")]
     NoDiscovery,
     #[error(
         "the discovery document's `issuer` is not exactly the issuer's `url`: a `/` at the end counts"

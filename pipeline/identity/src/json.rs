@@ -1,16 +1,16 @@
-//! JSON in which no member stands twice, so that no other reader of the same text can find another value.
+//! A JSON parser that rejects duplicate members, which different parsers would resolve differently.
 
 use std::fmt;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
 use serde_json::{Map, Value};
 
-/// Reads an object. `serde_json` bounds its depth.
+/// Parses a JSON object. `serde_json` limits the nesting depth.
 pub(crate) fn object(text: &[u8]) -> Option<Value> {
     serde_json::from_slice(text).ok().map(|Distinct(value)| value).filter(Value::is_object)
 }
 
-/// The items of a list, or the one value that stands in its place.
+/// Returns the items of an array, a single value as one item, or no items for `null`.
 pub(crate) fn one_or_many(value: &Value) -> &[Value] {
     if value.is_null() {
         &[]
@@ -19,7 +19,7 @@ pub(crate) fn one_or_many(value: &Value) -> &[Value] {
     }
 }
 
-/// The strings among [`one_or_many`].
+/// Returns the strings in a JSON array, or the value itself if it is a string.
 pub(crate) fn texts(value: &Value) -> impl Iterator<Item = &str> {
     one_or_many(value).iter().filter_map(Value::as_str)
 }
@@ -77,7 +77,7 @@ impl<'de> Visitor<'de> for Reader {
         let mut members = Map::new();
         while let Some((name, Distinct(value))) = source.next_entry()? {
             if members.insert(name, value).is_some() {
-                return Err(A::Error::custom("a member stands twice"));
+                return Err(A::Error::custom("duplicate member"));
             }
         }
         Ok(Value::Object(members))

@@ -19,7 +19,7 @@ const PRIVATE: [&str; 8] = ["d", "p", "q", "dp", "dq", "qi", "oth", "k"];
 /// The first byte of an uncompressed point (SEC 1, section 2.3.3).
 const UNCOMPRESSED: u8 = 4;
 
-/// Reads a key that an admin pasted.
+/// Parses and validates a public JWK.
 pub fn read_key(jwk: &Value, algorithms: &BTreeSet<JwtAlgorithm>) -> Result<JwtKey, Unfit> {
     if jwk["kty"].as_str().ok_or(Unfit::NoJwk)? == "oct" {
         return Err(Unfit::Symmetric);
@@ -46,8 +46,8 @@ pub fn read_key(jwk: &Value, algorithms: &BTreeSet<JwtAlgorithm>) -> Result<JwtK
     Ok(JwtKey { kid: kid(&jwk["kid"])?, algorithm, public, exponent })
 }
 
-/// Reads a fetched JWKS. A key that [`read_key`] refuses is skipped (RFC 7517, section 5): were it an error, the
-/// keys that the issuer has withdrawn would stay in force.
+/// Parses a fetched JWKS, skipping unusable keys (RFC 7517, section 5). Failing instead would keep
+/// the previous key set in use, including keys that the issuer has withdrawn.
 pub fn read_keys(jwks: &[u8], algorithms: &BTreeSet<JwtAlgorithm>) -> Result<Vec<JwtKey>, Unfit> {
     let jwks = json::object(jwks).ok_or(Unfit::NoJwks)?;
     let listed = jwks["keys"].as_array().ok_or(Unfit::NoJwks)?;
@@ -58,6 +58,7 @@ pub fn read_keys(jwks: &[u8], algorithms: &BTreeSet<JwtAlgorithm>) -> Result<Vec
     Ok(keys.into_iter().collect())
 }
 
+/// Converts a verification key to a JWK.
 pub fn write_key(key: &JwtKey) -> Value {
     let shape = Shape::of(key.algorithm);
     let (kty, curve) = shape.words();
@@ -82,7 +83,7 @@ pub fn write_key(key: &JwtKey) -> Value {
     jwk
 }
 
-/// Differs if anything of the key does, its `kid` and its algorithm included.
+/// Returns a hash of the whole key, including its `kid` and algorithm.
 pub fn fingerprint(key: &JwtKey) -> [u8; 16] {
     let (algorithm, kid) = (key.algorithm.to_string(), key.kid.as_deref());
     let mut digest = Sha256::new();
@@ -94,7 +95,7 @@ pub fn fingerprint(key: &JwtKey) -> [u8; 16] {
     *digest.finalize().first_chunk().expect("SHA-256 has 32 bytes")
 }
 
-/// That of `alg`, or else the first allowed one for this type of key.
+/// Returns the algorithm in the JWK's `alg`, or else the first allowed algorithm for its key type.
 fn algorithm(jwk: &Value, allowed: &BTreeSet<JwtAlgorithm>) -> Result<JwtAlgorithm, Unfit> {
     let fits = |algorithm: &JwtAlgorithm| {
         let (kty, curve) = Shape::of(*algorithm).words();
@@ -119,7 +120,7 @@ fn kid(value: &Value) -> Result<Option<String>, Unfit> {
     }
 }
 
-/// The modulus and the exponent.
+/// Returns the validated modulus and exponent of an RSA JWK.
 fn rsa(jwk: &Value) -> Result<(Vec<u8>, Vec<u8>), Unfit> {
     // Some libraries write a zero before the modulus (RFC 7518, section 6.3.1.1).
     let number = |member| -> Result<Vec<u8>, Unfit> {
@@ -145,7 +146,8 @@ fn sized(jwk: &Value, member: &'static str, expected: usize) -> Result<Vec<u8>, 
     if got == expected { Ok(bytes) } else { Err(Unfit::Length { member, expected, got }) }
 }
 
-/// Padding is not in the standard, but does no harm in a key.
+/// Decodes a base64url member of a JWK. Padding is non-standard but harmless here, so it is
+/// accepted.
 fn bytes(jwk: &Value, member: &'static str) -> Result<Vec<u8>, Unfit> {
     let text = jwk[member].as_str().ok_or(Unfit::Member(member))?;
     URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).map_err(|_| Unfit::Member(member))

@@ -1,4 +1,4 @@
-//! A JWT in its compact form (RFC 7515), read as RFC 8725 advises.
+//! Parses and verifies compact JWTs (RFC 7515), following the best practices of RFC 8725.
 
 use std::fmt;
 
@@ -13,17 +13,19 @@ use crate::error::Refused;
 use crate::subject::Identity;
 use crate::{claims, json, signature, twin};
 
-/// Members of a header that bring a key, point to one, or change what the signature means.
+/// Rejected JWT header parameters: they embed a key, point to one, or change what the signature
+/// covers.
 const FORBIDDEN: [&str; 5] = ["jku", "x5u", "jwk", "crit", "b64"];
-/// Types that have the issuer, the audience and the subject of an ID token, and prove no login.
+/// Rejected JWT types. They have the same issuer, audience and subject as an ID token, but do not
+/// prove a login.
 const NOTICES: [&str; 2] = ["logout+jwt", "secevent+jwt"];
 
-/// Tells a JWT from our own tokens by its shape.
+/// Whether a bearer credential looks like a JWT rather than a Strongroom token.
 pub fn is_jwt(text: &[u8]) -> bool {
     text.starts_with(b"eyJ") && text.splitn(4, |byte| *byte == b'.').count() == 3
 }
 
-/// A well-formed JWT that nobody has verified yet.
+/// A parsed JWT whose signature has not been verified yet.
 pub struct Jwt<'a> {
     /// The header and the claims, as they were signed.
     signed: &'a [u8],
@@ -60,17 +62,18 @@ impl<'a> Jwt<'a> {
         Ok(Self { signed, signature: decode(signature)?, algorithm, kid, issuer, claims })
     }
 
-    /// Not verified: good for finding the issuer's record, and for nothing else.
+    /// Returns the unverified `iss` claim. Use it only to look up the issuer's configuration.
     pub fn issuer(&self) -> &str {
         &self.issuer
     }
 
-    /// Not verified either: for a token that somebody else has vouched for.
+    /// Returns the unverified `iat` claim. Use it only for tokens verified in another way, such as
+    /// by Kubernetes.
     pub fn issued_at(&self) -> Option<Time> {
         claims::time(&self.claims, "iat").ok()
     }
 
-    /// Not verified: for explaining a rejection. `null` if it is absent.
+    /// Returns an unverified claim, for explaining a rejection. Returns `null` if it is absent.
     pub fn unverified_claim(&self, name: &str) -> &Value {
         claims::claim(&self.claims, name)
     }
@@ -79,8 +82,8 @@ impl<'a> Jwt<'a> {
         self.kid.as_deref()
     }
 
-    /// Who it is, and the index of the key that signed it. [`Refused::UnknownKey`] says that fetching keys may
-    /// help: no key has its `kid`, or there are no keys.
+    /// Verifies the JWT and returns its identity and the index of the signing key. After
+    /// [`Refused::UnknownKey`], refreshing the issuer's keys may help.
     pub fn verify(
         &self,
         rules: &JwtRules,
@@ -96,7 +99,8 @@ impl<'a> Jwt<'a> {
         Ok((claims::identity(&self.claims, rules, options, patterns, now)?, signer))
     }
 
-    /// The one other text that verifies if this does, and that anybody can make of it: with the other `s` of ECDSA.
+    /// Returns this JWT with its ECDSA signature (r, s) replaced by (r, n - s), which is equally
+    /// valid and which anyone can compute.
     pub fn twin(&self) -> Option<Vec<u8>> {
         let other = twin::of_jws(self.algorithm, &self.signature)?;
         Some([self.signed, b".", URL_SAFE_NO_PAD.encode(other).as_bytes()].concat())
@@ -117,19 +121,21 @@ impl<'a> Jwt<'a> {
     }
 }
 
-/// Shows nothing from which the credential could be put together.
+/// Omits the claims and signature, so that debug output cannot leak the credential.
 impl fmt::Debug for Jwt<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.debug_struct("Jwt").field("algorithm", &self.algorithm).finish_non_exhaustive()
     }
 }
 
-/// The engine refuses padding and spare bits that are set, so bytes have one text.
+/// Decodes base64url strictly. Padding and non-zero trailing bits are rejected, so each value has
+/// only one encoding.
 fn decode(part: &[u8]) -> Result<Vec<u8>, Refused> {
     URL_SAFE_NO_PAD.decode(part).map_err(|_| Refused::Malformed)
 }
 
-/// Case does not count, and `application/` may be left out (RFC 7515, section 4.1.9).
+/// Compares a media type, ignoring case and an optional `application/` prefix (RFC 7515, section
+/// 4.1.9).
 fn is_media_type(value: &Value, subtype: &str) -> bool {
     let text = value.as_str().unwrap_or_default().to_ascii_lowercase();
     text.strip_prefix("application/").unwrap_or(&text) == subtype

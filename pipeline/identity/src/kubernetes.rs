@@ -1,4 +1,4 @@
-//! Service accounts of Kubernetes, and its `TokenReview` API.
+//! Authenticates Kubernetes service accounts, optionally with the `TokenReview` API.
 
 use std::collections::BTreeSet;
 
@@ -10,10 +10,11 @@ use crate::error::Refused;
 use crate::json;
 use crate::subject::{Identity, bounded, groups_of};
 
-/// How long the answer to a review is believed.
+/// How long a successful `TokenReview` stays valid.
 const REVIEW_LIFE: Span = Span(10 * 60_000);
 
-/// Demands the subject `system:serviceaccount:<ns>:<name>`, and adds the group `ns:<ns>`.
+/// Requires a subject of the form `system:serviceaccount:<ns>:<name>`, and adds the group
+/// `ns:<ns>`.
 pub fn service_account(mut identity: Identity) -> Result<Identity, Refused> {
     let parts: Vec<_> = identity.subject.split(':').collect();
     let ["system", "serviceaccount", namespace, name] = parts[..] else {
@@ -26,15 +27,15 @@ pub fn service_account(mut identity: Identity) -> Result<Identity, Refused> {
     Ok(Identity { groups: bounded(identity.groups)?, ..identity })
 }
 
-/// The body that asks the API server about a token.
+/// Builds the body of a `TokenReview` request.
 pub fn review_request(jwt: &str, audiences: &BTreeSet<String>) -> String {
     let spec = json!({"token": jwt, "audiences": audiences});
     json!({"apiVersion": "authentication.k8s.io/v1", "kind": "TokenReview", "spec": spec})
         .to_string()
 }
 
-/// Reads the answer to [`review_request`]. The groups that Kubernetes names are not taken, so that an account has
-/// the same groups with a review and without.
+/// Parses a `TokenReview` response. Its groups are ignored, so that a service account has the same
+/// groups as with local JWT verification.
 pub fn reviewed(
     answer: &[u8],
     audiences: &BTreeSet<String>,
@@ -46,7 +47,8 @@ pub fn reviewed(
     if status["authenticated"] != true {
         return Err(Refused::Review);
     }
-    // A server that names no audience has checked the token against its own.
+    // If the response lists no audience, the API server checked the token against its own audience
+    // rather than ours.
     if !json::texts(&status["audiences"]).any(|audience| audiences.contains(audience)) {
         return Err(Refused::Audience);
     }

@@ -1,9 +1,8 @@
-//! Who a JWT or a client certificate is.
+//! Verifies JWTs and client certificates, and extracts the caller's identity.
 //!
-//! Every function here is a function of its arguments: keys, roots and the time are given to it.
-//!
-//! Deliberately absent: signing, fetching, caches, and lists of revoked credentials. Nothing that a credential
-//! brings along is trusted as a key or as the address of one.
+//! All functions are pure: keys, roots and the current time are arguments. Signing, fetching,
+//! caching and revocation lists are outside this crate. Keys or key URLs embedded in a credential
+//! are never trusted.
 
 #![forbid(unsafe_code)]
 

@@ -10,12 +10,13 @@ use rustls_pki_types::{
 use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::{GeneralName, GeneralSubtree};
 
-/// The tags of `GeneralName`.
+/// The ASN.1 tags of X.509 `GeneralName` variants.
 const RFC822_NAME: u8 = 0x81;
 const URI: u8 = 0x86;
 const REGISTERED_ID: u8 = 0x88;
 
-/// A CA certificate, and its copy for webpki. Both have the same length.
+/// A CA certificate, and a copy of equal length in which URI and e-mail name constraints are hidden
+/// from webpki.
 #[derive(Debug)]
 pub(crate) struct MaskedCertificate<'a> {
     original: &'a [u8],
@@ -23,7 +24,8 @@ pub(crate) struct MaskedCertificate<'a> {
 }
 
 impl<'a> MaskedCertificate<'a> {
-    /// A constraint that cannot be masked stays visible, so webpki rejects the paths that it applies to.
+    /// Hides a certificate's URI and e-mail name constraints from webpki. Any that cannot be hidden
+    /// stay visible, so webpki rejects the affected paths.
     pub(crate) fn new(original: &'a [u8]) -> Self {
         let mut masked = original.to_vec();
         if let Ok((_, certificate)) = x509_parser::parse_x509_certificate(original)
@@ -45,8 +47,9 @@ impl<'a> MaskedCertificate<'a> {
     }
 }
 
-/// The original bytes of a slice that was borrowed from one of the copies. It compares addresses, not content: a
-/// client could send a certificate that equals the masked copy of another.
+/// Maps a slice of a modified certificate copy back to the original bytes. Compares addresses
+/// rather than content, because a client could send a certificate that equals the modified copy of
+/// another.
 pub(crate) fn unmask<'a>(certificates: &[MaskedCertificate<'a>], part: &[u8]) -> Option<&'a [u8]> {
     certificates.iter().find_map(|it| it.original[offset(&it.masked, part)?..].get(..part.len()))
 }
@@ -55,7 +58,8 @@ fn offset(whole: &[u8], part: &[u8]) -> Option<usize> {
     whole.element_offset(part.first()?)
 }
 
-/// Verifies the signature of a masked certificate over its original bytes.
+/// Verifies signatures over the original certificate bytes instead of the modified copies that
+/// webpki was given.
 #[derive(Debug)]
 pub(crate) struct UnmaskingAlgorithm<'a> {
     pub(crate) inner: &'a dyn SignatureVerificationAlgorithm,
@@ -87,7 +91,8 @@ impl SignatureVerificationAlgorithm for UnmaskingAlgorithm<'_> {
 
 /// Whether the constraints of `ca` allow all URIs and e-mail addresses of `certificate`.
 pub(crate) fn permits(ca: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {
-    // Otherwise nothing was masked.
+    // Without readable name constraints, nothing was hidden from webpki, so there is nothing to
+    // check here.
     let Ok(Some(extension)) = ca.name_constraints() else { return true };
     let Ok(alternative) = certificate.subject_alternative_name() else { return false };
     let mut names = alternative.map(|it| it.value.general_names.clone()).unwrap_or_default();
@@ -105,7 +110,8 @@ pub(crate) fn permits(ca: &X509Certificate<'_>, certificate: &X509Certificate<'_
     })
 }
 
-/// Whether the name is in each subtree of its type. `None` if it is too malformed to tell.
+/// Matches a name against each constraint subtree of the same type. Returns `None` if the name is
+/// malformed.
 fn compare(name: &GeneralName<'_>, subtrees: Option<&[GeneralSubtree<'_>]>) -> Option<Vec<bool>> {
     let results =
         subtrees.into_iter().flatten().filter_map(|subtree| match (name, &subtree.base) {
@@ -136,7 +142,8 @@ fn email_matches(address: &str, base: &str) -> Option<bool> {
     }
 }
 
-/// A base with a leading dot matches the hosts below it, and any other base only itself.
+/// Matches a host against a name constraint. A `base` with a leading dot matches subdomains; any
+/// other must match exactly.
 fn host_matches(host: &str, base: &str) -> Option<bool> {
     let is_name = DnsName::try_from(host).is_ok() && !host.ends_with('.');
     let (host, base) = (host.to_ascii_lowercase(), base.to_ascii_lowercase());

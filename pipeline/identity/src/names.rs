@@ -1,4 +1,4 @@
-//! The name that a certificate gives its subject.
+//! Extracts the subject name from a client certificate.
 
 use std::fmt::Write;
 
@@ -9,7 +9,8 @@ use x509_parser::certificate::X509Certificate;
 use x509_parser::extensions::GeneralName;
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 
-/// Those of RFC 4514, section 3, and two more that are registered for LDAP.
+/// Short names for distinguished name attributes: those of RFC 4514, section 3, and two more
+/// registered for LDAP.
 const DESCRIPTORS: [(&str, &str); 11] = [
     ("2.5.4.3", "CN"),
     ("2.5.4.5", "serialNumber"),
@@ -24,14 +25,16 @@ const DESCRIPTORS: [(&str, &str); 11] = [
     ("1.2.840.113549.1.9.1", "emailAddress"),
 ];
 
-/// None unless the certificate has exactly one name of the kind.
+/// Returns the certificate's subject name from the configured field, or `None` unless there is
+/// exactly one such name.
 pub(crate) fn subject(leaf: &X509Certificate<'_>, rules: &CertificateRules) -> Option<String> {
     if let Some(domain) = &rules.trust_domain {
         return alternative(leaf, SubjectSource::Uri).filter(|uri| is_spiffe_id(uri, domain));
     }
     match rules.subject_from {
         SubjectSource::Uri | SubjectSource::Email => alternative(leaf, rules.subject_from),
-        // A wildcard names nobody, and a dot at the end would be a second spelling.
+        // Reject wildcards, which identify no single client, and trailing dots, which would give a
+        // name two spellings.
         SubjectSource::Dns => alternative(leaf, SubjectSource::Dns)
             .filter(|name| DnsName::try_from(name.as_str()).is_ok() && !name.ends_with('.'))
             .map(|name| name.to_ascii_lowercase()),
@@ -48,7 +51,8 @@ fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
 
 fn alternative(leaf: &X509Certificate<'_>, source: SubjectSource) -> Option<String> {
     let names = &leaf.subject_alternative_name().ok()??.value.general_names;
-    // A name that can not be read may be a second one of this kind.
+    // An unparsable alternative name could be a second name of the requested type, making the
+    // subject ambiguous.
     if names.iter().any(|name| matches!(name, GeneralName::Invalid(..))) {
         return None;
     }
@@ -61,8 +65,8 @@ fn alternative(leaf: &X509Certificate<'_>, source: SubjectSource) -> Option<Stri
     only(of_kind).filter(|text| text.is_ascii()).map(str::to_owned)
 }
 
-/// The ID of a workload in this trust domain (SPIFFE-ID, section 2). It has one spelling, so no pattern is evaded
-/// by `..` or by `%`.
+/// Whether `uri` is a canonical SPIFFE ID in this trust domain (SPIFFE-ID, section 2). `..` and `%`
+/// are rejected because they could evade group patterns.
 fn is_spiffe_id(uri: &str, domain: &str) -> bool {
     let is_segment = |segment: &str| {
         !matches!(segment, "" | "." | "..")
@@ -72,7 +76,7 @@ fn is_spiffe_id(uri: &str, domain: &str) -> bool {
     parts.is_some_and(|(host, path)| host == domain && path.split('/').all(is_segment))
 }
 
-/// As RFC 4514 writes it: the last part first.
+/// Formats a distinguished name as in RFC 4514, last component first.
 fn distinguished(name: &X509Name<'_>) -> Option<String> {
     let parts = name
         .iter_rdn()
@@ -95,7 +99,8 @@ fn attribute(attribute: &AttributeTypeAndValue<'_>) -> Option<String> {
     Some(text)
 }
 
-/// In hex, never as `\,`: the pattern `*,O=Acme` would match `CN=x\,O=Acme`.
+/// Escapes special characters of a distinguished name as hex. With `\,` escapes, the pattern
+/// `*,O=Acme` would match `CN=x\,O=Acme`.
 fn escaped(value: &str) -> String {
     let pieces = value.char_indices().map(|(at, character)| {
         let is_special = match character {

@@ -1,4 +1,4 @@
-//! The algorithms of RFC 7518, section 3, and of RFC 8037, as AWS-LC has them.
+//! Verifies JWT signatures (RFC 7518, section 3, and RFC 8037) with AWS-LC.
 
 use aws_lc_rs::signature::{
     self as aws, ParsedPublicKey, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey,
@@ -10,7 +10,7 @@ use model_types::issuer::{JwtAlgorithm, JwtKey};
 #[derive(Clone, Copy)]
 pub(crate) enum Shape {
     Rsa(&'static RsaParameters),
-    /// `bytes` is the length of one coordinate.
+    /// An elliptic curve key. `bytes` is the length of one coordinate.
     Ec {
         curve: &'static str,
         bytes: usize,
@@ -38,7 +38,7 @@ impl Shape {
         }
     }
 
-    /// `kty` and `crv` of a JWK.
+    /// Returns the JWK `kty` and `crv` values for this key type.
     pub(crate) fn words(self) -> (&'static str, Option<&'static str>) {
         match self {
             Self::Rsa(_) => ("RSA", None),

@@ -1,4 +1,4 @@
-//! What a verified credential says, and the bounds of its names.
+//! The identity in a verified credential, and the limits on its subject and groups.
 
 use model_types::Time;
 use model_types::issuer::GroupPatterns;
@@ -7,18 +7,19 @@ use model_types::text::is_plain_line;
 
 use crate::error::Refused;
 
+/// The subject, groups and validity period of a verified JWT or client certificate.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Identity {
     pub subject: String,
-    /// Sorted and distinct, without the name of the issuer.
+    /// The caller's group names, sorted and deduplicated, without the issuer prefix.
     pub groups: Vec<String>,
     pub mfa: bool,
     pub issued_at: Time,
     /// The first moment at which the credential is accepted.
     pub valid_from: Time,
-    /// The first moment at which it is refused again.
+    /// The first moment at which the credential is no longer accepted.
     pub valid_until: Time,
-    /// No session that is made of it lasts longer.
+    /// The latest expiry of a session that is created from this credential.
     pub session_until: Time,
 }
 
@@ -26,7 +27,8 @@ fn is_name(text: &str) -> bool {
     (1..=SUBJECT_NAME_MAX).contains(&text.len()) && is_plain_line(text)
 }
 
-/// Checks the subject, and adds the groups of the patterns that it matches to those that were claimed.
+/// Validates the subject and returns its groups: those in the credential, plus those whose
+/// configured pattern matches the subject.
 pub(crate) fn groups_of(
     subject: &str,
     mut claimed: Vec<String>,
@@ -40,7 +42,8 @@ pub(crate) fn groups_of(
     bounded(claimed)
 }
 
-/// All or none: a group that was dropped could be the one that a policy forbids.
+/// Sorts and validates a group list. An oversized list is rejected rather than truncated, because a
+/// dropped group could be one that a policy forbids.
 pub(crate) fn bounded(mut groups: Vec<String>) -> Result<Vec<String>, Refused> {
     groups.sort_unstable();
     groups.dedup();
@@ -51,7 +54,8 @@ pub(crate) fn bounded(mut groups: Vec<String>) -> Result<Vec<String>, Refused> {
     if groups.iter().all(|group| is_name(group)) { Ok(groups) } else { Err(Refused::Groups) }
 }
 
-/// Linear: the leftmost place of a piece is never worse than a later one, so nothing is tried again.
+/// Matches a `*` wildcard pattern in linear time. Taking the first occurrence of each literal part
+/// is always correct, so no backtracking is needed.
 pub(crate) fn matches(pattern: &str, text: &str) -> bool {
     let Some((first, rest)) = pattern.split_once('*') else { return pattern == text };
     let (middle, last) = rest.rsplit_once('*').unwrap_or(("", rest));

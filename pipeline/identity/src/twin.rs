@@ -1,13 +1,13 @@
-//! The second form of an ECDSA signature.
+//! Handles ECDSA signature malleability.
 //!
-//! If (r, s) verifies, so does (r, n - s), and issuers make both. A credential that is refused by the digest of its
-//! bytes must therefore be looked up under the digest of its twin too.
+//! If (r, s) verifies, so does (r, n - s), and issuers produce both forms. A deny list of
+//! credential digests must therefore be checked for both.
 
 use model_types::issuer::JwtAlgorithm;
 
 use crate::der::{self, BIT_STRING, INTEGER, SEQUENCE};
 
-// The orders of the groups.
+// The group orders of the NIST curves.
 const P256: &[u8] = &[
     0xff, 0xff, 0xff, 0xff, 0x00, 0x00, 0x00, 0x00, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff,
     0xbc, 0xe6, 0xfa, 0xad, 0xa7, 0x17, 0x9e, 0x84, 0xf3, 0xb9, 0xca, 0xc2, 0xfc, 0x63, 0x25, 0x51,
@@ -25,10 +25,11 @@ const P521: &[u8] = &[
     0x64, 0x09,
 ];
 
-/// How the `AlgorithmIdentifier` of ECDSA with any SHA-2 begins: 1.2.840.10045.4.3.
+/// The DER prefix shared by the OIDs of ECDSA with SHA-2: 1.2.840.10045.4.3.
 const ECDSA_WITH_SHA2: &[u8] = &[0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x04, 0x03];
 
-/// The same certificate with the other `s`, if its authority signed it with ECDSA.
+/// Returns the certificate with its signature (r, s) replaced by (r, n - s), or `None` if it is not
+/// signed with ECDSA.
 pub fn certificate_twin(der: &[u8]) -> Option<Vec<u8>> {
     let whole = der::read_last(SEQUENCE, der)?;
     let (_signed, rest) = der::read(SEQUENCE, whole)?;
@@ -38,7 +39,8 @@ pub fn certificate_twin(der: &[u8]) -> Option<Vec<u8>> {
     }
     let pair = der::read_last(SEQUENCE, der::read_last(BIT_STRING, rest)?.strip_prefix(&[0])?)?;
     let (r, s) = der::read(INTEGER, pair)?;
-    // A certificate does not name the curve of its authority. The length of r does, but for a chance of 2^-128.
+    // A certificate does not name its issuer's curve, so infer it from the length of r. This is
+    // wrong with probability 2^-128.
     let order = [P256, P384, P521].into_iter().find(|it| der::magnitude(r).len() <= it.len())?;
     let other = negated(order, der::read_last(INTEGER, s)?)?;
 
@@ -48,7 +50,8 @@ pub fn certificate_twin(der: &[u8]) -> Option<Vec<u8>> {
     der::write(SEQUENCE, &[&whole[..whole.len() - rest.len()], &signature].concat())
 }
 
-/// The signature of a JWS is r and s, each as long as the order (RFC 7518, section 3.4).
+/// Converts a JWS signature (r, s) to (r, n - s). Both values have the length of the group order
+/// (RFC 7518, section 3.4).
 pub(crate) fn of_jws(algorithm: JwtAlgorithm, signature: &[u8]) -> Option<Vec<u8>> {
     let curves = [(JwtAlgorithm::Es256, P256), (JwtAlgorithm::Es384, P384)];
     let (_, order) = curves.into_iter().find(|(it, _)| *it == algorithm)?;
@@ -56,7 +59,7 @@ pub(crate) fn of_jws(algorithm: JwtAlgorithm, signature: &[u8]) -> Option<Vec<u8
     Some([r, &negated(order, s)?].concat())
 }
 
-/// `order - s`, as long as `order`, for an `s` between 0 and `order`.
+/// Returns `order - s`, padded to the length of `order`, or `None` unless `0 < s < order`.
 fn negated(order: &[u8], s: &[u8]) -> Option<Vec<u8>> {
     let s = der::magnitude(s);
     if s.is_empty() || (s.len(), s) >= (order.len(), order) {

@@ -1,4 +1,4 @@
-//! Who asks, as his credential says.
+//! The authenticated caller, as policies see it.
 
 use std::sync::OnceLock;
 
@@ -22,12 +22,14 @@ pub struct Caller {
     groups: Vec<String>,
     method: AuthMethod,
     mfa: bool,
-    /// Computed at the first use: a decision by roles alone does not need it.
+    /// A hash of the other fields, for cache keys. It is computed lazily because decisions by roles
+    /// alone do not need it.
     digest: OnceLock<[u8; 32]>,
 }
 
 impl Caller {
-    /// `id` and `groups` are Cedar ids. `name` is that of a token, and empty for the other kinds.
+    /// Creates a caller. `id` and `groups` are Cedar entity ids. `name` is a token's name, and
+    /// empty for other principals.
     pub fn new(
         kind: Kind,
         id: String,
@@ -49,7 +51,7 @@ impl Caller {
         &self.id
     }
 
-    /// Sorted, each once.
+    /// Returns the caller's groups, sorted and deduplicated.
     pub fn groups(&self) -> &[String] {
         &self.groups
     }
@@ -70,7 +72,7 @@ impl Caller {
         self.groups.binary_search_by(|own| own.as_str().cmp(group)).is_ok()
     }
 
-    /// Equal for two callers only if no policy can tell them apart.
+    /// Returns a hash of every caller attribute that policies can read, for use in cache keys.
     pub(crate) fn digest(&self) -> &[u8; 32] {
         self.digest.get_or_init(|| {
             let mut hash = Sha256::new();

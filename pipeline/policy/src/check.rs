@@ -1,4 +1,4 @@
-//! What a text must pass before it is stored.
+//! Validates a Cedar policy before it is stored.
 
 use std::sync::LazyLock;
 
@@ -17,11 +17,12 @@ use crate::resource::LEVELS;
 use crate::statement::Statement;
 use crate::syntax::{self, Fault, on_own_stack, start};
 
-/// The schema, in Cedar's own syntax.
+/// Strongroom's Cedar schema, in Cedar schema syntax.
 pub const SCHEMA: &str = include_str!("strongroom.cedarschema");
 
 const FAULTS_MAX: usize = 16;
-/// Conditions may read the entities of the request, but none that those or a literal refer to.
+/// The Cedar validation level. Conditions may read attributes of the request's own entities, but
+/// not of referenced or literal entities.
 const LEVEL: u32 = 1;
 
 pub(crate) static VALIDATOR: LazyLock<Validator> = LazyLock::new(|| {
@@ -29,10 +30,10 @@ pub(crate) static VALIDATOR: LazyLock<Validator> = LazyLock::new(|| {
     Validator::new(parsed.expect("a test parses it").0)
 });
 
-/// At most 16 faults of a text, in its order.
+/// Validates a policy and returns at most 16 errors, in source order.
 ///
-/// Cedar checks each statement against every action: this takes milliseconds, and far longer for the
-/// worst texts, so it must not run on a thread that serves others.
+/// Cedar checks each statement against every action. That takes milliseconds, and far longer in the
+/// worst case, so do not call this on an async worker thread.
 pub fn check(scope: &Scope, text: &str) -> Result<(), Vec<Fault>> {
     let mut faults = match syntax::parse(text) {
         Ok(statements) => on_own_stack(|| {
@@ -62,12 +63,14 @@ fn faults(scope: &Scope, text: &str, statement: &Statement) -> Vec<Fault> {
         let offset = uid.loc().map_or(offset, Loc::start);
         faults.extend(impossible(scope, uid).map(|message| Fault::new(offset, message)));
     }
-    // The state finds the policies of a machine by their text, and the ceiling rests on that.
+    // Machine ids must appear unescaped, because the privilege-escalation check finds a machine's
+    // policies by searching their text.
     let is_hidden = |named: &Principals| matches!(named, Principals::One(Kind::Service, id) if id.starts_with("machine/") && !text.contains(&**id));
     if statement.named().any(is_hidden) {
         faults.push(Fault::new(offset, "write the id of a machine without escapes"));
     }
-    // After another fault this would only tell its consequence.
+    // Report a statement that never applies only if it has no other error, which would be the
+    // actual cause.
     if faults.is_empty() {
         faults.extend(idle(scope, statement).map(|message| Fault::new(offset, message)));
     }
@@ -78,7 +81,7 @@ fn faults(scope: &Scope, text: &str, statement: &Statement) -> Vec<Fault> {
         }
     }
     faults.sort();
-    // Cedar tells one mistake once for each action and type of principal.
+    // Cedar reports the same error once for each action and principal type.
     faults.dedup_by_key(|fault| fault.offset);
     faults
 }
@@ -96,12 +99,13 @@ fn invalid(statement: &Statement) -> Vec<Fault> {
         if is_not_only_on_keys && matches!(error, ValidationError::UnsafeAttributeAccess(_)) {
             fault.message.push_str(
                 " (if it is about keys only, write `resource is Key` in the head: some of its \
-                 actions are asked of a namespace or the cluster)",
+                 actions apply to a namespace or the cluster)",
             );
         }
         fault
     };
-    // The validator would build each of hundreds of errors for each action, which takes seconds.
+    // Stop early if there are many type errors. The full validator would build hundreds of errors
+    // for every action, which takes seconds.
     let types = Typechecker::new(VALIDATOR.schema(), ValidationMode::Strict);
     for (_, check) in types.typecheck_by_request_env(statement.cedar.template()) {
         if let PolicyCheck::Fail(errors) | PolicyCheck::Irrelevant(errors, _) = check
@@ -115,14 +119,15 @@ fn invalid(statement: &Statement) -> Vec<Fault> {
     result.validation_errors().map(fault).collect()
 }
 
-/// Cedar compares the bare id with whole names, and so suggests any short one.
+/// Suggests the closest action name. Cedar's own suggestion is poor, because it compares the bare
+/// id with fully qualified names.
 fn nearest_action(unknown: &str) -> String {
     let mut all: Vec<_> = VALIDATOR.schema().action_ids().map(|it| it.name().to_string()).collect();
     all.sort();
     format!("did you mean `{}`?", fuzzy_search(unknown, &all).unwrap_or_default())
 }
 
-/// Why no request in the scope has this entity.
+/// Returns an error message if no request in `scope` can involve this entity.
 pub(crate) fn impossible(scope: &Scope, uid: &EntityUID) -> Option<String> {
     let (ours, id) = parts(uid);
     match ours? {
@@ -152,7 +157,8 @@ pub(crate) fn impossible(scope: &Scope, uid: &EntityUID) -> Option<String> {
     }
 }
 
-/// Bindings take other forms of a name, and a forbid that copies them would protect nothing.
+/// Detects principal ids written in role binding syntax, such as `user:...`. A `forbid` with such
+/// an id would never match.
 fn misnamed(id: &str) -> Option<&'static str> {
     if ["user:", "service:", "group:"].iter().any(|kind| id.starts_with(kind)) {
         return Some("in a policy, leave out the kind and its colon: \"<issuer>/<subject>\"");
@@ -163,14 +169,15 @@ fn misnamed(id: &str) -> Option<&'static str> {
     )
 }
 
-/// Why the heads of a statement match no request in the scope.
+/// Returns an error message if the statement's principal, action and resource constraints match no
+/// request in `scope`.
 fn idle(scope: &Scope, statement: &Statement) -> Option<String> {
     let reason = if *statement.principals() == Principals::Nobody {
         "a principal is a User, a Service or a Token; for a Group write `principal in`".into()
     } else if statement.rights().next().is_none() {
         "it names no action; for a group of actions write `action in`".into()
     } else if !LEVELS.into_iter().any(|level| level >= scope.level() && statement.reaches(level)) {
-        format!("none of its actions is asked of a resource that it names in the scope {scope}")
+        format!("none of its actions applies to a resource that it names in the scope {scope}")
     } else {
         return None;
     };

@@ -1,4 +1,4 @@
-//! The circumstances of a request, and their form for Cedar.
+//! The request attributes that policies can read, and their conversion to a Cedar `context`.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,25 +18,27 @@ use crate::mentions::Mentions;
 const AAD_TEXT_MAX: usize = 1_024;
 const PAIRS_MAX: usize = 8;
 const PAIR_BYTES_MAX: usize = 384;
-/// The end of the year 9999: Cedar reads no later time.
+/// The end of the year 9999, the latest time that Cedar can parse.
 const TIME_MAX: Time = Time(253_402_300_799_999);
 
-/// A right sees only the part that its context has in the schema.
+/// The values for Cedar's `context`. Each action exposes only the attributes that the schema
+/// defines for it.
 #[derive(Clone, Copy, Default)]
 pub struct Context<'a> {
-    /// `None` is 0.0.0.0.
+    /// The client's IP address. Policies see `None` as 0.0.0.0.
     pub source: Option<IpAddr>,
     pub now: Time,
     pub is_forwarded: bool,
     pub aad: &'a [u8],
     pub version: u32,
     pub is_sealed: bool,
-    /// What `create_key` would make. `None` is three empty texts.
+    /// The properties of the key that `create_key` would create. Policies see `None` as three empty
+    /// strings.
     pub making: Option<(Algorithm, Purpose, Export)>,
     pub giving: Roles,
 }
 
-/// Without the aad, which logs must not hold.
+/// Omits the additional authenticated data (AAD), which must not appear in logs.
 impl fmt::Debug for Context<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Context")
@@ -52,7 +54,8 @@ impl fmt::Debug for Context<'_> {
 }
 
 impl Context<'_> {
-    /// An IPv4 client of an IPv6 socket has its IPv4 address, or no IPv4 range would hold it.
+    /// Returns the client's address. IPv4-mapped IPv6 addresses are converted to IPv4, so that IPv4
+    /// ranges match them.
     pub(crate) fn address(&self) -> IpAddr {
         self.source.map_or(Ipv4Addr::UNSPECIFIED.into(), |source| source.to_canonical())
     }
@@ -61,7 +64,7 @@ impl Context<'_> {
         Time(self.now.0 - self.now.0 % 1_000)
     }
 
-    /// The record of the attributes that the right has and that are `wanted`.
+    /// Builds the Cedar context from the `wanted` attributes that exist for this action.
     pub(crate) fn record(&self, caller: &Caller, right: Right, wanted: Mentions) -> ast::Context {
         let wanted = wanted.without(lacked_by(right));
         let mut record = BTreeMap::from([("break_glass".into(), false.into())]);
@@ -95,7 +98,7 @@ impl Context<'_> {
     }
 }
 
-/// The attributes that the context of a right does not have.
+/// Returns the context attributes that the schema does not define for this action.
 fn lacked_by(right: Right) -> Mentions {
     use Right::{CreateBinding, CreateMachine, CreateMachineSecret, CreateToken, PutPolicy};
     let aad = Mentions::AAD | Mentions::AAD_TEXT | Mentions::AAD_PAIRS | Mentions::AAD_SHA256;
@@ -124,7 +127,7 @@ fn ip(address: IpAddr) -> Value {
     static IP: LazyLock<&ExtensionFunction> = LazyLock::new(|| constructor("ip"));
     let text = match address {
         IpAddr::V4(address) => address.to_string(),
-        // Cedar refuses the forms with dots, which `Display` is free to write.
+        // Cedar rejects IPv6 addresses with a dotted IPv4 suffix, which `Display` may produce.
         IpAddr::V6(address) => address.segments().map(|segment| format!("{segment:x}")).join(":"),
     };
     construct(&IP, text)
@@ -140,14 +143,16 @@ fn construct(constructor: &ExtensionFunction, text: String) -> Value {
     value.try_into().expect("a constructor gives a value")
 }
 
-/// `name=value` for each member of a small JSON object of strings; else nothing.
+/// If the AAD is a small JSON object of strings, returns `name=value` for each member. Otherwise
+/// returns an empty list.
 fn pairs(aad: &[u8]) -> Vec<String> {
     let mut json = serde_json::Deserializer::from_slice(aad);
     let pairs = json.deserialize_map(Pairs);
     pairs.and_then(|pairs| json.end().map(|()| pairs)).unwrap_or_default()
 }
 
-/// A map would hide a name that comes twice, on whose value readers of JSON disagree.
+/// A visitor for AAD pairs that rejects duplicate names. A map would hide them, and JSON parsers
+/// disagree on which value wins.
 struct Pairs;
 
 impl<'de> Visitor<'de> for Pairs {

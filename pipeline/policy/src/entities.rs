@@ -1,4 +1,4 @@
-//! Callers, rights and resources as Cedar's entities.
+//! Converts callers, actions and resources to Cedar entities.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::{Arc, LazyLock};
@@ -39,7 +39,8 @@ static TYPES: LazyLock<[(Type, EntityType); 8]> = LazyLock::new(|| {
     .map(|(ours, name)| (ours, name.parse().expect("it is an identifier")))
 });
 
-/// In the order of `Right::ALL`. Without its groups as parents, a `forbid` on a group would not apply.
+/// The Cedar action entities, in the order of `Right::ALL`. Each has its action groups as parents,
+/// so that a `forbid` on a group applies to it.
 static ACTIONS: LazyLock<Vec<Arc<Entity>>> = LazyLock::new(|| {
     let action = |right: &Right| {
         let groups = groups_of(*right).map(|group| Type::Action.uid(group));
@@ -59,24 +60,25 @@ impl Type {
     }
 }
 
-/// The type, if the schema has it, and the id.
+/// Splits a Cedar entity UID into its type (`None` if not in the schema) and its id.
 pub(crate) fn parts(uid: &EntityUID) -> (Option<Type>, &str) {
     (Type::of(uid.entity_type()), uid.eid().as_ref())
 }
 
-/// All that conditions can learn of a caller, a resource and some actions.
+/// The Cedar entities that policy conditions can read for one request.
 #[derive(Debug)]
 pub(crate) struct World {
     pub(crate) principal: Arc<EntityUID>,
     pub(crate) action: Arc<EntityUID>,
     pub(crate) resource: Arc<EntityUID>,
     pub(crate) entities: Entities,
-    /// An estimate of its memory.
+    /// The estimated memory use, for cache accounting.
     pub(crate) bytes: usize,
 }
 
 impl World {
-    /// `named` are the actions that conditions have as literals.
+    /// Builds the entities for a request. `named` lists further actions that policy conditions
+    /// refer to.
     pub(crate) fn new(
         caller: &Caller,
         right: Right,

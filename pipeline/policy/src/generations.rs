@@ -1,7 +1,7 @@
-//! A map of bounded memory that is shared between threads.
+//! A thread-safe, size-bounded cache with two generations.
 //!
-//! Entries go to the young generation. When that is full it becomes the old one, and the former old one
-//! is dropped. An entry that is found in the old one is put into the young one again.
+//! New entries go into the young generation. When it is full, it replaces the old generation, which
+//! is dropped. A hit in the old generation copies the entry back to the young one.
 
 use std::collections::HashMap;
 use std::sync::{Arc, PoisonError, RwLock};
@@ -9,14 +9,16 @@ use std::{fmt, mem};
 
 use foldhash::fast::RandomState;
 
-/// The slot in a table that may be half empty, the counts of the `Arc`, and the allocator's rounding.
+/// The estimated overhead per cache entry: hash table slack, `Arc` reference counts and allocator
+/// rounding.
 const ENTRY_BYTES: usize = 128;
 
-/// Each of the two generations holds about `BYTES`.
+/// A cache with a young and an old generation, each of about `BYTES` bytes.
 pub(crate) struct Generations<V, const BYTES: usize>(RwLock<[Generation<V>; 2]>);
 
 struct Generation<V> {
-    /// With the bytes that each takes. Keys are long, and every request under a policy hashes two.
+    /// Each cached value with its size. The hasher must be fast: keys are long, and every request
+    /// under a policy hashes two.
     entries: HashMap<Box<[u8]>, (Arc<V>, usize), RandomState>,
     bytes: usize,
 }
@@ -35,7 +37,7 @@ impl<V, const BYTES: usize> Generations<V, BYTES> {
         Some(value)
     }
 
-    /// `heap_bytes` is what the value owns beyond its own size.
+    /// Caches a value. `heap_bytes` is the heap memory that the value owns.
     pub(crate) fn insert(&self, key: &[u8], value: V, heap_bytes: usize) -> Arc<V> {
         let value = Arc::new(value);
         self.put(key, &value, ENTRY_BYTES + key.len() + size_of::<V>() + heap_bytes);
@@ -49,7 +51,7 @@ impl<V, const BYTES: usize> Generations<V, BYTES> {
         if young.entries.insert(key.into(), (Arc::clone(value), bytes)).is_none() {
             young.bytes += bytes;
         }
-        // Freeing thousands of entries takes milliseconds, for which no other thread should wait.
+        // Release the lock first, because freeing thousands of entries takes milliseconds.
         drop(both);
         drop(retired);
     }

@@ -1,4 +1,5 @@
-//! Action groups: those that roles are made of, and those whose members have the same effect.
+//! Cedar action groups: those that define roles, and those that collect actions with the same
+//! effect.
 
 use model_types::Right;
 

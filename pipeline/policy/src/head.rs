@@ -1,6 +1,7 @@
-//! The heads of a statement: whom, what and where it is about.
+//! Matches the head of a Cedar statement: its principal, action and resource constraints.
 //!
-//! This restates Cedar's rules for heads, so that matching one costs nanoseconds. `whole` checks it.
+//! This reimplements Cedar's matching so that it takes nanoseconds. The `reference` module
+//! cross-checks the results against Cedar.
 
 use cedar_policy_core::ast::{
     ActionConstraint, EntityReference, EntityUID, PrincipalOrResourceConstraint as Constraint,
@@ -13,13 +14,13 @@ use crate::groups::{is_effect_group, is_in};
 use crate::resource::{LEVELS, Resource};
 use crate::rights::Rights;
 
-/// The principal head. The texts are Cedar ids.
+/// The principal constraint of a Cedar statement. The strings are Cedar entity ids.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Principals {
     Any,
     All(Kind),
     One(Kind, String),
-    /// The members of a group, or those of one kind.
+    /// The members of a group, optionally restricted to one principal type.
     Group(Option<Kind>, String),
     Nobody,
 }
@@ -63,7 +64,7 @@ impl Principals {
     }
 }
 
-/// The rights that an action head matches.
+/// Returns the actions that a Cedar action constraint matches.
 pub(crate) fn rights(head: &ActionConstraint) -> Rights {
     let all = Right::ALL.iter().copied();
     match head {
@@ -85,7 +86,7 @@ fn action(uid: &EntityUID) -> Option<&str> {
     (ours == Some(Type::Action)).then_some(id)
 }
 
-/// The resource head.
+/// The resource constraint of a Cedar statement.
 #[derive(Debug)]
 pub(crate) struct Resources {
     levels: [bool; 3],
@@ -118,7 +119,7 @@ impl Resources {
         Self { levels, within }
     }
 
-    /// Whether it can match a resource of this kind.
+    /// Whether the constraint can match a resource at this level (cluster, namespace or key).
     pub(crate) fn reach(&self, level: Level) -> bool {
         self.levels[level as usize] && !matches!(self.within, Place::Nowhere)
     }
@@ -149,7 +150,8 @@ impl Place {
     }
 }
 
-/// Whether it is the id of a key or a token as Cedar gets it. Cedar compares texts, so case counts.
+/// Whether `text` is a key or token id in lowercase hex. Case matters because Cedar compares ids as
+/// strings.
 pub(crate) fn is_id(text: &str) -> bool {
     text.len() == 32 && text.bytes().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'))
 }

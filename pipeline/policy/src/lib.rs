@@ -1,10 +1,11 @@
-//! What policies permit: Cedar, its schema, slices and verdicts.
+//! Authorization with roles and Cedar policies.
 //!
-//! A [`Question`] holds all that a decision rests on: there is no I/O here and no clock. Roles are
-//! decided without Cedar. Of the policies, Cedar evaluates only the conditions of the statements whose
-//! heads match (the slice), and [`Verdicts`] keeps the results. Frozen namespaces are left to the caller.
+//! A [`Question`] contains every input of a decision: this crate has no I/O and no clock. Roles are
+//! checked without Cedar. Cedar evaluates only the conditions of statements whose principal, action
+//! and resource constraints match (the *slice*), and [`Verdicts`] caches the results. The caller
+//! must enforce frozen namespaces.
 //!
-//! Unlike in Cedar, a `forbid` that errs forbids.
+//! Unlike in standard Cedar, a `forbid` whose evaluation fails denies the request.
 #![forbid(unsafe_code)]
 
 mod caller;

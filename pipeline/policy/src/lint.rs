@@ -28,7 +28,8 @@ pub struct LintReport {
     pub references: Vec<Reference>,
 }
 
-/// Takes about as long as [`check`](crate::check()), so it must not run on an async thread either.
+/// Finds likely mistakes in a valid policy. This is as slow as [`check`](crate::check()), so do not
+/// call it on an async worker thread.
 pub fn lint(policy: &Policy) -> LintReport {
     on_own_stack(|| {
         let mut report = LintReport::default();

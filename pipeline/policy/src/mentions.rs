@@ -1,8 +1,9 @@
-//! What conditions read of a request.
+//! Tracks which request attributes a policy's conditions read.
 
 use std::ops::BitOr;
 
-/// A set of the attributes of the context, and of the principal.
+/// A bit set of the request inputs that policy conditions read: context attributes and the
+/// principal.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
 pub struct Mentions(u16);
 
@@ -23,8 +24,8 @@ impl Mentions {
     pub const EXPORT: Self = Self(1 << 11);
     pub const ROLES: Self = Self(1 << 12);
 
-    // The three forms of the aad, so that only those that are read are computed. They do not leave
-    // the crate.
+    // Internal flags for the three representations of the AAD, so that only those that a policy
+    // reads are computed.
     pub(crate) const AAD_TEXT: Self = Self(1 << 13);
     pub(crate) const AAD_PAIRS: Self = Self(1 << 14);
     pub(crate) const AAD_SHA256: Self = Self(1 << 15);
@@ -45,7 +46,7 @@ impl Mentions {
         (Self::ROLES, "roles"),
     ];
 
-    /// Whether it has all of the other.
+    /// Whether this set includes every attribute in `other`.
     pub fn contains(self, other: Self) -> bool {
         self.0 & other.0 == other.0
     }
@@ -63,12 +64,13 @@ impl Mentions {
         self.0 == 0
     }
 
-    /// The attributes of the context among them.
+    /// Returns the names of the context attributes in this set.
     pub fn names(self) -> impl Iterator<Item = &'static str> {
         Self::NAMES.into_iter().filter(move |(one, _)| self.contains(*one)).map(|(_, name)| name)
     }
 
-    /// Empty for an attribute that is constant or that no context has.
+    /// Returns the flags for a context attribute, or the empty set if the attribute is constant or
+    /// unknown.
     pub(crate) fn of_attribute(name: &str) -> Self {
         match name {
             "aad" => Self::AAD | Self::AAD_TEXT,

@@ -1,4 +1,4 @@
-//! A stored policy: one text of one or more statements.
+//! A parsed Cedar policy, which consists of one or more statements.
 
 use model_types::{Name, Right, Scope};
 use sha2::{Digest, Sha256};
@@ -7,19 +7,21 @@ use crate::groups::EFFECT_GROUPS_FORMAT;
 use crate::statement::Statement;
 use crate::syntax;
 
+/// A stored policy and its parsed statements.
 #[derive(Debug)]
 pub struct Policy {
     scope: Scope,
     id: Name,
     recorded: String,
     text: String,
-    /// Of the text.
+    /// The SHA-256 of the policy text.
     pub(crate) digest: [u8; 32],
     statements: Vec<Statement>,
 }
 
 impl Policy {
-    /// Does not validate: what was stored under another schema is still evaluated.
+    /// Parses a policy without validating it, so that policies stored under an older schema are
+    /// still evaluated.
     pub fn parse(scope: Scope, id: Name, text: &str) -> Self {
         let recorded = match scope {
             Scope::Cluster => format!("cluster/{id}"),
@@ -43,27 +45,30 @@ impl Policy {
         &self.text
     }
 
-    /// False for a text that does not parse, is beyond the bounds, is a template or has no statement.
+    /// Whether the policy was parsed successfully. False if it has a syntax error, exceeds the
+    /// limits, is a template or is empty.
     pub fn is_readable(&self) -> bool {
         !self.statements.is_empty()
     }
 
-    /// In the order of the text.
+    /// Returns the policy's statements in source order.
     pub fn statements(&self) -> &[Statement] {
         &self.statements
     }
 
-    /// The state format from which on it may be stored, if older nodes would evaluate it wrongly.
+    /// Returns the state format that is required to store this policy, if older nodes would
+    /// evaluate it incorrectly.
     pub fn required_format(&self) -> Option<u16> {
         self.statements.iter().any(|it| it.has_effect_group).then_some(EFFECT_GROUPS_FORMAT)
     }
 
-    /// Its name in a leaf of the audit log.
+    /// Returns the name that identifies this policy in audit records.
     pub fn recorded(&self) -> &str {
         &self.recorded
     }
 
-    /// An unreadable text may have been a `forbid` of anything. Only revoking and mending it go on.
+    /// Whether this policy denies the action because it cannot be parsed. Such a policy might
+    /// forbid anything, so only revocations and policy management stay allowed.
     pub(crate) fn blocks(&self, right: Right) -> bool {
         use Right::{DeletePolicy, ListPolicies, PutPolicy, ShowPolicy};
         !(self.is_readable()

@@ -1,4 +1,4 @@
-//! All that a decision rests on.
+//! The complete input of an authorization decision.
 
 use std::sync::Arc;
 
@@ -16,17 +16,18 @@ use crate::rules::Rules;
 use crate::statement::{Needs, Statement};
 use crate::syntax::with_stack_for;
 
-/// Roles and rules of a scope that the resource is not in are ignored.
+/// Asks whether a caller may perform an action on a resource. Roles and rules of scopes that do not
+/// contain the resource are ignored.
 #[derive(Clone, Copy, Debug)]
 pub struct Question<'a> {
     pub caller: &'a Caller,
-    /// By the caller's own bindings: at the cluster, and in the resource's namespace.
+    /// The roles bound directly to the caller: at cluster level, and in the resource's namespace.
     pub held: [Roles; 2],
-    /// The credential is that of `recover-access`.
+    /// Whether the caller uses an emergency token from `recover-access`.
     pub is_recovery: bool,
     pub right: Right,
     pub resource: Resource<'a>,
-    /// Of the cluster, the namespace and the key.
+    /// The policies and group bindings of the cluster, the namespace and the key, in that order.
     pub rules: [Option<&'a Rules>; 3],
     pub context: Context<'a>,
 }
@@ -44,7 +45,7 @@ impl<'a> Question<'a> {
         self.scopes().any(|(_, rules)| !rules.policies().is_empty())
     }
 
-    /// Whether only the key's own policies can permit it.
+    /// Whether only the key's own policies can permit this request.
     pub(crate) fn is_policy_only(&self) -> bool {
         self.resource.key().is_some_and(|key| key.is_policy_only)
             && !self.right.outlasts_policy_only()
@@ -64,7 +65,8 @@ impl<'a> Question<'a> {
         )
     }
 
-    /// Lends an evaluator that is good for conditions with these needs.
+    /// Runs `work` with a Cedar evaluator that has the context attributes and stack space in
+    /// `needs`.
     pub(crate) fn evaluating<T>(
         &self,
         world: &World,
@@ -79,7 +81,8 @@ impl<'a> Question<'a> {
 }
 
 impl Statement {
-    /// Whether its conditions hold, whatever its heads say; `None` if they err.
+    /// Evaluates the statement's conditions, ignoring its principal, action and resource
+    /// constraints. Returns `None` on an evaluation error.
     pub fn holds(&self, question: &Question<'_>) -> Option<bool> {
         if !self.is_conditional() {
             return Some(true);

@@ -1,4 +1,4 @@
-//! What a right is asked of, with the facts that policies can read.
+//! The resource that a request targets, with the attributes that policies can read.
 
 use std::collections::BTreeMap;
 
@@ -6,16 +6,19 @@ use model_types::{
     Algorithm, KeyId, KeyName, Label, Level, Namespace, Protection, Purpose, Revision, Time,
 };
 
+/// The target of an authorization decision.
 #[derive(Clone, Copy, Debug)]
 pub enum Resource<'a> {
     Cluster,
     Namespace(NamespaceFacts<'a>),
     Key(NamespaceFacts<'a>, KeyFacts<'a>),
-    /// For Cedar a key with this name, an empty id, empty texts and no tags.
+    /// A key that does not exist. Cedar sees its name, with an empty id, empty attributes and no
+    /// tags.
     AbsentKey(NamespaceFacts<'a>, &'a KeyName),
 }
 
-/// They must change only with the revision of the namespace's rules.
+/// The namespace attributes that policies can read. Decisions are cached, so any change must also
+/// change the revision of the namespace's rules.
 #[derive(Clone, Copy, Debug)]
 pub struct NamespaceFacts<'a> {
     pub name: &'a Namespace,
@@ -23,6 +26,7 @@ pub struct NamespaceFacts<'a> {
     pub labels: &'a BTreeMap<Label, Label>,
 }
 
+/// The key attributes that policies can read.
 #[derive(Clone, Copy, Debug)]
 pub struct KeyFacts<'a> {
     pub id: KeyId,
@@ -34,11 +38,12 @@ pub struct KeyFacts<'a> {
     pub created_at: Time,
     pub labels: &'a BTreeMap<Label, Label>,
     pub is_policy_only: bool,
-    /// Must move when the labels do. May be 0.
+    /// Must change whenever the key's labels change, because cached decisions depend on it. May be
+    /// 0.
     pub revision: Revision,
 }
 
-/// From the widest: the order of the rules in a question.
+/// The scope levels from widest to narrowest, which is the order of the rules in an access query.
 pub(crate) const LEVELS: [Level; 3] = [Level::Cluster, Level::Namespace, Level::Key];
 
 impl<'a> Resource<'a> {

@@ -1,4 +1,4 @@
-//! A set of rights.
+//! A bit set of the actions (`Right` values) that policies can permit or forbid.
 
 use model_types::Right;
 

@@ -1,4 +1,4 @@
-//! The policies and the bindings of groups of one scope at one revision.
+//! The access rules of one scope: the cluster, a namespace or a key.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -10,14 +10,15 @@ use crate::caller::Caller;
 use crate::policy::Policy;
 use crate::statement::Effect;
 
+/// The policies and group role bindings of one scope, at one revision.
 #[derive(Debug)]
 pub struct Rules {
     revision: Revision,
     policies: Vec<Arc<Policy>>,
     pub(crate) groups: HashMap<String, Roles>,
     pub(crate) matches: Matches,
-    /// A digest of the revision and the texts in their order. What is kept under it can name a policy by
-    /// its place, and so keeps no replaced policy in memory.
+    /// A digest of the revision and the ordered policy texts. Cache entries keyed by it can refer
+    /// to policies by index, so they do not keep replaced policies in memory.
     pub(crate) stamp: [u8; 16],
 }
 
@@ -26,11 +27,11 @@ pub struct Rules {
 pub struct Match {
     pub policy: Arc<Policy>,
     pub effect: Effect,
-    /// It forbids because a condition erred or because it is unreadable.
+    /// Whether the policy denies because it could not be parsed or evaluated.
     pub erred: bool,
 }
 
-/// The ways in which a policy can apply.
+/// How a matching policy affects a request: it permits, fails to evaluate, or forbids.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) enum Way {
     Permits,
@@ -38,11 +39,12 @@ pub(crate) enum Way {
     Forbids,
 }
 
-/// By the place of the policy, and by [`Way`].
+/// Precomputed match results, indexed by policy and then by [`Way`].
 pub(crate) type Matches = Arc<[[Match; 3]]>;
 
 impl Rules {
-    /// `groups` are the bindings of this scope, by the Cedar id of the group.
+    /// Creates the rules of a scope. `groups` lists its group role bindings, by the group's Cedar
+    /// id.
     pub fn new(
         revision: Revision,
         policies: Vec<Arc<Policy>>,

@@ -1,4 +1,5 @@
-//! The statements whose heads match a question, and their evaluation.
+//! Selects and evaluates the *slice*: the statements whose principal, action and resource
+//! constraints match a request.
 
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use crate::rules::Way;
 use crate::statement::{Effect, Needs, Statement};
 use crate::verdict::{Found, Outcome, Verdict};
 
-/// Decides by a slice, and keeps nothing.
+/// Authorizes a request without using the decision cache.
 pub fn decide(question: &Question<'_>) -> Verdict {
     if !question.has_policies() {
         return Verdict::by_roles(question);
@@ -21,7 +22,8 @@ pub fn decide(question: &Question<'_>) -> Verdict {
     Verdict::new(question, Some(Arc::new(outcome)), slice.needs.mentions, slice.len())
 }
 
-/// What applies without evaluation: statements without conditions, and unreadable policies.
+/// Returns the policy matches that need no Cedar evaluation: unconditional statements and
+/// unparsable policies.
 pub(crate) fn settled(question: &Question<'_>) -> Outcome {
     let (mut found, mut erred) = (Vec::new(), 0);
     for (level, rules) in question.scopes() {
@@ -38,7 +40,8 @@ pub(crate) fn settled(question: &Question<'_>) -> Outcome {
     Outcome::new(found, erred)
 }
 
-/// Conditional statements whose heads match. It is good for rules with the same stamps.
+/// The conditional statements whose principal, action and resource match a request. It stores
+/// indexes, so it is only valid for rules with the same digests.
 #[derive(Debug)]
 pub(crate) struct Slice {
     places: Vec<Place>,
@@ -76,7 +79,7 @@ impl Slice {
         self.places.capacity() * size_of::<Place>()
     }
 
-    /// `known`, with those of its statements that apply.
+    /// Evaluates the selected statements and returns their matches together with those in `known`.
     pub(crate) fn evaluate(
         &self,
         question: &Question<'_>,
@@ -96,7 +99,8 @@ impl Slice {
                     Some(false) => {}
                     None => {
                         erred += 1;
-                        // Cedar would skip it, and so allow what it was to forbid.
+                        // Fail closed. Standard Cedar would skip a `forbid` that fails to evaluate,
+                        // and so allow the request.
                         if statement.effect() == Effect::Forbid {
                             found.push(Found { level, policy, way: Way::Errs });
                         }

@@ -1,4 +1,4 @@
-//! One `permit` or `forbid`, with what is known of it without a request.
+//! A Cedar `permit` or `forbid` statement and its static analysis.
 
 use std::fmt;
 
@@ -21,25 +21,26 @@ pub enum Effect {
     Forbid,
 }
 
+/// One parsed `permit` or `forbid` statement.
 pub struct Statement {
     effect: Effect,
     principals: Principals,
     rights: Rights,
     resources: Resources,
-    /// The principals and groups that its conditions have as literals.
+    /// The principals and groups that appear as literals in the statement's conditions.
     literals: Vec<Principals>,
     pub(crate) has_effect_group: bool,
     pub(crate) needs: Needs,
     pub(crate) cedar: ast::Policy,
 }
 
-/// What it takes to evaluate some conditions.
+/// The inputs and stack depth that are needed to evaluate a set of policy conditions.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Needs {
     pub(crate) mentions: Mentions,
-    /// The actions that are literals.
+    /// The actions that appear as literals in the conditions.
     pub(crate) actions: Rights,
-    /// Of the deepest tree; 0 without conditions.
+    /// The depth of the deepest condition expression, or 0 if there are no conditions.
     pub(crate) depth: usize,
 }
 
@@ -101,7 +102,7 @@ impl Statement {
         &self.principals
     }
 
-    /// Whether the action head matches.
+    /// Whether the statement's action constraint matches `right`.
     pub fn has(&self, right: Right) -> bool {
         self.rights.has(right)
     }
@@ -110,12 +111,12 @@ impl Statement {
         self.rights.iter()
     }
 
-    /// Whether the principal head matches.
+    /// Whether the statement's principal constraint matches the caller.
     pub fn is_about(&self, caller: &Caller) -> bool {
         self.principals.include(caller)
     }
 
-    /// Whether the resource head matches.
+    /// Whether the statement's resource constraint matches `resource`.
     pub fn is_on(&self, resource: &Resource<'_>) -> bool {
         self.resources.include(resource)
     }
@@ -128,34 +129,37 @@ impl Statement {
         self.needs.mentions.public()
     }
 
-    /// Whether its conditions have the caller, or one of his groups, as a literal.
+    /// Whether the statement's conditions name the caller or one of the caller's groups.
     pub fn names(&self, caller: &Caller) -> bool {
         self.literals.iter().any(|literal| literal.include(caller))
     }
 
-    /// Whether it is a forbid that may hold for one caller and not for another.
+    /// Whether this is a `forbid` that can apply to some callers but not to others.
     pub fn singles_out(&self) -> bool {
         self.effect == Effect::Forbid
             && (self.principals != Principals::Any || self.mentions().contains(Mentions::PRINCIPAL))
     }
 
-    /// The principals and groups in its head and in its conditions.
+    /// Returns the principals and groups that the statement names, in its principal constraint or
+    /// its conditions.
     pub(crate) fn named(&self) -> impl Iterator<Item = &Principals> {
         self.literals.iter().chain([&self.principals])
     }
 
-    /// Whether its heads match some right that is asked of a resource of this kind.
+    /// Whether the statement can match any request for a resource at this level (cluster, namespace
+    /// or key).
     pub(crate) fn reaches(&self, level: Level) -> bool {
         self.resources.reach(level) && self.rights().any(|right| right.levels().contains(&level))
     }
 
-    /// Whether it would match requests for this right if its action head included the right.
+    /// Whether the statement could match requests for `right` if its action constraint included
+    /// that action.
     pub(crate) fn could_cover(&self, right: Right, scope: &Scope) -> bool {
         let levels = if right.is_of_cluster() { &[Level::Cluster] } else { right.levels() };
         levels.iter().any(|level| *level >= scope.level() && self.resources.reach(*level))
     }
 
-    /// Its conditions; `None` if they err.
+    /// Evaluates the statement's conditions. Returns `None` on an evaluation error.
     pub(crate) fn evaluate(&self, evaluator: &Evaluator<'_>) -> Option<bool> {
         let Some(conditions) = self.cedar.non_scope_constraints() else { return Some(true) };
         let value = evaluator.interpret(conditions, self.cedar.env()).ok()?;
@@ -163,7 +167,8 @@ impl Statement {
     }
 }
 
-/// What an expression mentions, if it is a variable of the request or an attribute of the context.
+/// Returns the request inputs that an expression reads, if it is `principal`, `context` or a
+/// context attribute.
 fn mention(expression: &Expr) -> Option<Mentions> {
     let is = |expression: &Expr, variable| matches!(expression.expr_kind(), ExprKind::Var(own) if *own == variable);
     if let ExprKind::GetAttr { expr, attr } | ExprKind::HasAttr { expr, attr } =
@@ -179,7 +184,7 @@ fn mention(expression: &Expr) -> Option<Mentions> {
     }
 }
 
-/// Without Cedar's tree, which is printed by recursion.
+/// Omits the Cedar syntax tree, because printing it recursively could overflow the stack.
 impl fmt::Debug for Statement {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Statement")

@@ -1,39 +1,42 @@
-//! Cedar's parser, within bounds.
+//! Runs the Cedar parser with limits on size and nesting.
 //!
-//! Cedar parses, prints and drops trees by recursion, and an overflow of the stack aborts the node. So
-//! a text is bounded before it is parsed, it is parsed on a stack of its own, and only shallow trees
-//! leave that stack.
+//! Cedar parses, prints and drops syntax trees recursively, and a stack overflow aborts the node.
+//! So the text's nesting is checked first, parsing runs on a separate large stack, and only shallow
+//! trees are returned.
 
 use cedar_policy_core::ast::{self, Expr, ExprKind};
 use cedar_policy_core::parser::{Loc, parse_policyset};
 use miette::Diagnostic;
 use model_types::limits::POLICY_TEXT_MAX;
 
-/// Brackets of all kinds within each other.
+/// The maximum nesting depth of parentheses, brackets and braces in a policy.
 const NESTING_MAX: usize = 32;
-/// `a is T in b` becomes a tree that has `a` twice, so each one around another doubles all work.
+/// The maximum nesting of `is` operators. Cedar expands `a is T in b` to a tree with two copies of
+/// `a`, so each level doubles the work.
 const DOUBLINGS_MAX: u8 = 3;
-/// Levels of the tree of a statement's conditions. A chain of `&&` or `||` has one for each link.
+/// The maximum depth of a statement's condition tree. Each operator in a chain of `&&` or `||` adds
+/// a level.
 const DEPTH_MAX: usize = 128;
 const MESSAGE_MAX: usize = 600;
 
-/// Address space: only the pages that are touched take memory.
+/// The stack size for parsing and validation. Only the pages that are touched use memory.
 const OWN_STACK_BYTES: usize = 64 << 20;
-/// What evaluation takes without optimisation, with a margin. Cedar errs with less than 100 KiB left.
+/// The base stack size for evaluation in a debug build, with a margin. Cedar fails if less than 100
+/// KiB is left.
 const STACK_BYTES_BASE: usize = 384 << 10;
 const STACK_BYTES_PER_LEVEL: usize = 64 << 10;
 
-/// What is wrong with a text, and where.
+/// An error or warning about a policy, with its position in the text.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd, thiserror::Error)]
 #[error("at byte {offset}: {message}")]
 pub struct Fault {
-    /// In bytes from the start of the text.
+    /// The byte offset in the policy text.
     pub offset: u32,
     pub message: String,
 }
 
 impl Fault {
-    /// Shortens a long message.
+    /// Creates a diagnostic, truncating a long message.
     pub fn new(offset: usize, message: impl Into<String>) -> Self {
         let mut message = message.into();
         if message.len() > MESSAGE_MAX {
@@ -43,11 +46,12 @@ impl Fault {
         Self { offset: offset.try_into().unwrap_or(u32::MAX), message }
     }
 
-    /// With Cedar's label and help. `offset` is for an error that has no place.
+    /// Converts a Cedar error, including its label and help text. `offset` is used if the error has
+    /// no location.
     pub(crate) fn of_cedar(error: &dyn Diagnostic, offset: usize) -> Self {
         let label = error.labels().and_then(|mut labels| labels.next());
         let text = error.to_string();
-        // The id is one that Cedar made up.
+        // Strip the policy id that Cedar generated, which means nothing to the user.
         let bare = text.strip_prefix("for policy `").and_then(|rest| rest.split_once("`, "));
         let mut parts = vec![bare.map_or(text.as_str(), |(_, rest)| rest).to_owned()];
         parts.extend(label.as_ref().and_then(|label| label.label()).map(str::to_owned));
@@ -56,16 +60,16 @@ impl Fault {
     }
 }
 
-/// A statement whose tree is within the bounds.
+/// A parsed Cedar statement whose depth is within the limit.
 pub(crate) struct Parsed {
     pub(crate) cedar: ast::Policy,
     pub(crate) depth: usize,
 }
 
-/// At least one statement, in the order of the text.
+/// Parses a policy into its statements, in source order. Fails if there are none.
 pub(crate) fn parse(text: &str) -> Result<Vec<Parsed>, Vec<Fault>> {
     if text.len() > POLICY_TEXT_MAX {
-        let message = format!("a policy has at most {POLICY_TEXT_MAX} bytes, got {}", text.len());
+        let message = format!("a policy must have at most {POLICY_TEXT_MAX} bytes, got {}", text.len());
         return Err(vec![Fault::new(POLICY_TEXT_MAX, message)]);
     }
     bound_nesting(text.as_bytes()).map_err(|fault| vec![fault])?;
@@ -90,20 +94,23 @@ pub(crate) fn start(place: Option<&Loc>) -> usize {
     place.map_or(0, Loc::start)
 }
 
-/// For parsing and validating.
+/// Runs `work` on a separate large stack, for Cedar's recursive parser and validator.
 pub(crate) fn on_own_stack<T>(work: impl FnOnce() -> T) -> T {
     stacker::grow(OWN_STACK_BYTES, work)
 }
 
-/// For evaluating trees of this depth, so that no result depends on the stack that the caller has left.
+/// Runs `work` with enough stack to evaluate expressions of this depth, so that results never
+/// depend on the caller's remaining stack.
 pub(crate) fn with_stack_for<T>(depth: usize, work: impl FnOnce() -> T) -> T {
     let bytes = STACK_BYTES_BASE + depth * STACK_BYTES_PER_LEVEL;
     stacker::maybe_grow(bytes, bytes, work)
 }
 
-/// Skips strings and comments as Cedar's lexer does.
+/// Checks the nesting limits before parsing. Skips strings and comments in the same way as Cedar's
+/// lexer.
 fn bound_nesting(text: &[u8]) -> Result<(), Fault> {
-    /// The most `is` around each other in the closed brackets within a bracket, and in all of it.
+    /// The deepest nesting of `is` operators within one pair of brackets: in its already closed
+    /// sub-brackets (`inner`), and overall (`all`).
     #[derive(Clone, Copy, Default)]
     struct Doublings {
         inner: u8,
@@ -127,14 +134,14 @@ fn bound_nesting(text: &[u8]) -> Result<(), Fault> {
                 length = rest.iter().take_while(|byte| !matches!(byte, b'\n' | b'\r')).count();
             }
             b'(' | b'[' | b'{' if outer.len() == NESTING_MAX => {
-                return Err(Fault::new(at, format!("brackets nest at most {NESTING_MAX} deep")));
+                return Err(Fault::new(at, format!("brackets nest too deeply: the limit is {NESTING_MAX} levels")));
             }
             b'(' | b'[' | b'{' => outer.push(std::mem::take(&mut here)),
             b')' | b']' | b'}' => {
                 let Doublings { inner, all } = outer.pop().unwrap_or_default();
                 here = Doublings { inner: inner.max(here.all), all: all.max(here.all) };
             }
-            // No operand of `is` reaches across these.
+            // An operand of `is` cannot extend across these separators, so reset the nesting count.
             b'&' | b'|' | b',' | b';' => here.inner = 0,
             _ if is_word(first) => {
                 length = rest.iter().take_while(|b| is_word(b) || b.is_ascii_digit()).count();
@@ -161,7 +168,7 @@ fn bound_depth(cedar: ast::Policy) -> Result<Parsed, Vec<Fault>> {
     }
     if depth > DEPTH_MAX {
         let message = format!(
-            "conditions are at most {DEPTH_MAX} operators deep, got {depth}; use a set with \
+            "conditions must be at most {DEPTH_MAX} operators deep, got {depth}; use a set with \
              `contains`, or several statements"
         );
         return Err(vec![Fault::new(start(cedar.loc()), message)]);

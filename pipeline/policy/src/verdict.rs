@@ -1,4 +1,4 @@
-//! From the policies that apply and the roles that are held to a decision.
+//! Combines the matching policies and the caller's roles into an access decision.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,13 +10,14 @@ use crate::question::Question;
 use crate::resource::LEVELS;
 use crate::rules::{Match, Matches, Way};
 
-/// The policies that apply to a question. It does not depend on roles, so a binding outdates none.
+/// The policies that match a request. This is independent of roles, so cached values stay valid
+/// when role bindings change.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     pub(crate) found: Vec<Found>,
-    /// Statements that erred, and unreadable policies.
+    /// The number of statements that failed to evaluate, plus unparsable policies.
     pub(crate) erred: u32,
-    /// By level: whether any policy does.
+    /// For each scope level (cluster, namespace, key), whether any policy permits the request.
     permits: [bool; 3],
     forbids: [bool; 3],
 }
@@ -24,14 +25,15 @@ pub(crate) struct Outcome {
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(crate) struct Found {
     pub(crate) level: Level,
-    /// Its place in the rules.
+    /// The policy's index in its scope's rules.
     pub(crate) policy: usize,
     pub(crate) way: Way,
 }
 
 impl Outcome {
     pub(crate) fn new(mut found: Vec<Found>, erred: u32) -> Self {
-        // A policy permits once and forbids once; `Errs` sorts before `Forbids` and stays.
+        // Keep at most one permit and one forbid per policy. An evaluation failure sorts before a
+        // plain forbid, so it is the one kept.
         found.sort_unstable();
         found.dedup_by_key(|one| (one.level, one.policy, one.way == Way::Permits));
         let (mut permits, mut forbids) = ([false; 3], [false; 3]);
@@ -45,23 +47,26 @@ impl Outcome {
     }
 }
 
+/// An access decision, with the roles and policies that determined it.
 #[derive(Clone)]
 #[must_use]
 pub struct Verdict {
     pub is_allowed: bool,
-    /// All that the caller holds here, those of his groups too.
+    /// The caller's roles for this resource, including those from groups.
     pub roles: Roles,
-    /// Of all statements whose heads match.
+    /// The request attributes read by all statements whose principal, action and resource match.
     pub mentions: Mentions,
-    /// Statements that Cedar evaluated for this verdict: 0 if all was kept.
+    /// The number of statements that Cedar evaluated for this decision. 0 if everything was cached.
     pub evaluated: u32,
-    /// Statements that erred and unreadable policies, in force or not.
+    /// The number of failed statements and unparsable policies, whether or not they affected the
+    /// decision.
     pub erred: u32,
-    /// The whole set decided otherwise than what was kept. The verdict denies.
+    /// Whether a cross-check with Cedar's full authorizer contradicted the cached result. The
+    /// request is then denied.
     pub is_mismatch: bool,
     outcome: Option<Arc<Outcome>>,
     matches: [Option<Matches>; 3],
-    /// By level: whether any is in force.
+    /// For each scope level (cluster, namespace, key), whether a `permit` takes effect.
     permits: [bool; 3],
     forbids: [bool; 3],
 }
@@ -81,7 +86,7 @@ impl Verdict {
         let is_policy_only = question.is_policy_only();
         let (mut permits, mut forbids) = ([false; 3], [false; 3]);
         let mut matches = [None, None, None];
-        // In the loop these are the roles of the wider scopes.
+        // At the start of each iteration, `roles` holds the caller's roles from the wider scopes.
         let mut roles = Roles::default();
         for level in LEVELS.into_iter().filter(|level| *level <= question.resource.level()) {
             let (at, rules) = (level as usize, question.rules_at(level));
@@ -113,12 +118,13 @@ impl Verdict {
         }
     }
 
-    /// Those in force, each policy once, from the widest scope.
+    /// Returns the policies that forbid the request, each once, widest scope first.
     pub fn forbids(&self) -> impl Iterator<Item = &Match> {
         self.matching(|one| one.way != Way::Permits && self.forbids[one.level as usize])
     }
 
-    /// Those in force, each policy once, from the widest scope; also where a `forbid` wins.
+    /// Returns the policies that permit the request, each once, widest scope first, even if a
+    /// `forbid` overrides them.
     pub fn permits(&self) -> impl Iterator<Item = &Match> {
         self.matching(|one| one.way == Way::Permits && self.permits[one.level as usize])
     }

@@ -1,8 +1,8 @@
-//! Decisions that are kept.
+//! The cache of policy evaluation results.
 //!
-//! Nothing is ever invalidated: a key holds every input of what is kept under it, or a revision that
-//! moves with that input. Roles are not kept. Neither are the results of statements that mention the aad,
-//! which differs from request to request: those alone are evaluated each time.
+//! Entries are never invalidated: each cache key includes every input, or a revision that changes
+//! with that input. Roles are not cached. Statements that read the AAD are evaluated every time,
+//! because it differs between requests.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -22,41 +22,46 @@ use crate::statement::{Needs, Statement};
 use crate::verdict::{Found, Outcome, Verdict};
 use crate::whole;
 
-/// One hit of so many is decided again on the whole set, but at most one in the interval.
+/// One in this many cache hits is cross-checked with Cedar's full authorizer, at most once per
+/// `SHADOW_INTERVAL_MS`.
 const SHADOW_HITS: u64 = 1_024;
 const SHADOW_INTERVAL_MS: u64 = 10_000;
-/// Enough for the longest names.
+/// The capacity of a cache key, which fits the longest namespace and key names.
 const KEY_BYTES: usize = 384;
 
-/// Takes about 20 MiB at most. The three maps are apart so that a flood of sources or times, which makes
-/// outcomes only, does not push out the others.
+/// Caches policy evaluation in about 20 MiB at most. There are three separate maps so that many
+/// distinct client addresses or times evict only `outcomes`.
 #[derive(Debug, Default)]
 pub struct Verdicts {
-    /// By caller, right, resource and rules.
+    /// Evaluation plans, keyed by caller, action, resource and rules.
     plans: Generations<Plan, { 3 << 20 }>,
-    /// By the same.
+    /// Cedar entities, keyed by caller, action, resource and rules.
     worlds: Generations<World, { 3 << 20 }>,
-    /// By the same, and by the attributes of the context that the plan projects.
+    /// Policy matches, keyed by caller, action, resource, rules and the context attributes that the
+    /// policies read.
     outcomes: Generations<Outcome, { 4 << 20 }>,
     hits: AtomicU64,
-    /// The time of the last shadow evaluation plus 1, or 0.
+    /// The time of the last cross-check with Cedar in milliseconds, plus 1. It is 0 if there has
+    /// been none.
     shadowed_at: AtomicU64,
     is_off: AtomicBool,
 }
 
-/// What is known of a slice without the context.
+/// The part of a request's policy evaluation that does not depend on context values.
 #[derive(Debug)]
 struct Plan {
-    /// Of the whole slice.
+    /// The inputs needed to evaluate all matching statements.
     needs: Needs,
-    /// What the statements whose results are kept mention.
+    /// The context attributes that cacheable statements read. Their values become part of the cache
+    /// key.
     projected: Mentions,
-    /// The statements that mention the aad.
+    /// The statements that read the AAD, which are evaluated for every request.
     fresh: Slice,
 }
 
 impl Verdicts {
-    /// Without a policy in the three scopes it takes no lock and allocates nothing.
+    /// Authorizes a request using the cache. If the cluster, namespace and key have no policies,
+    /// this takes no lock and does not allocate.
     pub fn decide(&self, question: &Question<'_>) -> Verdict {
         if !question.has_policies() {
             return Verdict::by_roles(question);
@@ -111,7 +116,8 @@ impl Verdicts {
         })
     }
 
-    /// Counts a hit. A clock that was set back does not suspend the checks.
+    /// Counts a cache hit and returns whether to cross-check it. Setting the clock back does not
+    /// suspend the checks.
     fn is_shadowed(&self, now: Time) -> bool {
         let now = now.0.saturating_add(1);
         let claim =
@@ -121,14 +127,16 @@ impl Verdicts {
     }
 }
 
-/// On the stack, so that a hit allocates nothing. No key of a plan is the start of another one.
+/// A cache key, stored on the stack so that a hit does not allocate. No evaluation plan's key is a
+/// prefix of another's.
 struct Key {
     bytes: [u8; KEY_BYTES],
     length: usize,
 }
 
 impl Key {
-    /// `None` for a question of which nothing may be kept.
+    /// Appends the caller, action, resource and rules to the cache key. Returns `None` if the
+    /// request must not be cached.
     fn identify(&mut self, question: &Question<'_>) -> Option<()> {
         if let Resource::AbsentKey(..) = question.resource {
             return None;
@@ -140,7 +148,8 @@ impl Key {
             self.push_counted(question.rules_at(level).map_or(&[], |rules| &rules.stamp))?;
         }
         if let Some(namespace) = question.resource.namespace() {
-            // Without rules there is no revision that moves with the labels.
+            // Without namespace rules, no revision tracks label changes, so the result cannot be
+            // cached.
             if question.rules[1].is_none() && !namespace.labels.is_empty() {
                 return None;
             }
@@ -148,7 +157,8 @@ impl Key {
             self.push(&[namespace.is_frozen.into()])?;
         }
         if let Some(key) = question.resource.key() {
-            // All but the labels is cheap to add, and so need not rest on the revision.
+            // Add the key's attributes directly, since they are small. Only its labels are
+            // represented by the revision.
             self.push(&key.id.0)?;
             self.push(&key.revision.0.to_le_bytes())?;
             self.push(&key.created_at.0.to_le_bytes())?;
@@ -159,7 +169,8 @@ impl Key {
         Some(())
     }
 
-    /// The method and `mfa` are in the caller's digest.
+    /// Appends the context attributes that policies read to the cache key. `method` and `mfa` are
+    /// already covered by the caller's digest.
     fn project(&mut self, context: &Context<'_>, mentions: Mentions) -> Option<()> {
         if mentions.contains(Mentions::SOURCE) {
             match context.address() {

@@ -1,7 +1,9 @@
-//! The same decision by Cedar's authorizer, on all policies of the three scopes and the roles' templates.
+//! The reference implementation: Cedar's full authorizer, run on all applicable policies and the
+//! role templates.
 //!
-//! It is slow, and is there to check slices and kept verdicts. So it uses nothing of heads, mentions and
-//! `TokenRole::has`, and states anew which policies are in force.
+//! It is slow and exists to cross-check optimized and cached decisions. To stay independent, it
+//! does not use this crate's constraint matching, attribute tracking or `TokenRole::has`, and it
+//! determines separately which policies are in effect.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, LazyLock};
@@ -33,10 +35,12 @@ static TEMPLATES: LazyLock<HashMap<TokenRole, Arc<Template>>> = LazyLock::new(||
     TokenRole::ALL.iter().map(template).collect()
 });
 
-/// By level and place in the rules, with whether it erred.
+/// The policies that determined a decision, keyed by scope level and index, each with whether its
+/// evaluation failed.
 type Deciding<'a> = BTreeMap<(Level, usize), (&'a Arc<Policy>, bool)>;
 
-/// Whether the decision and the deciding policies are the same.
+/// Whether Cedar's full authorizer reaches the same decision as `verdict`, based on the same
+/// policies.
 pub(crate) fn agrees(question: &Question<'_>, verdict: &Verdict) -> bool {
     on_own_stack(|| {
         let all_actions = Right::ALL.iter().copied().collect();
@@ -54,7 +58,8 @@ fn are_same<'a>(ours: impl Iterator<Item = &'a Match>, cedars: &Deciding<'_>) ->
     ours.map(|one| (Arc::as_ptr(&one.policy), one.erred)).eq(cedars)
 }
 
-/// One effect at a time, because Cedar names no permit where a forbid applies.
+/// Runs Cedar on either the `permit` or the `forbid` statements. They run separately because Cedar
+/// does not report permits when a forbid applies.
 fn authorize<'a>(
     question: &Question<'a>,
     world: &World,

@@ -321,10 +321,11 @@ fn the_twin_of_a_certificate_verifies_and_leads_back() {
     }
 }
 
-/// Writes an element from its tag and its content.
+/// Encodes an ASN.1 element from its tag and content.
 type Encoding = fn(u8, &[u8]) -> Vec<u8>;
 
-/// Writes the elements that no signature covers anew: the one of this number by `odd`, the others in DER.
+/// Re-encodes a certificate's outer structure and signature. The element at index `number` uses the
+/// non-DER encoding `odd`.
 fn rewritten(leaf: &[u8], number: usize, odd: Encoding) -> Vec<u8> {
     let write = |at: usize, tag, content: &[u8]| {
         if at == number { odd(tag, content) } else { der::write(tag, content).unwrap() }

@@ -1,4 +1,4 @@
-//! Tables of what is accepted and what is refused. All keys are made here.
+//! Table-driven tests of accepted and rejected credentials. The tests generate all keys themselves.
 
 mod certificates;
 mod claims;

@@ -1,4 +1,4 @@
-//! Certificate chains that OpenSSL issues, with its verdict as the reference.
+//! Compares certificate chain validation with OpenSSL's, on chains that OpenSSL issues.
 
 use std::process::Command;
 
@@ -106,7 +106,8 @@ fn unsupported_features_are_named() {
     let (mut chain, _) = issue(["", "inhibitAnyPolicy=critical,0", "extendedKeyUsage=clientAuth"]);
     assert_eq!(rejection(&chain), Some(Refused::CriticalExtension));
 
-    // Version 1 has no version field. OpenSSL no longer issues it by default from 3.2 on.
+    // Build an X.509 v1 certificate by removing the version field, because OpenSSL 3.2 and later no
+    // longer issue them by default.
     let (signed, rest) =
         der::read(der::SEQUENCE, der::read_last(der::SEQUENCE, &chain[0]).unwrap()).unwrap();
     let signed = der::write(der::SEQUENCE, der::read(0xa0, signed).unwrap().1).unwrap();

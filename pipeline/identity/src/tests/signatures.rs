@@ -139,7 +139,7 @@ fn a_signature_has_no_second_spelling() {
     }
 }
 
-/// Of big-endian numbers of one length, if it has that length too.
+/// Adds two big-endian numbers of equal length. Returns `None` on overflow.
 fn sum(first: &[u8], second: &[u8]) -> Option<Vec<u8>> {
     let (mut sum, mut carry) = (first.to_vec(), false);
     for (byte, more) in sum.iter_mut().zip(second).rev() {

@@ -1,4 +1,4 @@
-//! An issuer of JWTs.
+//! A JWT issuer for tests.
 
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
@@ -71,7 +71,7 @@ impl Signer {
         read_key(&self.jwk(), &all()).unwrap()
     }
 
-    /// A good JWT, with these changes to its header and to its claims.
+    /// Signs a valid JWT after applying these overrides to its header and claims.
     pub(super) fn jwt(&self, header: &Value, claims: &Value) -> String {
         let header = with(json!({"alg": self.algorithm.to_string(), "kid": "k"}), header);
         self.sign(&header.to_string(), &with(good_claims(), claims).to_string())
@@ -101,7 +101,7 @@ pub(super) fn encode(bytes: impl AsRef<[u8]>) -> String {
     URL_SAFE_NO_PAD.encode(bytes)
 }
 
-/// A change to `null` removes the member.
+/// Merges `changes` into a JSON object. A `null` value removes the member.
 pub(super) fn with(mut object: Value, changes: &Value) -> Value {
     let members = object.as_object_mut().unwrap();
     members.extend(changes.as_object().unwrap().clone());

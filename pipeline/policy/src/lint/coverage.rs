@@ -1,4 +1,4 @@
-//! Finds a `forbid` that blocks one way to a result and leaves another open.
+//! Warns about a `forbid` that blocks one action but not another with the same effect.
 
 use cedar_policy_core::ast::{BinaryOp, Expr, ExprKind, PrincipalOrResourceConstraint, Var};
 use model_types::{Right, RightGroup};
@@ -12,7 +12,7 @@ use crate::policy::Policy;
 use crate::statement::{Effect, Statement};
 use crate::syntax::{Fault, start};
 
-/// Actions with the same effect that already share a group for roles.
+/// Actions with the same effect that are already covered by one of the role action groups.
 const ROLE_GROUPS: [(&str, &[Right]); 2] = [
     (RightGroup::ExportKeys.as_str(), &[Right::ExportKey, Right::BackUpKey]),
     (RightGroup::ReadAuditLog.as_str(), &[Right::ReadAudit, Right::ExportAudit]),
@@ -31,14 +31,16 @@ pub(super) fn check(policy: &Policy) -> Vec<Fault> {
     let mut warnings = Vec::new();
     for statement in forbids() {
         let mut warn = |message| warnings.push(Fault::new(start(statement.cedar.loc()), message));
-        // An action that the conditions name is a deliberate exception.
+        // An action that the statement's conditions mention is assumed to be a deliberate
+        // exception.
         let is_open = |right: Right| {
             statement.could_cover(right, policy.scope())
                 && !statement.needs.actions.has(right)
                 && !forbids().any(|other| covers(other, right) && is_as_broad(other, statement))
         };
         for (group, members) in EFFECT_GROUPS.into_iter().chain(ROLE_GROUPS) {
-            // There are other reasons to forbid tokens than the roles that they carry.
+            // Forbidding only `create_token` is reasonable, so warn only if the statement is
+            // evidently about granting roles.
             let is_relevant = group != ASSIGN_ROLE
                 || statement.mentions().contains(Mentions::ROLES)
                 || covers(statement, Right::CreateBinding);
@@ -68,7 +70,7 @@ fn list(rights: &[Right], keep: impl Fn(Right) -> bool) -> String {
     names.collect::<Vec<_>>().join(", ")
 }
 
-/// Whether neither the head nor the conditions exclude the action.
+/// Whether neither the statement's action constraint nor its conditions exclude the action.
 fn covers(statement: &Statement, right: Right) -> bool {
     let is_excluded =
         |conditions| evaluate(conditions, &|it| test_action(it, right)) == Some(false);

@@ -10,7 +10,7 @@ use crate::syntax::{operands, start};
 pub(super) struct Term<'a> {
     pub(super) expression: &'a Expr,
     pub(super) offset: usize,
-    /// Whether the caller loses access when it is true.
+    /// Whether the caller loses access when this subexpression is true.
     pub(super) denies: bool,
 }
 

@@ -1,4 +1,5 @@
-//! The names in a policy that refer to the state of the cluster.
+//! Collects the principals, issuers, namespaces and keys that a policy names, so that their
+//! existence can be checked.
 
 use cedar_policy_core::ast::{EntityUID, Var};
 use model_types::{KeyId, KeyName, Level, Namespace};
@@ -10,33 +11,33 @@ use crate::head::Principals;
 use crate::statement::{Effect, Statement};
 use crate::syntax::start;
 
-/// One use of a name.
+/// One place where a policy names something that should exist in the cluster.
 #[derive(Debug, Eq, PartialEq)]
 pub struct Reference {
-    /// In bytes from the start of the text.
+    /// The byte offset in the policy text.
     pub offset: usize,
     pub referent: Referent,
 }
 
-/// What a name refers to.
+/// The entity or attribute value that a policy refers to.
 #[derive(Debug, Eq, PartialEq)]
 pub enum Referent {
     /// A principal, by its Cedar id.
     Principal(Kind, String),
     Group {
         id: String,
-        /// The `T` of `principal is T in`.
+        /// The principal type `T`, if the policy says `principal is T in Group::"..."`.
         member_kind: Option<Kind>,
-        /// Whether membership takes access away.
+        /// Whether being in the group causes access to be denied.
         denies: bool,
     },
-    /// A value of `principal.issuer`.
+    /// A string that the policy compares with `principal.issuer`.
     Issuer(String),
-    /// A value of `principal.subject`.
+    /// A string that the policy compares with `principal.subject`.
     Subject(String),
     Namespace(Namespace),
     Key(KeyId),
-    /// A value of `resource.name`.
+    /// A string that the policy compares with `resource.name`.
     ResourceName(KeyName),
     /// `context.mfa`, which only some issuers report.
     SecondFactor,

@@ -12,11 +12,13 @@ const DAY: Duration = Duration::from_hours(24);
 
 pub(super) fn check(statement: &Statement) -> Option<Fault> {
     let terms = terms(statement);
-    // A window that is not empty begins at midnight, at one of its bounds, or just after one.
+    // It is enough to test midnight, each bound, and one second after each bound: a non-empty time
+    // window starts at one of them.
     let bounds = terms.iter().filter_map(|term| duration(term.expression));
     let times = bounds.flat_map(|bound| [bound, bound.saturating_add(Duration::from_secs(1))]);
     let times: Vec<_> = times.chain([Duration::ZERO]).filter(|time| *time < DAY).collect();
-    // Cedar writes `a >= b` as `!(a < b)`, so a single comparison may be false on purpose.
+    // Check only `&&` expressions. Cedar rewrites `a >= b` as `!(a < b)`, so a single comparison
+    // may legitimately be always false.
     let mut windows =
         terms.iter().filter(|term| matches!(term.expression.expr_kind(), ExprKind::And { .. }));
     let empty = windows.find(|term| {

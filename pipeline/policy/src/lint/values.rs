@@ -120,7 +120,7 @@ fn invalid_value(variable: Var, name: &str, text: &str) -> Option<String> {
     }
 }
 
-/// `None` for an attribute that is not an enumeration.
+/// Returns all possible values of an attribute, or `None` if it is not an enumeration.
 fn possible_values(variable: Var, name: &str) -> Option<Vec<&'static str>> {
     Some(match (variable, name) {
         (Var::Context, "method") => AuthMethod::ALL.iter().map(|it| it.as_str()).collect(),

@@ -1,4 +1,4 @@
-//! No text overflows a stack or takes exponential time.
+//! Checks that no policy text overflows the stack or takes exponential time.
 
 use std::thread;
 use std::time::Instant;
@@ -9,7 +9,8 @@ use model_types::limits::POLICY_TEXT_MAX;
 use super::case::{Case, policy, scope};
 use crate::{Verdicts, check};
 
-/// What stands before and after the middle once for each level, and how a refusal reads.
+/// Templates for deeply nested conditions: repeated prefix, innermost expression, repeated suffix,
+/// and expected error.
 const SHAPES: &[(&str, &str, &str, &str)] = &[
     ("(", "true", ")", "brackets nest"),
     ("[", "1", "]", "brackets nest"),
@@ -30,7 +31,7 @@ const SHAPES: &[(&str, &str, &str, &str)] = &[
     ("", "context.mfa", "&&1<2", "operators deep"),
     ("", "context has a", ".a", ""),
     ("", "true", "}when{1<2", "operators deep"),
-    // Cedar prints the tree in these errors.
+    // For the following inputs, Cedar's error message prints the syntax tree recursively.
     ("", "context has 1", "+1", "invalid"),
     ("", "context is 1", "+1", "is"),
     ("!", "true", "", "too many"),

@@ -1,4 +1,4 @@
-//! A question that owns its parts, so that tests can change them.
+//! A test fixture that owns all inputs of an access query, so that tests can modify them.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,7 +16,8 @@ use crate::{
 pub(super) const TOKEN: &str = "0123456789abcdef0123456789abcdef";
 pub(super) const KEY: &str = "abababababababababababababababab";
 
-/// Alice of `corp/ops` encrypts with the key `pan` (`env=prod`) of `shop` (`tier=gold`).
+/// A test request. By default, Alice (group `corp/ops`) encrypts with key `pan` (label `env=prod`)
+/// in namespace `shop` (label `tier=gold`).
 pub(super) struct Case {
     pub(super) caller: Caller,
     pub(super) held: [Roles; 2],
@@ -57,7 +58,7 @@ impl Case {
         }
     }
 
-    /// Replaces the policies of a scope by `p0`, `p1` and so on.
+    /// Replaces a scope's policies with `texts`, naming them `p0`, `p1` and so on.
     pub(super) fn put(&mut self, level: Level, texts: &[&str]) -> &mut Self {
         let policies = texts.iter().enumerate().map(|(at, text)| policy(level, at, text));
         self.rules[level as usize] = Some(Rules::new(Revision(1), policies.collect(), vec![]));
@@ -96,7 +97,7 @@ impl Case {
         }
     }
 
-    /// Checked against the whole set.
+    /// Decides the request and asserts that Cedar's full authorizer agrees.
     #[track_caller]
     pub(super) fn verdict(&self) -> Verdict {
         let verdict = decide(&self.question());
@@ -104,7 +105,8 @@ impl Case {
         verdict
     }
 
-    /// As in `deny +p0 -cluster/p1 !key/p0`, where `!` is a forbid that erred.
+    /// Summarizes the decision, such as `deny +p0 -cluster/p1 !key/p0`. `+` marks a permit, `-` a
+    /// forbid, and `!` a forbid that failed to evaluate.
     #[track_caller]
     pub(super) fn told(&self) -> String {
         let verdict = self.verdict();
@@ -136,7 +138,7 @@ pub(super) fn policy(level: Level, number: usize, text: &str) -> Arc<Policy> {
     Arc::new(Policy::parse(scope(level), Name::new(format!("p{number}")).unwrap(), text))
 }
 
-/// A statement about everything, with one condition.
+/// Builds a statement that applies to every request for which `condition` is true.
 pub(super) fn when(effect: &str, condition: &str) -> String {
     format!("{effect}(principal, action, resource) when {{ {condition} }};")
 }

@@ -1,4 +1,4 @@
-//! What is taken and what is refused at put.
+//! Tests which policies pass validation before they are stored.
 
 use model_types::Level::{self, Cluster, Key, Namespace};
 

@@ -1,4 +1,4 @@
-//! Golden decisions. A new version of Cedar must not change one.
+//! Expected authorization decisions. Upgrading Cedar must not change any of them.
 
 use std::net::IpAddr;
 

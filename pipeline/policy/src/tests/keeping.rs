@@ -1,4 +1,4 @@
-//! What is kept, for how long, and how a wrong verdict is found.
+//! Tests of the decision cache and of the cross-check that detects stale entries.
 
 use std::hint::black_box;
 use std::time::Instant;
@@ -46,7 +46,7 @@ fn a_replaced_policy_is_neither_applied_nor_held_in_memory() {
     case.put(Level::Key, &[&when("permit", ON_LABEL)]);
     assert!(verdicts.decide(&case.question()).is_allowed);
     let former = std::sync::Arc::downgrade(&case.rules[2].as_ref().unwrap().policies()[0]);
-    // Even at the same revision.
+    // Replacing a policy must take effect even if the revision stays the same.
     case.put(Level::Key, &[&when("forbid", ON_LABEL)]);
     assert!(!verdicts.decide(&case.question()).is_allowed);
     assert_eq!(former.strong_count(), 0);
@@ -69,9 +69,10 @@ fn a_stale_verdict_is_found_by_the_shadow_and_ends_all_keeping() {
     let allowed = |case: &Case, times| {
         (0..times).filter(|_| verdicts.decide(&case.question()).is_allowed).count()
     };
-    // One miss, and hits up to the first shadow, which agrees.
+    // One cache miss, then 1,024 hits. The last hit is cross-checked against Cedar and agrees.
     assert_eq!(allowed(&case, 1_025), 1_025);
-    // The mistake: the revision stays. No shadow is due for 10 s.
+    // Simulate a bug by changing the labels but not the revision. The next cross-check is not due
+    // for 10 s.
     case.key_labels = labels("env", "test");
     case.context.now = case.context.now.plus(Span(9_999));
     assert_eq!(allowed(&case, 1_024), 1_024);

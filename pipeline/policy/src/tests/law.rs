@@ -1,4 +1,5 @@
-//! Slices and kept verdicts against Cedar's authorizer, while everything changes.
+//! A randomized test that compares optimized and cached decisions with Cedar's full authorizer
+//! while the policies change.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use crate::{
     decide, whole,
 };
 
-/// Decisions before all is made anew.
+/// The number of decisions before the test generates a new random state.
 const ROUND: u64 = 100;
 
 const GROUPS: &[&str] = &["i/a", "i/b", "j/a"];
@@ -113,7 +114,7 @@ fn slices_and_kept_verdicts_agree_with_the_whole_set() {
         let (mut state, verdicts) = (State::new(&mut dice), Verdicts::default());
         let mut choices = [0; 17].map(|_| dice.below(1 << 16));
         for _ in 0..ROUND {
-            // Questions that differ in one thing show whether that thing is in the key.
+            // Change one input at a time, to detect inputs that are missing from the cache key.
             choices[dice.below(choices.len())] = dice.below(1 << 16);
             if dice.below(6) == 0 {
                 state.change(&mut dice, choices[0] % 2, choices[0] % 4);
@@ -146,7 +147,7 @@ fn slices_and_kept_verdicts_agree_with_the_whole_set() {
         ("erred", erred, 50),
     ] {
         println!("FIGURE policy_{name} = {count}");
-        assert!(count * one_in >= decisions, "too few are {name} for the law to mean much");
+        assert!(count * one_in >= decisions, "too few decisions are {name} for the test to be meaningful");
     }
 }
 
@@ -174,7 +175,7 @@ struct Scope {
     level: Level,
     rules: Rules,
     labels: BTreeMap<Label, Label>,
-    /// Frozen, or exportable.
+    /// For a namespace, whether it is frozen. For a key, whether it is exportable.
     flag: bool,
     is_policy_only: bool,
     revision: Revision,
@@ -201,7 +202,8 @@ impl State {
         Self { scopes, namespaces, keys, revision: 0 }
     }
 
-    /// Changes one of the three scopes of a key.
+    /// Randomly changes the policies or attributes of the cluster, the given namespace or the given
+    /// key.
     fn change(&mut self, dice: &mut Dice, namespace: usize, key: usize) {
         self.revision += 1;
         let scope = &mut self.scopes[dice.pick(&[0, 1 + namespace, 3 + key, 3 + key])];
@@ -274,7 +276,7 @@ impl State {
     }
 }
 
-/// `SplitMix64`.
+/// A `SplitMix64` pseudo-random number generator.
 struct Dice(u64);
 
 impl Dice {

@@ -1,4 +1,4 @@
-//! Tests through the interface of the crate.
+//! Tests of the policy crate's public interface.
 
 mod bounds;
 mod case;

@@ -1,4 +1,5 @@
-//! The schema and the templates say what the tables of `terms` say.
+//! Checks that the Cedar schema and role templates match the action and role tables in
+//! `model-types`.
 
 use std::collections::BTreeSet;
 
@@ -62,7 +63,7 @@ fn the_templates_give_what_the_roles_have() {
     for role in TokenRole::ALL {
         for right in Right::ALL {
             (case.held[0], case.right, case.level) = (only(*role), *right, right.levels()[0]);
-            // `verdict` has Cedar evaluate the linked template.
+            // `verdict` also checks the result against Cedar's evaluation of the role's template.
             assert_eq!(case.verdict().is_allowed, role.has(*right), "{role} {right}");
         }
     }

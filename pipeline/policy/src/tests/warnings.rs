@@ -1,4 +1,4 @@
-//! The warnings that the text of a policy alone causes.
+//! Tests of the policy lint warnings that need no cluster state.
 
 use model_types::{Level, Name};
 
@@ -12,7 +12,8 @@ fn valid(text: &str) -> Policy {
     Policy::parse(scope, Name::new("p").unwrap(), text)
 }
 
-/// Each text must cause one warning that contains the expected words, or none if they are empty.
+/// Asserts that each policy causes exactly one warning with the expected text, or none if that text
+/// is empty.
 fn assert_warnings(cases: impl IntoIterator<Item = (String, &'static str)>) {
     let results =
         cases.into_iter().map(|(text, words)| (lint(&valid(&text)).warnings, words, text));
