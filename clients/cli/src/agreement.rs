@@ -1,4 +1,5 @@
-//! `agree`, `encapsulate`, `decapsulate`, `derive` and `data-key-pair`: secrets that a key makes for its caller.
+//! The `agree`, `encapsulate`, `decapsulate`, `derive` and `data-key-pair` commands, which use a
+//! key to produce a secret for the caller.
 
 use std::path::PathBuf;
 
@@ -11,7 +12,7 @@ use crate::output::{facts, warn_if_compromised};
 use crate::target::STANDARD;
 use crate::{Failure, Global, brought};
 
-/// A version of a key, and where its secret goes.
+/// Options that select a key version and the destination of the resulting secret.
 #[derive(Args, Debug)]
 struct Maker {
     /// The name of the key
@@ -47,7 +48,7 @@ pub struct Decapsulate {
     /// A file with the ciphertext: its bytes, or base64; `-` for stdin
     #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
     ciphertext: PathBuf,
-    /// Go on even if the key or the version is compromised
+    /// Proceed even if the key or the version is compromised
     #[arg(long)]
     accept_compromised: bool,
 }
@@ -56,7 +57,7 @@ pub struct Decapsulate {
 pub struct Derive {
     #[command(flatten)]
     maker: Maker,
-    /// What the derived key is for; the same version and context give the same key
+    /// The purpose of the derived key; the same version and context always produce the same key
     #[arg(long, value_name = "TEXT")]
     context: String,
     /// The length of the derived key: a multiple of 8

@@ -1,4 +1,5 @@
-//! `audit`: reads, exports, verifies and prunes the audit log, and says who else gets it.
+//! The `audit` commands: read, export, verify and prune the audit log, and manage its sinks and
+//! witnesses.
 
 mod batch;
 mod copies;
@@ -29,43 +30,43 @@ use crate::{Failure, Global, printable, tip, values};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show the size of the log, its last checkpoint and its copies
+    /// Show the size of the audit log, its latest checkpoint and its replication status
     Status {
         /// Exit with 2 unless the log is `ok`, every node has a complete copy, and no sink or witness fails
         #[arg(long)]
         check: bool,
     },
-    /// Print records as they are made, in JSON lines
+    /// Stream new audit records as JSON lines
     Tail {
-        /// Begin behind this leaf; default: now
+        /// Start after this leaf index; default: only new records
         #[arg(long, value_name = "LEAF")]
         after_leaf: Option<u64>,
     },
-    /// Find records, the newest first
+    /// Search audit records, newest first
     Search(Search),
     /// Show one record
     Show {
-        /// Its index, as `X-Strongroom-Audit` says
+        /// The record's leaf index, as returned in the `X-Strongroom-Audit` header
         leaf: u64,
-        /// Print the proof that it is in the log
+        /// Print the record's inclusion proof
         #[arg(long)]
         proof: bool,
     },
-    /// Print what a text, such as an `aad`, looks like in records
+    /// Print the tag that replaces a value, such as an `aad`, in audit records
     Tag {
-        /// The text
+        /// The value to compute the tag for
         text: String,
     },
-    /// Write the log into a file or a directory
+    /// Export the audit log to a file or a directory
     Export(export::Export),
-    /// Check an export, without the cluster
+    /// Verify an exported audit log offline
     Verify(verify::Verify),
-    /// Give up the oldest records, on all nodes and for good
+    /// Permanently delete the oldest audit records on all nodes
     Prune(prune::Prune),
     /// Send the log to a file, syslog, a webhook or an OpenTelemetry collector
     #[command(subcommand)]
     Sinks(sinks::Command),
-    /// Have the log cosigned from outside of the cluster
+    /// Manage external witnesses, which cosign the audit log
     #[command(subcommand)]
     Witnesses(witnesses::Command),
 }
@@ -75,28 +76,29 @@ pub struct Search {
     /// The name or the id of a key
     #[arg(long)]
     key: Option<String>,
-    /// Such as `token:<id>`, `user:<issuer>/<subject>`, `machine:<name>` or `cluster`; also a bare id or name
+    /// Filter by caller: `token:<id>`, `user:<issuer>/<subject>`, `machine:<name>`, `cluster`, or a
+    /// bare id or name
     #[arg(long)]
     principal: Option<String>,
-    /// Such as `decrypt` or `disable_key`
+    /// Filter by action, such as `decrypt` or `disable_key`
     #[arg(long)]
     action: Option<String>,
-    /// How the request ended
+    /// Filter by the outcome of the request
     #[arg(long, value_parser = merkle_log::Outcome::WORDS)]
     outcome: Option<String>,
-    /// All attempts of one request
+    /// Filter by operation id, which all retries of a request share
     #[arg(long)]
     operation: Option<String>,
     /// The `X-Request-Id` of a request
     #[arg(long)]
     request_id: Option<String>,
-    /// Not before this time (RFC 3339), or a duration before now
+    /// The earliest time to include: RFC 3339, or a duration before now
     #[arg(long, visible_alias = "since", value_name = "TIME", value_parser = values::ago)]
     from: Option<Time>,
-    /// Not after this time, or a duration before now
+    /// The latest time to include: RFC 3339, or a duration before now
     #[arg(long, value_name = "TIME", value_parser = values::ago)]
     to: Option<Time>,
-    /// At most so many records
+    /// The maximum number of records to show
     #[arg(long, value_name = "NUMBER", default_value = "100")]
     limit: std::num::NonZeroUsize,
 }
@@ -125,7 +127,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
                 ["LEAF", "AT", "ACTION", "KEYS", "OUTCOME", "PRINCIPAL"],
                 found.entries.iter().map(row),
             )
-            .when_empty("no record fits")
+            .when_empty("no records match")
         }),
         Command::Show { leaf, proof: true } => {
             let proof = from_any(&client()?, async |node| node.audit_proof(leaf).await).await?;
@@ -142,7 +144,8 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
             let client = client()?;
             if client.namespace_name().is_some() {
                 notice(
-                    "an export has the records of all namespaces: no part of the log can be verified alone",
+                    "the export includes all namespaces, because the records of one namespace \
+                     cannot be verified on their own",
                 );
             }
             export.run(&client.without_namespace()).await
@@ -205,16 +208,17 @@ impl Search {
                 return Ok(all);
             }
         }
-        notice("older records may fit too: see --limit");
+        notice("older records may also match: raise --limit to see them");
         Ok(all)
     }
 }
 
-/// A stream ends after some minutes, or with its node. The next one goes on behind the last whole line.
+/// Streams audit records to stdout. The server closes a stream after a few minutes or when the node
+/// stops, so this reconnects and resumes after the last complete line.
 async fn tail(client: &Client, after: Option<u64>) -> Result<(), Failure> {
     let size = match client.namespace_name() {
         Some(_) => None,
-        // The auditor of the namespace `default` may not ask.
+        // An auditor of only the `default` namespace is not allowed to read the log's status.
         None => match client.audit().await {
             Err(error) if error.code() == Some(wire::Code::Forbidden) => None,
             log => Some(log?.size),
@@ -222,7 +226,8 @@ async fn tail(client: &Client, after: Option<u64>) -> Result<(), Failure> {
     };
     if let Some((after, size)) = after.zip(size).filter(|(after, size)| after >= size) {
         notice(format!(
-            "warning: the log has {size} leaves, so nothing comes before leaf {after} is made"
+            "warning: the log has {size} leaves, so nothing is printed until it grows past leaf \
+             {after}"
         ));
     }
     let mut last = match (after, size) {
@@ -243,7 +248,8 @@ async fn tail(client: &Client, after: Option<u64>) -> Result<(), Failure> {
             let whole = unread.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
             for line in String::from_utf8_lossy(unread.drain(..whole).as_slice()).lines() {
                 let leaf = serde_json::from_str::<AuditEntry>(line).map_err(Failure::local)?.leaf;
-                // Between the leaves of one namespace lie those of others.
+                // Gaps are normal when tailing one namespace, so only warn when tailing the whole
+                // log.
                 if size.is_some() && leaf.saturating_sub(last) > 1 {
                     notice(format!("warning: leaves {} to {} were pruned", last + 1, leaf - 1));
                 }

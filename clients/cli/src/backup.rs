@@ -1,7 +1,8 @@
-//! `backup`: the whole state in one encrypted file, the keys that open it, and tombstones.
+//! The `backup` commands: download an encrypted backup, generate backup keys, and export
+//! tombstones.
 //!
-//! A node makes and encrypts the file; this crate cannot open it. `backup verify` needs the storage of a
-//! node, so the binary implements it.
+//! A node creates and encrypts the backup; this crate cannot open it. `backup verify` needs the
+//! storage layer, so the `node` crate implements it.
 
 use std::io::Write;
 use std::path::{Path, PathBuf};
@@ -61,7 +62,7 @@ struct Take {
     /// A public key to encrypt for: `age1...`, or raw X25519 in base64; repeat it for each
     #[arg(long = "recipient", short = 'r', value_name = "KEY")]
     recipients: Vec<String>,
-    /// A file with public keys to encrypt for, one a line
+    /// A file with public keys to encrypt for, one per line
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     recipients_file: Option<PathBuf>,
     /// The file to write, `-` for stdout
@@ -74,7 +75,7 @@ struct Take {
 
 #[derive(Args, Debug)]
 pub struct Tombstones {
-    /// An operator's private key (Ed25519, PKCS#8 PEM); repeat it for each one who signs
+    /// An operator's private key (Ed25519, PKCS#8 PEM); repeat for each signer
     #[arg(long = "operator-key", required = true, env = "STRONGROOM_OPERATOR_KEY",
         hide_env_values = true, value_name = "FILE", value_hint = ValueHint::FilePath)]
     operator_keys: Vec<PathBuf>,
@@ -120,7 +121,7 @@ async fn take(take: Take, global: &Global) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Checks the recipients before the cluster is asked.
+/// Parses the backup's recipient keys, so that mistakes are caught before contacting the cluster.
 fn recipients(take: &Take) -> Result<Vec<String>, Failure> {
     let mut texts: Vec<(String, String)> = take
         .recipients
@@ -148,7 +149,7 @@ fn keygen(out: &Path) -> Result<(), Failure> {
         return Err(Failure::local("name a file for the private key with --out"));
     }
     let identities = Identities::generate();
-    // No option replaces it: it may be the only key to some backup.
+    // Never overwrite an existing file: it may hold the only key to a backup.
     let mut target = Target::create(out, 0o600)?;
     let written = target.write_all(identities.to_file().as_bytes());
     written.and_then(|()| target.finish()).map_err(Failure::local)?;

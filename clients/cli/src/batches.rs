@@ -1,13 +1,14 @@
-//! Many items, in pieces that one request takes.
+//! Splits a list of items into batches that each fit in one API request.
 
 use wire::{BATCH_MAX, BODY_MAX};
 
-/// Pieces that the API takes. `size` says how long the values of an item are in base64.
+/// Splits `items` to respect the API's limits on item count and body size. `size` returns the
+/// base64 length of an item's values.
 pub(crate) fn batches<T>(items: &[T], size: impl Fn(&T) -> usize) -> Vec<&[T]> {
     let mut batches = Vec::new();
     let (mut begin, mut bytes) = (0, 0);
     for (at, item) in items.iter().enumerate() {
-        // The names of the fields, and that of a key, need some room.
+        // Allow for the JSON field names and a key name.
         let size = size(item) + 256;
         if at > begin && (at - begin == BATCH_MAX || bytes + size > BODY_MAX) {
             batches.push(&items[begin..at]);

@@ -29,7 +29,7 @@ pub struct Bench {
     /// The operation to measure
     #[arg(value_enum, default_value_t)]
     operation: Operation,
-    /// Requests a second, sent on a schedule; default: as fast as the connections allow
+    /// Requests per second, sent on a fixed schedule; default: as fast as the connections allow
     #[arg(long)]
     rate: Option<NonZeroU64>,
     /// The number of connections, spread over the addresses
@@ -97,7 +97,7 @@ struct Tally {
 
 pub(crate) async fn run(bench: Bench, global: &Global) -> Result<(), Failure> {
     if bench.size > PLAINTEXT_MAX {
-        return Err(Failure::local(format_args!("a plaintext has at most {PLAINTEXT_MAX} bytes")));
+        return Err(Failure::local(format_args!("--size must be at most {PLAINTEXT_MAX} bytes")));
     }
     crate::warn_if_unoptimized();
     let cores = std::thread::available_parallelism().map_or(1, NonZeroUsize::get);
@@ -146,11 +146,12 @@ pub(crate) async fn run(bench: Bench, global: &Global) -> Result<(), Failure> {
     global.show(&report, Report::table)
 }
 
-/// The requests of one connection. They are prepared before the measurement, which is about the server.
+/// The requests to send. They are prepared in advance to keep client-side work out of the
+/// measurement.
 enum Load {
     /// The same request each time.
     Same(Request),
-    /// A new key each time, under this prefix.
+    /// Each request creates a new key whose name has this prefix.
     Creates(String),
 }
 

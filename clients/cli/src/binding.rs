@@ -1,4 +1,4 @@
-//! `binding`: who holds which role.
+//! The `binding` commands, which assign roles to principals and groups.
 
 use clap::{Args, Subcommand};
 use client::Place;
@@ -23,16 +23,16 @@ pub enum Command {
     },
     /// List bindings
     List {
-        /// Only those of this principal or group
+        /// Show only the bindings of this principal or group
         #[arg(long)]
         subject: Option<String>,
-        /// Only those of this role
+        /// Show only the bindings of this role
         #[arg(long, value_parser = one_of!(TokenRole))]
         role: Option<TokenRole>,
         #[command(flatten)]
         scope: Scope,
     },
-    /// Take a role away, on every node at once
+    /// Delete a role binding, with immediate effect on every node
     Delete {
         /// The id of the binding
         id: String,
@@ -43,7 +43,7 @@ pub enum Command {
 
 #[derive(Args, Debug)]
 pub struct Scope {
-    /// At the cluster, and so in every namespace; default: in one namespace
+    /// Use the cluster scope, which covers every namespace; default: the current namespace
     #[arg(long)]
     cluster: bool,
 }

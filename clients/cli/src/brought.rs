@@ -1,4 +1,4 @@
-//! Small files that people bring: key material, public keys, signatures, what was wrapped.
+//! Reads small user-supplied files: key material, public keys, signatures and wrapped keys.
 
 use std::path::Path;
 
@@ -13,13 +13,14 @@ use crate::{Failure, source};
 
 const BEGIN: &[u8] = b"-----BEGIN ";
 
-/// How a file has its key material. It is never guessed: any text is also a valid key for HMAC.
+/// The encoding of key material in a file. It is never guessed, because any text is also a valid
+/// HMAC key.
 #[derive(Args, Clone, Copy, Debug)]
 pub(crate) struct Written {
-    /// The file has the bytes as hexadecimal digits
+    /// Decode the file as hexadecimal
     #[arg(long, conflicts_with = "base64")]
     hex: bool,
-    /// The file has the bytes in base64 or base64url
+    /// Decode the file as base64 or base64url
     #[arg(long)]
     base64: bool,
     /// The secret is the text in the file: as UTF-8, without a byte-order mark or final line breaks
@@ -30,7 +31,7 @@ pub(crate) struct Written {
 /// Secret bytes from a file.
 pub(crate) struct Material {
     pub(crate) bytes: SecretBase64,
-    /// Where the file says it.
+    /// The key format, if the file's content identifies it.
     pub(crate) format: Option<KeyFormat>,
 }
 
@@ -49,14 +50,15 @@ enum Unfit {
 }
 
 impl Written {
-    /// Material to wrap. Its algorithm need not be one of ours, so PKCS#8 is not parsed.
+    /// Reads key material to wrap. PKCS#8 is not parsed, because the key may use an algorithm that
+    /// we do not support.
     pub(crate) fn read(self, path: &Path) -> Result<Material, Failure> {
         let material = self.material(read(path)?).map_err(|why| source::unread(path, why))?;
         material.bytes.expose(|bytes| self.warn_about_text(bytes));
         Ok(material)
     }
 
-    /// The bytes of the file, decoded only as the options say.
+    /// Reads the file, decoding it only if `--hex`, `--base64` or `--text` was given.
     pub(crate) fn read_bytes(self, path: &Path) -> Result<Zeroizing<Vec<u8>>, Failure> {
         self.decode(read(path)?).map_err(|why| source::unread(path, why))
     }
@@ -145,13 +147,13 @@ fn text_warning(bytes: &[u8]) -> Option<String> {
     ))
 }
 
-/// Text as UTF-8 without a byte-order mark. Other bytes stay as they are.
+/// Converts text to UTF-8 without a byte-order mark. Binary input is returned unchanged.
 fn as_utf8(bytes: &[u8]) -> Zeroizing<Vec<u8>> {
     files::decode_text(bytes).as_ref().map_or(bytes, |text| text.as_bytes()).to_vec().into()
 }
 
-/// Public bytes: as they are, in base64, or as a command printed them under this name. What a key makes is too
-/// long to look like text by chance.
+/// Reads a non-secret value that is raw, base64, or the field `name` in saved command output.
+/// Detection is safe because cryptographic output is too long to look like text by chance.
 pub(crate) fn bytes(path: &Path, name: &str) -> Result<Bytes64, Failure> {
     Ok(decode_bytes(&read(path)?, name))
 }
@@ -162,7 +164,7 @@ pub(crate) fn decode_bytes(bytes: &[u8], name: &str) -> Bytes64 {
     as_meant(printed.as_ref().map_or(bytes, String::as_bytes))
 }
 
-/// A public key: the bytes of the file, or what it has in PEM or base64.
+/// Reads a public key in binary, PEM or base64 form.
 pub(crate) fn public_key(path: &Path) -> Result<Bytes64, Failure> {
     let bytes = read(path)?;
     let text = as_utf8(&bytes);
@@ -178,13 +180,14 @@ pub(crate) fn public_key(path: &Path) -> Result<Bytes64, Failure> {
     decode().map_err(|why| source::unread(path, why))
 }
 
-/// The text of a file without blanks and line ends, or what a command printed under this name.
+/// Reads the field `name` from saved command output, or else the file's whole text with whitespace
+/// removed.
 pub(crate) fn word(path: &Path, name: &str) -> Result<String, Failure> {
     let text = files::text(read(path)?).map_err(|why| source::unread(path, why))?;
     Ok(printed(&text, name).unwrap_or_else(|| joined(&text).to_string()))
 }
 
-/// One value of the output of a command, in text or JSON.
+/// Extracts the field `name` from a command's table or JSON output.
 fn printed(output: &str, name: &str) -> Option<String> {
     if let Ok(answer) = serde_json::from_str::<serde_json::Value>(output) {
         return answer[name].as_str().or(answer.as_str()).map(str::to_owned);
@@ -209,7 +212,7 @@ pub(crate) fn is_pem(bytes: &[u8]) -> bool {
 }
 
 fn joined(text: &str) -> Zeroizing<String> {
-    // Reserved in full: a buffer that grows leaves copies of a secret behind.
+    // Reserve the full size up front: reallocation would leave copies of the secret in memory.
     let mut joined = Zeroizing::new(String::with_capacity(text.len()));
     joined.extend(text.split_whitespace());
     joined

@@ -1,7 +1,7 @@
-//! `reencrypt PATH...`: brings files under the primary version of their key, or under another key.
+//! `reencrypt PATH...`: re-encrypts files under their key's primary version, or under another key.
 //!
-//! A campaign keeps no state. Every ciphertext names its key and version, so the next run skips what this one
-//! has done. A file is replaced whole or not at all, and what fails in one file does not stop the others.
+//! No progress is saved. Each ciphertext identifies its key and version, so a rerun skips completed
+//! work. Files are replaced atomically, and a failure in one file does not stop the others.
 
 mod cluster;
 mod envelopes;
@@ -34,7 +34,7 @@ use crate::output::{count, notice};
 use crate::target::STANDARD;
 use crate::{Failure, Global};
 
-/// Whether it is a directory or an encrypted file. It reads nothing from a pipe.
+/// Returns whether `path` is a directory or an encrypted file. Never reads from a pipe.
 pub(crate) fn takes(path: &Path) -> bool {
     fs::metadata(path).is_ok_and(|about| {
         about.is_dir()
@@ -59,14 +59,14 @@ pub(crate) async fn run(mut options: Reencrypt, global: &Global) -> Result<(), F
             _ = interrupt.recv() => {}
             _ = terminate.recv() => {}
         }
-        // The file at hand is put in order first, so that what was done in it stays done.
+        // Let the worker finish up the current file, so that its progress is not lost.
         interrupted.store(true, Ordering::Relaxed);
     };
     let (report, outcome) = ended.map_err(Failure::local)??;
     global.show(&report, Report::page)?;
     if report.skipped_for_pointer > 0 {
         let files = count(report.skipped_for_pointer, "file");
-        notice(format!("warning: {files} of JSON lines not looked at: that takes --pointer"));
+        notice(format!("warning: skipped {files} of JSON lines: use --pointer to include them"));
     }
     outcome
 }
@@ -81,7 +81,7 @@ fn check(options: &Reencrypt) -> Result<(), Failure> {
     }
     for path in paths {
         if path.as_os_str() == STANDARD {
-            return Err(Failure::local("stdin can not be rewritten: name files or directories"));
+            return Err(Failure::local("stdin cannot be rewritten: specify files or directories"));
         }
         let about = fs::metadata(path).map_err(|error| Failure::at(path, error))?;
         if !about.is_dir() && !about.is_file() {
@@ -91,7 +91,8 @@ fn check(options: &Reencrypt) -> Result<(), Failure> {
     Ok(())
 }
 
-/// The report and how the command ends, or why it did not begin.
+/// Runs the re-encryption and returns its report and outcome. The outer error means that it could
+/// not start.
 fn conduct(
     options: &Reencrypt,
     cluster: &dyn Cluster,
@@ -119,8 +120,8 @@ fn conduct(
     Ok((campaign.report, outcome))
 }
 
-/// It draws on stderr, and only on a terminal. How much lies ahead is not known: to count it would take a
-/// second walk.
+/// Creates a spinner, drawn on stderr if that is a terminal. It shows no total, because that would
+/// need a second directory walk.
 fn spinner() -> ProgressBar {
     let style = ProgressStyle::with_template("{spinner} {bytes} {binary_bytes_per_sec} {wide_msg}");
     ProgressBar::new_spinner().with_style(style.expect("the template is well-formed"))

@@ -1,11 +1,11 @@
-//! Arguments that take one of some words: the help shows them, and a shell completes them.
+//! Parses enum arguments so that their values appear in help and shell completions.
 
-/// Parses an enum of `wire`, whose words are known.
+/// Builds a clap value parser for an API enum from its `ALL` list.
 macro_rules! one_of {
     ($type:ty) => {
         crate::choice::one_of!($type, |_| true)
     };
-    // Words that are not shown are taken all the same: the cluster says what is wrong with them.
+    // Hidden values are still accepted, so that the server can explain why they do not apply.
     ($type:ty, $is_shown:expr) => {{
         use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
         let is_shown: fn($type) -> bool = $is_shown;

@@ -1,5 +1,7 @@
-//! `reencrypt` and `data-key`: ciphertexts of the API, in base64. What `encrypt` writes is another format
-//! (docs/reference/file-format.md). `reencrypt` hands files that are to be rewritten to [`campaign`].
+//! The `reencrypt` and `data-key` commands, which work on base64 API ciphertexts.
+//!
+//! Files written by `encrypt` use a different format (docs/reference/file-format.md) and are
+//! rewritten in place by a separate module.
 
 use std::path::Path;
 
@@ -15,7 +17,7 @@ use crate::output::{facts, warn_if_compromised};
 use crate::target::STANDARD;
 use crate::{Failure, Global, source};
 
-/// How many lines an error names.
+/// The maximum number of failed line numbers listed in an error.
 const NAMED_MAX: usize = 10;
 
 #[derive(Args, Debug)]
@@ -50,7 +52,7 @@ pub(crate) async fn data_key(data_key: DataKey, global: &Global) -> Result<(), F
     })
 }
 
-/// As the API answers a batch.
+/// The JSON output of `reencrypt`, in the same shape as the API's batch response.
 #[derive(Serialize)]
 struct Reencrypted {
     results: Vec<Ciphertext>,
@@ -62,7 +64,7 @@ pub(crate) async fn reencrypt(reencrypt: Reencrypt, global: &Global) -> Result<(
         (Some(list), Some(key)) => print_anew(&reencrypt, key, &read(list)?, global).await,
         (Some(list), None) => {
             read(list)?;
-            Err(Failure::local("ciphertexts in base64, one a line, need --key"))
+            Err(Failure::local("base64 ciphertexts, one per line, need --key"))
         }
     }
 }
@@ -90,19 +92,19 @@ async fn print_anew(
         return Err(Error::from(problem).into());
     }
     warn_if_compromised(made.iter().any(|made| made.compromised), key);
-    // A list for one line too: what reads it must not depend on how many there are.
+    // Output a list even for one line, so that scripts always see the same shape.
     global.show(&Reencrypted { results: made }, |made| {
         made.results.iter().map(|made| made.ciphertext.to_string()).collect::<Vec<_>>().join("\n")
     })
 }
 
-/// The ciphertexts of a list, with their lines.
+/// Reads one base64 ciphertext per line, and returns each with its line number.
 fn read(list: &Path) -> Result<Vec<(usize, Bytes64)>, Failure> {
     let path = source::named(list);
     let bytes = files::read(path).map_err(Failure::unread)?;
     if bytes.starts_with(stream::MAGIC) {
-        let why = "it is a file of `strongroom encrypt`, which is rewritten where it lies: name the file \
-                   in place of a pipe";
+        let why = "files written by `strongroom encrypt` are rewritten in place: name the file instead \
+             of piping it";
         return Err(Failure::at(path, why));
     }
     let text = files::text(bytes).map_err(|why| Failure::unread(why.at(path)))?;
@@ -120,7 +122,8 @@ fn read(list: &Path) -> Result<Vec<(usize, Bytes64)>, Failure> {
 }
 
 impl Reencrypt {
-    /// The list of ciphertexts whose new ones are printed. `None` where files are rewritten.
+    /// Returns the path of the ciphertext list to read, or `None` if the arguments ask to rewrite
+    /// files in place.
     fn list(&self) -> Option<&Path> {
         match &self.paths[..] {
             _ if self.dry_run || !self.pointers.is_empty() => None,
@@ -152,7 +155,7 @@ impl Reencrypt {
     }
 }
 
-/// The problem of the first line that failed, with the numbers of all of them.
+/// Returns the error of the first failed line, extended with the numbers of the failed lines.
 fn refusal(failed: Vec<(usize, Problem)>) -> Option<Problem> {
     let lines: Vec<_> = failed.iter().take(NAMED_MAX).map(|(line, _)| line.to_string()).collect();
     let more = failed.len().saturating_sub(NAMED_MAX);

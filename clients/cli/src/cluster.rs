@@ -13,7 +13,7 @@ use crate::{Failure, Global, kek};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Show the members, the KEK and how many losses the cluster survives
+    /// Show the members, the KEK and how many node failures the cluster can tolerate
     Status,
     /// Create a join token for new nodes
     JoinToken(JoinToken),
@@ -24,15 +24,16 @@ pub enum Command {
         /// The id of the join token, or the token itself
         token: String,
     },
-    /// List the nodes that wait for an approval
+    /// List the nodes that are waiting for approval
     Joins,
-    /// Admit a node: sign its statement with operator keys
+    /// Admit a waiting node by signing its join request with operator keys
     Approve(Approve),
     /// Remove a node permanently
     Remove(Remove),
     /// Remove a node permanently; with `--hsm-lost`, also rotate the encryption keys that its HSM could open
     Evict(Evict),
-    /// List the key versions that the lost HSM of a node can still open with a copy of the log
+    /// List the key versions that can be unwrapped with a node's lost HSM and a copy of the Raft
+    /// log
     Exposed {
         /// The name or the id of the node
         node: NodeArgument,
@@ -53,7 +54,7 @@ pub enum Command {
         /// The name or the id of the node
         node: NodeArgument,
     },
-    /// Replace the key-encryption key (KEK) with a new epoch
+    /// Rotate the key-encryption key (KEK), starting a new KEK epoch
     RotateKek {
         /// Wait until every key is wrapped under the new epoch
         #[arg(long)]
@@ -62,7 +63,8 @@ pub enum Command {
         #[arg(long, value_name = "DURATION", default_value = "24h", requires = "wait")]
         timeout: Span,
     },
-    /// Show or replace the operators, who sign for new members. Alone it prints their keys in PEM
+    /// Show or replace the operators, who approve new members. Without a subcommand, print their
+    /// keys in PEM
     Operators {
         #[command(subcommand)]
         command: Option<crate::operators::Command>,
@@ -79,10 +81,11 @@ pub enum Command {
 
 #[derive(Args, Debug)]
 pub struct RotateCa {
-    /// The new CA issues certificates after this time; give callers the output of `cluster ca` before
+    /// The delay before the new CA starts issuing certificates; distribute the output of `cluster
+    /// ca` to clients before then
     #[arg(long, value_name = "DURATION", default_value = "24h")]
     after: Span,
-    /// Do not replace the CA: end the trust in the former CA now
+    /// Finish an earlier rotation: stop trusting the former CA now
     #[arg(long, conflicts_with = "after")]
     finish: bool,
 }
@@ -164,8 +167,8 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         Command::RotateCa(RotateCa { after, .. }) => {
             client()?.rotate_ca(Some(after)).await?;
             done(&format!(
-                "the new CA issues certificates in {after}: give callers the output of `cluster ca` \
-                 before"
+                "the new CA issues certificates in {after}: give clients the output of `cluster \
+                 ca` before then"
             ))
         }
         Command::Snapshot => match client()?.snapshot().await? {
@@ -178,7 +181,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
     }
 }
 
-/// Confirms a change whose answer has no content.
+/// Prints a confirmation for an operation that has no response body.
 #[expect(
     clippy::unnecessary_wraps,
     reason = "it is the last expression of match arms that can fail"

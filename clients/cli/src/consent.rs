@@ -1,4 +1,4 @@
-//! The operators' signatures under what no token alone may do.
+//! Collects operator signatures for sensitive changes that a token alone cannot authorize.
 
 use std::path::{Path, PathBuf};
 
@@ -14,12 +14,14 @@ use wire::{Bytes64, Code, Patch, SettingsPatch};
 use crate::output::notice;
 use crate::{Failure, kit, target};
 
-/// An hour less than a cluster takes, for clocks that differ.
+/// How long signatures stay valid: one hour less than the cluster's maximum, to allow for clock
+/// skew.
 pub const VALID: Span = Span(SettingsStatement::VALID_MAX.0 - Span::from_hours(1).0);
 
 #[derive(Args, Debug)]
 pub(crate) struct Signers {
-    /// An operator's private key, for a change that needs signatures; repeat it for each one who signs here
+    /// An operator's private key, for a change that needs signatures; repeat for each signer on
+    /// this machine
     #[arg(
         long = "operator-key",
         env = "STRONGROOM_OPERATOR_KEY",
@@ -29,23 +31,25 @@ pub(crate) struct Signers {
         value_hint = ValueHint::FilePath
     )]
     pub(crate) operator_keys: Vec<PathBuf>,
-    /// Collect signatures in this file, for operators on several machines; they have 23 hours
+    /// Collect signatures in this file, to pass between operators on different machines; valid for
+    /// 23 hours
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "operator_keys")]
     pub(crate) change: Option<PathBuf>,
 }
 
 impl Signers {
-    /// Whether signatures may help. Only then are the keys read.
+    /// Returns whether retrying with operator signatures could succeed. The key files are read only
+    /// if so.
     pub(crate) fn may_overcome(&self, refusal: &client::Error) -> bool {
         refusal.code() == Some(Code::Forbidden) && !self.operator_keys.is_empty()
     }
 
-    /// Says how to go on if the signatures were too few.
+    /// Tells the user how to add more signatures if the request was still denied.
     pub(crate) fn advise(&self, refusal: &client::Error) {
         match &self.change {
             _ if !self.may_overcome(refusal) => {}
             Some(file) => notice(format!(
-                "signed in {}; further operators run the same command with this file",
+                "signed in {}; the other operators must run the same command with this file",
                 file.display()
             )),
             None => notice("operators on other machines can add their signatures: see `--change`"),
@@ -53,7 +57,7 @@ impl Signers {
     }
 }
 
-/// As a file it goes from one operator's machine to the next.
+/// The content of the `--change` file, which operators pass around to collect signatures.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct Signed {
@@ -61,7 +65,7 @@ struct Signed {
     signatures: Vec<Bytes64>,
 }
 
-/// The patch with the signatures of these keys, and with those that `file` has collected.
+/// Returns `patch` with signatures from `keys` and those already collected in `file`.
 pub async fn sign(
     client: &Client,
     patch: SettingsPatch,
@@ -73,7 +77,7 @@ pub async fn sign(
     Ok(SettingsPatch { statement: Some(statement), signatures: Some(signatures), ..patch })
 }
 
-/// The statement that allows this, and the signatures under it.
+/// Builds and signs a statement that authorizes `allows`. Returns the statement and its signatures.
 pub(crate) async fn allow(
     client: &Client,
     allows: Vec<Loosening>,
@@ -93,7 +97,8 @@ pub(crate) async fn allow(
     collect(&wanted, keys, file)
 }
 
-/// Signs a statement, or the equal one in `file`. Returns it, and all signatures one after another.
+/// Signs `wanted`, or the matching statement already in `file`. Returns the statement and all
+/// signatures concatenated.
 pub fn collect(
     wanted: &SettingsStatement,
     keys: &[OperatorKey],
@@ -117,7 +122,7 @@ pub fn collect(
     Ok((signed.statement, signatures))
 }
 
-/// The statement in a file of signatures. Nothing about it is checked.
+/// Reads the statement from a signature file without verifying it.
 pub fn collected(file: &Path) -> Result<SettingsStatement, Failure> {
     Ok(open(file)?.1)
 }
@@ -156,7 +161,8 @@ async fn statement(client: &Client, allows: Vec<Loosening>) -> Result<SettingsSt
     })
 }
 
-/// Each operator signs what they typed, whatever the file says.
+/// Reads a signature file and checks that it matches `wanted`, so that an operator signs only the
+/// change that they typed.
 fn read(file: &Path, wanted: &SettingsStatement) -> Result<Signed, Failure> {
     let (signed, found) = open(file)?;
     let now = Time(wire::Time::now().0);
@@ -164,7 +170,7 @@ fn read(file: &Path, wanted: &SettingsStatement) -> Result<Signed, Failure> {
     if !is_current || *wanted != (SettingsStatement { expires_at: wanted.expires_at, ..found }) {
         return Err(Failure::at(
             file,
-            "it is about another change or cluster, or has expired: begin with a new file",
+            "the file is for another change or cluster, or has expired: start with a new file",
         ));
     }
     Ok(signed)

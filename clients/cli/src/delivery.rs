@@ -1,4 +1,5 @@
-//! Where the bytes of an answer go: into the file of `--out` as they are, or with the whole answer to stdout.
+//! Outputs a binary result: as raw bytes to the `--out` file, or as part of the formatted response
+//! on stdout.
 
 use std::fs::File;
 use std::io::Write;
@@ -24,7 +25,8 @@ pub(crate) struct Out {
     force: bool,
 }
 
-/// Opened before the request, so that no use of a key is spent on an answer that has no place.
+/// The destination of a binary result. It is opened before the request, so that a bad path does not
+/// waste a cryptographic operation.
 pub(crate) struct Delivery(Option<Target>);
 
 impl Out {
@@ -41,7 +43,7 @@ impl Out {
             self.out.as_ref().map(|out| Target::open(out, mode, self.force)).transpose()?;
         if target.as_ref().is_some_and(Target::is_terminal) {
             return Err(Failure::local(
-                "bytes cannot go to a terminal: leave --out out to see base64",
+                "raw bytes cannot go to a terminal: omit --out to see base64",
             ));
         }
         Ok(Delivery(target))
@@ -49,7 +51,8 @@ impl Out {
 }
 
 impl Delivery {
-    /// Writes `bytes`, or shows the answer, of which people see `page`.
+    /// Writes `bytes` if `--out` was given. Otherwise prints the response, using `page` for the
+    /// table format.
     pub(crate) fn deliver(
         self,
         global: &Global,
@@ -72,7 +75,7 @@ impl Delivery {
         }
     }
 
-    /// The same for a secret of an answer, which people see as `name`, before the rest.
+    /// Like `deliver`, for a secret. The table shows the secret first, labeled `name`.
     pub(crate) fn deliver_secret(
         self,
         global: &Global,
@@ -81,7 +84,7 @@ impl Delivery {
         rest: Vec<(&str, String)>,
     ) -> Result<(), Failure> {
         let secret =
-            secret.ok_or_else(|| Failure::local(format_args!("the answer has no {name}")))?;
+            secret.ok_or_else(|| Failure::local(format_args!("the response has no {name}")))?;
         let shown = self.0.is_none().then(|| (name, secret.to_base64().to_string()));
         let page = facts(shown.into_iter().chain(rest));
         secret.expose(|bytes| self.deliver(global, bytes, answer, page))
@@ -94,7 +97,7 @@ fn stdout_is_file() -> bool {
     stdout.and_then(|file| file.metadata()).is_ok_and(|metadata| metadata.is_file())
 }
 
-/// What is told of an answer, with the key and the version that made it at the end.
+/// Appends the key name and version to a list of output fields.
 pub(crate) fn made_by<'a>(
     told: impl Into<Vec<(&'a str, String)>>,
     key: &str,

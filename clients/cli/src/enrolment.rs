@@ -1,7 +1,7 @@
-//! How nodes are let in: join tokens, the grants that operators sign for them, and approvals.
+//! Commands that admit new nodes: join tokens, operator-signed grants, and approvals.
 //!
-//! What operators sign is made or read here, from its bytes; a signature leaves this machine, a key
-//! does not.
+//! The statements that operators sign are built or decoded locally. Only signatures leave this
+//! machine, never private keys.
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -25,19 +25,19 @@ use crate::{Failure, printable, target};
 
 #[derive(Args, Debug)]
 pub struct JoinToken {
-    /// The name of the only node that may join with it; default: any name
+    /// Allow only the node with this name to join; default: any name
     #[arg(long)]
     name: Option<String>,
-    /// A pattern for the names of nodes that may join with it, `*` matches any characters
+    /// Allow only nodes whose name matches this pattern, where `*` matches any characters
     #[arg(long, value_name = "PATTERN", conflicts_with = "name")]
     name_pattern: Option<String>,
-    /// The zone of the nodes that may join with it; default: any zone
+    /// Allow only nodes in this zone to join; default: any zone
     #[arg(long)]
     zone: Option<String>,
-    /// The role of the nodes that join with it; default: voter
+    /// The role of nodes that join with the token; default: voter
     #[arg(long, value_parser = one_of!(MemberRole))]
     role: Option<MemberRole>,
-    /// How many nodes may join with it; default: 1
+    /// How many nodes may join with the token; default: 1
     #[arg(long, value_name = "NUMBER")]
     uses: Option<u32>,
     /// The token expires after this time
@@ -46,7 +46,7 @@ pub struct JoinToken {
     /// Admit nodes without an approval: anyone who has the token can join
     #[arg(long, requires = "operator_keys")]
     auto_approve: bool,
-    /// With `--auto-approve`: an operator's private key; repeat it for each one who signs
+    /// With `--auto-approve`: an operator's private key; repeat for each signer
     #[arg(
         long = "operator-key",
         env = "STRONGROOM_OPERATOR_KEY",
@@ -60,9 +60,9 @@ pub struct JoinToken {
 
 #[derive(Args, Debug)]
 pub struct Approve {
-    /// The name of the node, or the id of its join; default: the only node that waits
+    /// The name of the node, or the id of its join request; default: the only waiting node
     join: Option<String>,
-    /// An operator's private key (Ed25519, PKCS#8 PEM); repeat it for each one who signs here
+    /// An operator's private key (Ed25519, PKCS#8 PEM); repeat for each signer on this machine
     #[arg(
         long = "operator-key",
         env = "STRONGROOM_OPERATOR_KEY",
@@ -112,8 +112,8 @@ impl JoinToken {
         }
     }
 
-    /// Has operators sign for what the token admits. What is returned admits with it, and is known
-    /// to nobody else: not to the cluster either.
+    /// Uploads an operator-signed grant that pre-approves the nodes joining with this token.
+    /// Returns the grant's private key, which a joining node needs and the cluster never sees.
     async fn grant(
         &self,
         client: &Client,
@@ -191,7 +191,8 @@ impl Approve {
             ),
             ("HSM verified by", or_dash(join.proved_to.map(|node| format!("node {node}")))),
         ];
-        // Whoever is asked sees it last and alone, where nothing that the node says of itself can pass for it.
+        // When prompting, show the fingerprint last and on its own, so that text supplied by the
+        // node cannot imitate it.
         let asks = self.fingerprint.is_none() && !self.yes && std::io::stdin().is_terminal();
         if !asks {
             shown.push(("fingerprint", fingerprint.clone()));
@@ -223,7 +224,7 @@ impl Approve {
     }
 }
 
-/// Has a person compare the fingerprint with the one that the node shows.
+/// Prompts the user to compare the fingerprint with the one that the joining node printed.
 fn compare(fingerprint: &str) -> Result<(), Failure> {
     let (first, _) = fingerprint.split_once('-').unwrap_or((fingerprint, ""));
     let question =
@@ -231,7 +232,7 @@ fn compare(fingerprint: &str) -> Result<(), Failure> {
     confirm_by(&question, first)
 }
 
-/// What [`Approve`] wrote with `--out`: 64 bytes for each operator, hexadecimal.
+/// Reads a signature file written by `cluster approve --out`: 64 hex-encoded bytes per operator.
 fn read_signature(file: &Path) -> Result<Vec<u8>, Failure> {
     let text = kit::read(file)?;
     hex::decode(text.trim()).map_err(|error| Failure::at(file, error))

@@ -1,4 +1,5 @@
-//! `explain` and `who-can`: why something is permitted, and to whom.
+//! The `explain` and `who-can` commands, which show why an action is permitted and who may perform
+//! it.
 
 use std::net::IpAddr;
 
@@ -15,10 +16,11 @@ use crate::{Failure, Global, policy, values};
 
 #[derive(Args, Debug)]
 pub struct Explain {
-    /// Who calls, such as `user:ISSUER/SUBJECT`; default: you
+    /// The caller to evaluate, such as `user:ISSUER/SUBJECT`; default: you
     #[arg(long)]
     principal: Option<String>,
-    /// A group of the principal, as `group:ISSUER/NAME`; repeat it for each; default: those last seen
+    /// A group of the principal, as `group:ISSUER/NAME`; repeatable; default: the principal's last
+    /// seen groups
     #[arg(long = "group", value_name = "GROUP")]
     groups: Vec<String>,
     /// Exit with 2 if the call is denied
@@ -30,7 +32,7 @@ pub struct Explain {
 
 #[derive(Args, Debug)]
 pub struct WhoCan {
-    /// Also list the principals that were seen in the groups within 90 days
+    /// Also list the principals seen as members of the groups in the last 90 days
     #[arg(long)]
     seen: bool,
     #[command(flatten)]
@@ -39,7 +41,7 @@ pub struct WhoCan {
 
 #[derive(Args, Debug)]
 struct Call {
-    /// Such as `decrypt` or `create_key`; `policy schema` lists all
+    /// The action, such as `decrypt` or `create_key`; `policy schema` lists them all
     action: String,
     /// The name of the key, for an action on a key
     #[arg(long, short)]
@@ -54,13 +56,13 @@ struct Context {
     /// How the caller authenticates
     #[arg(long, value_parser = one_of!(AuthMethod))]
     method: Option<AuthMethod>,
-    /// Whether the caller showed a second factor
+    /// Whether the caller used multi-factor authentication
     #[arg(long, value_name = "BOOL")]
     mfa: Option<bool>,
     /// The address of the caller
     #[arg(long, value_name = "IP")]
     source: Option<IpAddr>,
-    /// Whether a trusted proxy told that address
+    /// Whether the caller's address was reported by a trusted proxy
     #[arg(long, value_name = "BOOL")]
     forwarded: Option<bool>,
     /// The time of the call (RFC 3339), or a duration from now; default: now
@@ -72,7 +74,7 @@ struct Context {
     /// The version of the key
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,
-    /// Whether the answer is sealed to a recipient
+    /// Whether the response is sealed to a recipient
     #[arg(long, value_name = "BOOL")]
     sealed: Option<bool>,
     /// The algorithm of a new key
@@ -84,7 +86,7 @@ struct Context {
     /// How a new key may be exported
     #[arg(long)]
     export: Option<Export>,
-    /// The roles that the call gives, comma-separated
+    /// The roles that the call grants, comma-separated
     #[arg(long = "role", value_name = "ROLE", value_delimiter = ',')]
     roles: Vec<TokenRole>,
 }
@@ -132,20 +134,22 @@ impl WhoCan {
         global.show(&permitted, subjects)?;
         remark_on(&body.action);
         if permitted.is_cut {
-            notice(format!("warning: there are more than these {}", permitted.subjects.len()));
+            notice(format!("warning: the list is truncated to {} entries", permitted.subjects.len()));
         }
         Ok(())
     }
 }
 
-/// Where the command of the same name needs another action.
+/// Prints a note if the CLI command with the same name as `action` needs a different permission.
 fn remark_on(action: &str) {
     match action {
         "encrypt" => notice(
-            "`encrypt` is the call of the API. The command `strongroom encrypt` needs `make_data_key`: ask about that too",
+            "`encrypt` is the API action. The command `strongroom encrypt` needs \
+             `make_data_key`: check that action too",
         ),
         "reencrypt" => notice(
-            "this is about `reencrypt_from`. A call also needs `reencrypt_to` on the new key: ask about that too",
+            "this result is for `reencrypt_from`. A call also needs `reencrypt_to` on the new \
+             key: check that action too",
         ),
         _ => {}
     }

@@ -1,4 +1,4 @@
-//! Why a command failed, and its exit code.
+//! The error type of CLI commands, and its mapping to exit codes.
 
 use std::fmt::Display;
 use std::path::Path;
@@ -13,25 +13,27 @@ pub enum Failure {
     Local(String),
     #[error(transparent)]
     Client(#[from] client::Error),
-    /// The same, with what to try.
+    /// A failed API call, with a tip on what to try next.
     #[error("{error}")]
     Advised { error: client::Error, tip: String },
-    /// The cluster answered, and the answer is no: to `status --check` or to `verify`, for example.
+    /// The cluster responded, but the result is negative, such as a failed `status --check` or an
+    /// invalid signature.
     #[error("{0}")]
     Unfit(String),
 }
 
 impl Failure {
+    /// Creates an error for a usage mistake or a problem on this machine.
     pub fn local(why: impl Display) -> Self {
         Self::Local(why.to_string())
     }
 
-    /// A failure that concerns a file.
+    /// Creates a local error whose message starts with the file's path.
     pub(crate) fn at(file: &Path, why: impl Display) -> Self {
         Self::local(format_args!("{}: {why}", file.display()))
     }
 
-    /// A file that somebody brought, and that cannot be taken as it is.
+    /// Creates an error for a user-supplied file that cannot be read or parsed.
     #[expect(clippy::needless_pass_by_value, reason = "reads well in map_err")]
     pub(crate) fn unread(unread: files::Unread) -> Self {
         Self::local(format_args!("cannot read {unread}"))
@@ -54,7 +56,8 @@ impl Failure {
         }
     }
 
-    /// The exit code: 1 local error, 2 the cluster said no, 3 no node was reached.
+    /// Returns the exit code: 1 for a local error, 2 for a rejection or negative result, 3 if no
+    /// node was reached.
     pub fn code(&self) -> u8 {
         match self {
             Self::Local(_) => 1,
@@ -92,7 +95,7 @@ impl Failure {
 
 /// Prints help or a usage error. Help ends with 0, a usage error with 1 (clap's own default is 2).
 pub fn usage(error: &clap::Error) -> ExitCode {
-    // A reader may close the pipe early.
+    // Ignore write errors: the reader may have closed the pipe.
     let _ = error.print();
     if error.use_stderr() { ExitCode::from(1) } else { ExitCode::SUCCESS }
 }

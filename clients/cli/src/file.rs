@@ -22,7 +22,7 @@ use crate::output::warn_if_compromised;
 use crate::target::{STANDARD, Target, descriptor};
 use crate::{Failure, Global, brought, source};
 
-/// Enough for the longest ciphertext of the API, in base64 and UTF-16.
+/// The input size limit: enough for the longest API ciphertext as base64 in a UTF-16 file.
 const API_INPUT_MAX: u64 = 4 * PLAINTEXT_MAX as u64;
 /// An RSA ciphertext has no header, and is as long as the modulus.
 const RSA_CIPHERTEXT_BYTES: [usize; 3] = [256, 384, 512];
@@ -41,7 +41,7 @@ pub struct Encrypt {
 
 #[derive(Args, Debug)]
 pub struct Decrypt {
-    /// The name of the key; default: the one that the file names
+    /// The name of the key; default: the key recorded in the file
     #[arg(long, short)]
     key: Option<String>,
     /// The additional authenticated data that was given to `encrypt`
@@ -80,7 +80,7 @@ pub(crate) async fn encrypt(encrypt: Encrypt, global: &Global) -> Result<(), Fai
     let request = DataKeyRequest { bits: 256, aad: aad.into_bytes().into(), wrapped_only: false };
     let made = global.client()?.data_key(&key, &request).await?;
     let plaintext =
-        made.plaintext.ok_or_else(|| Failure::local("the answer contains no data key"))?;
+        made.plaintext.ok_or_else(|| Failure::local("the response contains no data key"))?;
     let data_key = SecretBytes::from_zeroizing(plaintext.into_zeroizing());
     let wrapped = made.ciphertext.0;
     transfer(target, bar, move |target, bar| {
@@ -124,13 +124,13 @@ pub(crate) async fn decrypt(decrypt: Decrypt, global: &Global) -> Result<(), Fai
     .await
 }
 
-/// Reads what the cluster must decrypt: the data key in the header of a file, or a whole ciphertext
-/// of the API, which has no such header.
+/// Reads the ciphertext to send to the cluster: the wrapped data key from an encrypted file's
+/// header, or else the whole input as an API ciphertext.
 fn read_ciphertext(
     source: &mut impl Read,
     has_key: bool,
 ) -> Result<(Bytes64, Option<StreamHeader>), Box<dyn std::error::Error + Send + Sync>> {
-    // The output of `data-key` has the plaintext key beside the ciphertext.
+    // Zeroize the input: it may be saved `data-key` output, which includes the plaintext key.
     let mut bytes = zeroize::Zeroizing::new(Vec::new());
     source.take(stream::MAGIC.len() as u64).read_to_end(&mut bytes)?;
     if *bytes == stream::MAGIC {
@@ -150,13 +150,14 @@ fn read_ciphertext(
     Err(format!("{}, nor a single ciphertext of its API{tip}", stream::StreamError::Foreign).into())
 }
 
-/// The cluster does not tell these apart from a wrong ciphertext.
+/// Adds the other possible causes to a decryption error. Without a key name, the cluster reports
+/// them all as an invalid ciphertext.
 fn with_other_causes(mut error: client::Error) -> client::Error {
     if let client::Error::Problem(problem) = &mut error
         && problem.code == wire::Code::CryptographicFailure
         && let Some(detail) = &mut problem.detail
     {
-        detail.push_str("; or the key is in another namespace, or you may not use it: --key tells");
+        detail.push_str("; or the key is in another namespace, or you may not use it: pass --key to find out");
     }
     error
 }
@@ -203,7 +204,7 @@ impl Files {
         if source.is_ok_and(|source| target.destroys(&source)) {
             let out = self.out.display();
             return Err(Failure::local(format_args!(
-                "{out} is what is read, and can not be written beside itself: name another --out"
+                "{out} is also the input, and cannot be replaced safely: specify another --out"
             )));
         }
         Ok(target)

@@ -1,4 +1,4 @@
-//! `-o`: the format in which an answer is printed.
+//! The `-o` option, which selects the output format.
 
 use std::ffi::OsStr;
 
@@ -7,7 +7,8 @@ use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{Arg, Command, ValueEnum};
 
-// Without a text for each, because clap prints such values as a list that takes half of the help.
+// The variants have no doc comments, because clap would print them as a long list in every
+// command's help.
 #[derive(Clone, Copy, Debug, Default, Eq, PartialEq, ValueEnum)]
 pub enum Format {
     #[default]
@@ -18,7 +19,8 @@ pub enum Format {
     Name,
 }
 
-/// Reads a [`Format`], and tells whoever gives the name of a file how to write to one.
+/// Parses a [`Format`]. If the value looks like a file name, the error explains how to write to a
+/// file.
 #[derive(Clone, Debug)]
 pub(crate) struct FormatParser(EnumValueParser<Format>);
 
@@ -43,7 +45,7 @@ impl TypedValueParser for FormatParser {
             let is_mistyped = error.get(ContextKind::SuggestedValue).is_some();
             if writes || value.contains(['/', '.']) || !is_mistyped {
                 let how = if writes { "--out" } else { ">" };
-                let tip = format!("to write the answer to a file, use '{how} {value}'");
+                let tip = format!("to write the output to a file, use '{how} {value}'");
                 let tip = ContextValue::StyledStrs(vec![StyledStr::from(tip)]);
                 error.insert(ContextKind::Suggested, tip);
             }
@@ -51,7 +53,7 @@ impl TypedValueParser for FormatParser {
         })
     }
 
-    /// An empty variable is like none.
+    /// Treats an empty environment variable as unset.
     fn parse_ref_(
         &self,
         command: &Command,

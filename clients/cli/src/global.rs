@@ -61,7 +61,7 @@ pub struct Global {
         global = true
     )]
     pub client_key: Option<PathBuf>,
-    /// The format of the answer: `wide` has all columns, `name` only the names
+    /// The output format: `wide` shows all columns, `name` only the names
     #[arg(
         short = 'o',
         long = "output",
@@ -72,17 +72,19 @@ pub struct Global {
         global = true
     )]
     pub format: Format,
-    /// The time limit for a request, all attempts included
+    /// The time limit for a request, including retries
     #[arg(long, value_name = "DURATION", default_value = "10s", global = true)]
     pub timeout: Span,
 }
 
 impl Global {
+    /// Builds an API client from the global options.
     pub fn client(&self) -> Result<Client, Failure> {
         self.build(self.builder()?)
     }
 
-    /// A client in the namespace, with the session where no other credential is given.
+    /// Builds a client for the selected namespace. Uses the saved login session if no other
+    /// credential is given.
     pub(crate) fn build(&self, builder: Builder) -> Result<Client, Failure> {
         let mut client = builder.build()?;
         if let Some(name) = self.namespace.as_deref().filter(|name| !name.is_empty()) {
@@ -102,12 +104,14 @@ impl Global {
         given.unwrap_or(model_types::Namespace::DEFAULT)
     }
 
-    /// The session that this client is to use.
+    /// Returns the saved login session for the client's addresses, unless another credential is
+    /// given.
     pub(crate) fn session(&self, client: &Client) -> Option<Kept> {
         self.given_credential().is_none().then(Sessions::of_the_user)??.find(client.addresses())
     }
 
-    /// What is set that a session gives way to.
+    /// Names the explicitly configured credential, if any, which takes precedence over a saved
+    /// session.
     pub(crate) fn given_credential(&self) -> Option<&'static str> {
         let variable = Zeroizing::new(std::env::var("STRONGROOM_TOKEN").unwrap_or_default());
         let token_file = self.token_file.as_ref().map(|_| "--token-file");
@@ -116,7 +120,8 @@ impl Global {
             .or(self.client_cert.as_ref().map(|_| "the client certificate"))
     }
 
-    /// Says what became of the session, where the cluster refused it.
+    /// If the cluster rejected the saved login session, replaces the error with one that explains
+    /// why.
     pub(crate) fn blame_session(&self, failure: Failure) -> Failure {
         if let Failure::Client(error) = &failure
             && error.code() == Some(Code::Unauthenticated)
@@ -129,7 +134,8 @@ impl Global {
         failure
     }
 
-    /// Without the namespace and the session, which [`Global::build`] adds.
+    /// Returns a client builder without the namespace and saved session, which [`Global::build`]
+    /// adds.
     pub(crate) fn builder(&self) -> Result<Builder, Failure> {
         let mut builder = Client::builder(self.addresses.iter().filter(|it| !it.trim().is_empty()))
             .deadline(Duration::from(self.timeout));
@@ -152,7 +158,8 @@ impl Global {
         }
     }
 
-    /// The token is never an argument: every user of the machine can see a command line.
+    /// Reads the token from `--token-file` or the environment. It is never an argument, because
+    /// other users can see command lines.
     pub(crate) fn token(&self) -> Result<Option<Zeroizing<String>>, Failure> {
         if let Some(path) = &self.token_file {
             let text = files::read_text(path).map_err(Failure::unread)?;

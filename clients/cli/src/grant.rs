@@ -1,4 +1,5 @@
-//! `operator grant`: the files with which nodes found a cluster and admit one another without an approval.
+//! `operator grant`: writes the files that let nodes bootstrap a cluster and admit each other
+//! without manual approval.
 //!
 //! Operators sign them before the cluster exists, so the command needs no server.
 
@@ -25,15 +26,15 @@ const SECRET_BYTES: usize = 32;
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Write signed files with which the expected nodes found a cluster by themselves. Run it again with
+    /// Write the signed files that let nodes bootstrap a cluster automatically. Run it again with
     /// the same folder to add a signature
     Grant(Grant),
 }
 
 #[derive(Args, Debug)]
 pub struct Grant {
-    /// An operator's private key (Ed25519, PKCS#8 PEM), created if the file is missing; repeat it for each
-    /// one who signs here
+    /// An operator's private key (Ed25519, PKCS#8 PEM), created if the file is missing; repeat for
+    /// each signer on this machine
     #[arg(
         long = "operator-key",
         env = "STRONGROOM_OPERATOR_KEY",
@@ -53,14 +54,15 @@ pub struct Grant {
     /// A pattern for the node names to admit, `*` matches any characters; default: every expected name
     #[arg(long)]
     name_pattern: Option<String>,
-    /// A DNS name or IP address that every node may have in its certificate, such as a load balancer's; repeat
-    /// it for each. Default: `api.names` of the founding node
+    /// A DNS name or IP address that every node may have in its certificate, such as a load
+    /// balancer's; repeatable. Default: `api.names` of the node that bootstraps the cluster
     #[arg(long = "certificate-name", value_name = "HOST", value_parser = model_types::host::canonical)]
     certificate_names: Vec<String>,
     /// The grant expires after this time; default: it is valid until it is revoked
     #[arg(long, value_name = "DURATION")]
     ttl: Option<Span>,
-    /// The folder for the files `secret`, `operators` and `grant`, for `[bootstrap]` of each node
+    /// The output folder for the files `secret`, `operators` and `grant`, used in each node's
+    /// `[bootstrap]` section
     #[arg(long, value_name = "DIR", value_hint = ValueHint::DirPath)]
     out: PathBuf,
 }
@@ -95,7 +97,8 @@ impl Grant {
         let granted = granted.map_err(|error| Failure::at(&files.grant, error))?;
         if let Some(option) = self.contradicted(&grant, &granted) {
             let why = format!(
-                "it was begun with another {option}: nothing is signed; begin anew in an empty folder"
+                "the grant was created with another {option}: nothing is signed; start again in \
+                 an empty folder"
             );
             return Err(Failure::at(&files.grant, why));
         }
@@ -125,12 +128,13 @@ impl Grant {
         let (signed, needed) = (grant.signatures.len(), usize::from(operators.threshold));
         if signed < needed {
             notice(format!(
-                "{signed} of {needed} operators have signed: the others run this command with the same \
-                 folder"
+                "{signed} of {needed} operators have signed: the others must run this command \
+                 with the same folder"
             ));
         } else {
             notice(format!(
-                "name {}, {} and {} in [bootstrap] of each node; keep the operator keys off the nodes",
+                "set {}, {} and {} in [bootstrap] of each node; keep the operator keys off the \
+                 nodes",
                 files.secret.display(),
                 files.operators.display(),
                 files.grant.display()
@@ -139,7 +143,7 @@ impl Grant {
         Ok(())
     }
 
-    /// An option that a later operator gives, and that the grant does not keep to.
+    /// Returns the first option given by this signer that conflicts with the existing grant.
     fn contradicted(&self, file: &GrantFile, granted: &GrantStatement) -> Option<&'static str> {
         let names = &self.certificate_names;
         let outlasts =
@@ -158,7 +162,8 @@ impl Grant {
         options.into_iter().find_map(|(option, differs)| differs.then_some(option))
     }
 
-    /// Chooses the lineage of the future cluster, and writes the secret and the operators' public keys.
+    /// Creates a new, unsigned grant: generates the future cluster's lineage id, and writes the
+    /// shared secret and the operators' public keys.
     fn begin(
         &self,
         files: &Files,
@@ -174,7 +179,7 @@ impl Grant {
         }
         if !(1..=count).contains(&usize::from(self.threshold)) {
             return Err(Failure::local(format_args!(
-                "--threshold {} does not fit {count} operators",
+                "--threshold {} must be between 1 and the number of operators ({count})",
                 self.threshold
             )));
         }
@@ -235,7 +240,7 @@ fn operator(file: &Path) -> Result<OperatorKey, Failure> {
 fn public(text: &str) -> Result<[u8; 32], String> {
     let mut key = [0; 32];
     hex::decode_to_slice(text, &mut key)
-        .map_err(|_| "an operator's public key has 64 hexadecimal digits".to_owned())?;
+        .map_err(|_| "an operator's public key must be 64 hexadecimal digits".to_owned())?;
     Ok(key)
 }
 
@@ -293,7 +298,7 @@ mod tests {
     fn an_impossible_threshold_is_refused_before_anything_is_written() {
         let dir = tempfile::tempdir().unwrap();
         let refused = grant(dir.path(), &["alice"], Vec::new(), 2).run().unwrap_err().to_string();
-        assert_eq!(refused, "--threshold 2 does not fit 1 operators");
+        assert_eq!(refused, "--threshold 2 must be between 1 and the number of operators (1)");
         assert!(!dir.path().join("files").exists());
     }
 }

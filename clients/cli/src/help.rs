@@ -1,6 +1,6 @@
-//! What the program says of itself: help with examples, completions and man pages.
+//! Help with examples, shell completions and man pages.
 //!
-//! All of them come from the same description of the commands, which the binary completes.
+//! All are generated from one clap command tree, to which the binary adds its own commands.
 
 mod examples;
 
@@ -14,8 +14,8 @@ use self::examples::EXAMPLES;
 use crate::Failure;
 use crate::output::print;
 
-/// Adds to a description of commands what each of them should show: examples at the end, and variables
-/// without their values, which may be secrets or fill the screen.
+/// Appends examples to each command's help, and hides the values of environment variables, which
+/// may be secret or very long.
 pub fn with_examples(root: Command) -> Command {
     finish(root, "")
 }
@@ -32,7 +32,8 @@ fn finish(command: Command, path: &str) -> Command {
     })
 }
 
-/// The same commands, whose errors show a usage without what the environment has set.
+/// Fixes each command's usage line, so that errors do not list options that were set through the
+/// environment.
 pub fn with_plain_usage(mut root: Command) -> Command {
     root.build();
     plain(root)

@@ -1,4 +1,4 @@
-//! `issuer`: identity providers and certificate authorities that vouch for callers.
+//! The `issuer` commands, which manage trusted identity providers and certificate authorities.
 
 mod changes;
 mod check;
@@ -13,7 +13,7 @@ use crate::{Failure, Global};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Create an issuer, or replace it whole; a change ends its sessions
+    /// Create an issuer or replace all its settings; a change ends its sessions
     Put(Box<put::Put>),
     /// Show an issuer
     Show {
@@ -24,12 +24,13 @@ pub enum Command {
     List,
     /// Check a JWT or client certificate against an issuer; exits with 2 and the reason if it is rejected
     Check(check::Check),
-    /// Fetch the keys of an issuer now; ends with 2 if that fails
+    /// Fetch the keys of an issuer now; exits with 2 if that fails
     Refresh {
         /// The name of the issuer
         name: String,
     },
-    /// Delete an issuer, and so end all its credentials and sessions; bindings and policies stay
+    /// Delete an issuer, which invalidates its credentials and sessions; bindings and policies are
+    /// kept
     Delete {
         /// The name of the issuer
         name: String,
@@ -75,12 +76,12 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
             trouble(&issuer).map_or(Ok(()), |trouble| Err(Failure::Unfit(trouble)))
         }
         Command::Delete { name, yes } => {
-            let question = format!("Everybody whom {name} vouches for loses access. Delete it?");
+            let question = format!("Everyone who authenticates through {name} loses access. Delete it?");
             confirm_on_a_terminal(&question, yes)?;
             client.delete_issuer(&name).await?;
             notice(format!(
-                "deleted {name}; the bindings and policies of its principals and groups stay, and count for the \
-                 next issuer of this name"
+                "deleted {name}; the bindings and policies of its principals and groups stay, \
+                 and will apply to any new issuer with this name"
             ));
             Ok(())
         }
@@ -101,7 +102,7 @@ fn trouble(issuer: &Issuer) -> Option<String> {
     let state = issuer.keys_state.as_ref()?;
     let since = state.fetched_at.map(|at| format!(" since {at}")).unwrap_or_default();
     let (name, why) = (&issuer.name, state.error.as_ref()?);
-    Some(format!("the keys of the issuer {name} can not be fetched{since}: {why}"))
+    Some(format!("the keys of the issuer {name} cannot be fetched{since}: {why}"))
 }
 
 fn page(issuer: &Issuer) -> Page {

@@ -1,4 +1,4 @@
-//! `jwt sign`: a complete JSON Web Token whose header matches the key's entry in the JWKS.
+//! `jwt sign`: creates a JSON Web Token whose header matches the key's entry in the JWKS.
 
 use std::io::IsTerminal;
 use std::path::{Path, PathBuf};
@@ -18,9 +18,9 @@ type Claims = Map<String, Value>;
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Sign claims and print the token, with the `kid` and `alg` that the JWKS has
+    /// Sign claims and print the token, using the `kid` and `alg` published in the JWKS
     ///
-    /// In policies this takes `show_public_key` and `sign`.
+    /// Requires the policy actions `show_public_key` and `sign`.
     Sign(Sign),
 }
 

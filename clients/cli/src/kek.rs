@@ -1,5 +1,5 @@
-//! Rotations of the key-encryption key (KEK) as text: their progress, the earlier epochs that are still
-//! needed, and the versions that a lost HSM exposes.
+//! Reports on key-encryption key (KEK) rotation: its progress, the older KEK epochs still in use,
+//! and the key versions exposed by a lost HSM.
 
 use std::time::{Duration, Instant};
 
@@ -14,9 +14,10 @@ use crate::page::{self, Table};
 
 const POLL: Duration = Duration::from_millis(500);
 
-/// Waits until every blob is under this epoch or a later one, and every node that answers has destroyed
-/// the earlier epochs. Nodes that do not answer destroy them later. Blobs that do not open keep their
-/// epoch: that is a failure.
+/// Waits until all keys are wrapped under KEK `epoch` or later, and every reachable node has
+/// destroyed the older KEKs. Unreachable nodes do so later.
+///
+/// Fails if a damaged key cannot be unwrapped and so remains under an older KEK.
 pub(crate) async fn wait(client: &Client, epoch: u32, limit: Duration) -> Result<String, Failure> {
     let until = Instant::now() + limit;
     let bar = bar();
@@ -32,7 +33,7 @@ pub(crate) async fn wait(client: &Client, epoch: u32, limit: Duration) -> Result
                 }
                 None
             }
-            // These errors also occur during a change of leader.
+            // Keep polling: these errors also occur briefly during a leader change.
             Err(error @ (Error::Unreachable { .. } | Error::Protocol { .. })) => Some(error),
             Err(Error::Problem(problem)) if problem.status >= 500 => Some(Error::Problem(problem)),
             Err(error) => return Err(error.into()),
@@ -69,7 +70,7 @@ fn phase(cluster: &ClusterStatus, epoch: u32) -> String {
     }
 }
 
-/// The result of a rotation that has ended.
+/// Returns the outcome of the KEK rotation, or `None` while it is in progress.
 fn ended(cluster: &ClusterStatus, epoch: u32) -> Option<Result<String, String>> {
     if cluster.kek.epoch < epoch {
         return None;
@@ -103,7 +104,7 @@ fn ended(cluster: &ClusterStatus, epoch: u32) -> Option<Result<String, String>> 
     }))
 }
 
-/// The earlier epochs, with everything that still needs them.
+/// Renders a table of older KEK epochs and what still depends on each.
 pub(crate) fn earlier_epochs(cluster: &ClusterStatus) -> page::Page {
     let epochs = &cluster.kek.outgoing;
     if epochs.is_empty() {
@@ -130,7 +131,7 @@ pub(crate) fn earlier_epochs(cluster: &ClusterStatus) -> page::Page {
     table.into()
 }
 
-/// What a lost HSM exposes.
+/// Summarizes the key versions that a lost HSM exposes.
 pub(crate) fn exposure(one: &Exposure) -> String {
     let Exposure { node, name, at, versions, keys, rotated, .. } = one;
     let rotation = match one.rotated_at {
@@ -144,7 +145,7 @@ pub(crate) fn exposure(one: &Exposure) -> String {
     )
 }
 
-/// All versions that the lost HSM of a node can open, read page by page.
+/// Fetches all key versions that the node's lost HSM can unwrap.
 pub(crate) async fn exposed(client: &Client, node: NodeId) -> Result<Vec<ExposedVersion>, Failure> {
     let mut page = Page { page_size: Some(wire::PAGE_SIZE_MAX), ..Page::default() };
     let mut all: Vec<ExposedVersion> = Vec::new();
@@ -153,7 +154,7 @@ pub(crate) async fn exposed(client: &Client, node: NodeId) -> Result<Vec<Exposed
         all.extend(found.versions);
         page.page_token = found.next_page_token;
         if page.page_token.is_none() {
-            // A version that was re-wrapped between two requests is on two pages.
+            // A key version that is rewrapped between two page requests can appear twice.
             let name = |one: &ExposedVersion| (one.namespace.clone(), one.key.clone(), one.version);
             all.sort_by_key(name);
             all.dedup_by_key(|one| name(one));

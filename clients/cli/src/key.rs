@@ -1,4 +1,4 @@
-//! `key`: keys and their versions.
+//! The `key` commands, which manage keys and their versions.
 
 mod certificate;
 mod create;
@@ -40,7 +40,7 @@ pub enum Command {
     Rotate {
         /// The name of the key
         name: String,
-        /// Only add and publish the version; `key primary` starts to use it
+        /// Add and publish the version without using it yet; switch to it with `key primary`
         #[arg(long)]
         stage: bool,
     },
@@ -49,7 +49,7 @@ pub enum Command {
     Primary {
         /// The name of the key
         name: String,
-        /// The version
+        /// The version to make primary
         #[arg(long, value_name = "NUMBER")]
         version: u32,
     },
@@ -57,17 +57,18 @@ pub enum Command {
     Disable(Target),
     /// Enable a disabled or suspended key, or one version of it
     Enable(Target),
-    /// Activate a key, or one version of it, before its date
+    /// Activate a key, or one version of it, before its activation date
     Activate(Target),
-    /// Let a key, or one version of it, only decrypt and verify, until it is enabled
+    /// Restrict a key or version to decrypting and verifying, until it is enabled again
     Suspend(Target),
-    /// Let a key, or one version of it, only decrypt and verify from now on; this is final
+    /// Permanently restrict a key or version to decrypting and verifying
     Deactivate(lifecycle::Deactivate),
-    /// Report that somebody may know a key, or one version of it; this is final
+    /// Permanently mark a key or version as compromised
     Compromise(lifecycle::Compromise),
-    /// Keep a key as it is after a lost HSM, a restore or a recovery; `status` stops listing it
+    /// Accept the risk to a key after a lost HSM, a restore or a recovery, so that `status` stops
+    /// listing it
     ///
-    /// In policies this is the action `update_key`.
+    /// Requires the policy action `update_key`.
     AcceptExposure {
         /// The name of the key
         name: String,
@@ -84,19 +85,19 @@ pub enum Command {
     Update(update::Update),
     /// Print the public key of a key
     PublicKey(public::PublicKey),
-    /// Bring your own key material; it is sealed to the cluster before it is sent
+    /// Import your own key material; it is encrypted for the cluster before it is sent
     Import(import::Import),
     /// Export the material of a key that was created with `--export`
     Export(transfer::Export),
     /// Back up one key with all its versions
     Backup(transfer::Backup),
-    /// Restore one key from what `key backup` wrote
+    /// Restore one key from a file written by `key backup`
     Restore(transfer::Restore),
-    /// Print the recipient with which an unrelated cluster backs up a key for this one
+    /// Print the public key that another cluster needs to back up a key for this one
     BackupRecipient,
     /// Print a certificate signing request, signed by a key
     Csr(certificate::Csr),
-    /// Print or store the certificates of a key, or have it sign one for itself
+    /// Print or store the certificates of a key, or create a self-signed one
     #[command(alias = "certificates")]
     Certificate(certificate::Certificate),
 }

@@ -30,17 +30,18 @@ pub use shares::combine;
 use shares::hex_id;
 pub(crate) use shares::{read, write};
 
-/// How long to wait until the active epoch is wrapped to a new kit.
+/// How long to wait for the cluster to encrypt the active KEK for a new recovery kit.
 const ESCROW: Duration = Duration::from_mins(2);
 const POLL: Duration = Duration::from_millis(200);
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Create a recovery kit, split it into share files, and pin its public key in the cluster
+    /// Create a recovery kit, split it into share files, and register its public key with the
+    /// cluster
     Create(Create),
-    /// List the recovery kits and the epochs of the KEK that each can open
+    /// List the recovery kits and the KEK epochs that each can recover
     List,
-    /// Remove a recovery kit, so that no new epoch is wrapped to it
+    /// Remove a recovery kit, so that it cannot recover future KEKs
     Drop {
         /// The id of the recovery kit
         kit: String,
@@ -48,12 +49,12 @@ pub enum Command {
         #[arg(long, short)]
         yes: bool,
     },
-    /// Test that share files open every epoch of the KEK, in the cluster or in a backup
+    /// Test that share files can recover every KEK epoch, in the cluster or in a backup
     Drill(Drill),
 }
 
 impl Command {
-    /// Whether this is a drill with a backup, which the binary implements.
+    /// Returns whether this is `drill --backup`, which the `node` crate implements.
     pub fn drills_a_backup(&self) -> bool {
         matches!(self, Self::Drill(drill) if drill.backup.is_some())
     }
@@ -64,7 +65,7 @@ pub struct Create {
     /// The number of shares
     #[arg(long, value_name = "N", default_value_t = 5)]
     shares: u8,
-    /// How many shares restore the kit
+    /// How many shares are needed to restore the kit
     #[arg(long, value_name = "M", default_value_t = 3)]
     threshold: u8,
     /// The directory for the share files; created if it is missing
@@ -76,7 +77,7 @@ pub struct Create {
     /// Use a spare HSM in place of shares: its public enrolment key, in DER or PEM
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with_all = ["out", "shares", "threshold"])]
     public_key: Option<PathBuf>,
-    /// An operator's private key; repeat it for each one who signs
+    /// An operator's private key; repeat for each signer
     #[arg(
         long = "operator-key",
         env = "STRONGROOM_OPERATOR_KEY",
@@ -98,7 +99,7 @@ pub struct NewKit {
     pub out: PathBuf,
 }
 
-/// A kit that the cluster has pinned.
+/// A newly created recovery kit that is registered with the cluster.
 #[derive(Debug, Serialize)]
 pub struct Made {
     pub id: String,
@@ -164,6 +165,7 @@ pub fn operator_keys(files: &[PathBuf]) -> Result<Vec<OperatorKey>, Failure> {
     files.iter().map(|file| operator_key(file)).collect()
 }
 
+/// Reads an operator's private key from a file, or from PEM text given in place of the path.
 pub fn operator_key(file: &Path) -> Result<OperatorKey, Failure> {
     if let Some(pem) = pem(file) {
         let key = parse_operator_key(pem.as_bytes());
@@ -176,17 +178,19 @@ pub fn operator_key(file: &Path) -> Result<OperatorKey, Failure> {
 fn parse_operator_key(bytes: &[u8]) -> Result<OperatorKey, String> {
     let pem = files::pem::private_key(bytes).map_err(|why| why.to_string())?;
     OperatorKey::from_pem(&pem).map_err(|_| {
-        "it is no Ed25519 key in PKCS#8: `openssl genpkey -algorithm ed25519 -out FILE` makes one".into()
+        "it must be an Ed25519 key in PKCS#8: create one with `openssl genpkey -algorithm \
+         ed25519 -out FILE`".into()
     })
 }
 
-/// The signatures of these operators in the form of the API: concatenated, 64 bytes each.
+/// Signs `statement` with each operator key, and concatenates the 64-byte signatures as the API
+/// expects.
 pub(crate) fn signatures(operators: &[OperatorKey], domain: &str, statement: &[u8]) -> Vec<u8> {
     operators.iter().flat_map(|key| key.sign(domain, statement)).collect()
 }
 
-/// Creates a kit, writes its shares, reads them back, and pins the kit in the cluster. Deletes
-/// the shares when it is certain that the kit was not pinned.
+/// Creates a recovery kit, writes and verifies its share files, and registers it with the cluster.
+/// Deletes the shares if registration definitely failed.
 pub async fn make(
     client: &Client,
     operators: &[OperatorKey],
@@ -214,7 +218,7 @@ pub async fn make(
             write(file, share.to_text().as_bytes())?;
         }
         File::open(out).and_then(|dir| dir.sync_all()).map_err(|error| Failure::at(out, error))?;
-        // Shares that cannot be read back must not be pinned.
+        // Register the kit only if its shares can be read back from disk.
         let last = files.iter().rev().take(usize::from(*threshold));
         let back = combine(last)?;
         if back.public() != kit.public() {
@@ -244,14 +248,14 @@ pub async fn make(
     Ok(made(kit, files))
 }
 
-/// The lineage of the cluster.
+/// Fetches the cluster's lineage id, which operator signatures are bound to.
 async fn lineage(client: &Client) -> Result<Lineage, Failure> {
     let lineage = client.cluster().await?.lineage_id;
     Lineage::parse(&lineage)
-        .ok_or_else(|| Failure::local("the answer of the cluster contains no valid lineage"))
+        .ok_or_else(|| Failure::local("the cluster's response contains no valid lineage id"))
 }
 
-/// Signs the statement of a kit and pins the kit in the cluster.
+/// Registers a recovery kit with the cluster, signed by the operators.
 async fn pin(
     client: &Client,
     operators: &[OperatorKey],
@@ -263,7 +267,8 @@ async fn pin(
     Ok(client.pin_recovery_kit(&body).await?)
 }
 
-/// Waits until the active epoch is wrapped to a kit. The kit stays pinned after a timeout.
+/// Waits until the cluster has encrypted the active KEK for the kit. The kit stays registered after
+/// a timeout.
 async fn escrowed(client: &Client, kit: &RecoveryKit) -> Result<(), Failure> {
     let deadline = Instant::now() + ESCROW;
     notice("the kit is pinned; waiting until the active epoch is wrapped to it");
@@ -283,7 +288,7 @@ async fn escrowed(client: &Client, kit: &RecoveryKit) -> Result<(), Failure> {
 /// Reads a public key in DER or PEM.
 fn public_key(file: &Path) -> Result<Vec<u8>, Failure> {
     let bytes = files::read(file).map_err(Failure::unread)?;
-    // DER begins with a sequence, which no text does.
+    // Detect DER: it starts with a SEQUENCE tag and is not valid UTF-8.
     if bytes.first() == Some(&0x30) && std::str::from_utf8(&bytes).is_err() {
         return Ok(bytes.to_vec());
     }

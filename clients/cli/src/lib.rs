@@ -1,11 +1,12 @@
 //! Commands that talk to a cluster through its HTTP API.
 //!
-//! A command prints its answer to stdout and everything else to stderr. Exit codes: 0 success, 1 a usage
-//! or local error, 2 the cluster refused the request, 3 no node was reached. Commands for the local node
-//! (`server`, `dev`, `init`) are not here: they are in the binary, which adds [`Command`] to them.
+//! A command prints its result to stdout and everything else to stderr. Exit codes: 0 success, 1 a
+//! usage or local error, 2 the cluster rejected the request, 3 no node was reached. Commands for
+//! the local node (`server`, `dev`, `init`) are in the `node` crate, which combines them with
+//! [`Command`].
 
 #![forbid(unsafe_code)]
-// They panic when nobody reads: `| head` is no failure.
+// `println!` and `eprintln!` panic on a closed pipe, but `| head` must not cause a failure.
 #![cfg_attr(not(test), warn(clippy::print_stdout, clippy::print_stderr))]
 
 mod agreement;
@@ -94,39 +95,40 @@ pub enum Command {
     Key(Box<key::Command>),
     /// Encrypt a file or a pipe of any size
     ///
-    /// In policies this is the action `make_data_key`, not `encrypt`.
+    /// Requires the policy action `make_data_key`, not `encrypt`.
     Encrypt(file::Encrypt),
-    /// Decrypt a file that `encrypt` wrote, or a ciphertext of the API
+    /// Decrypt a file that `encrypt` wrote, or a ciphertext from the API
     ///
-    /// In policies this is the action `decrypt`.
+    /// Requires the policy action `decrypt`.
     Decrypt(file::Decrypt),
-    /// Bring ciphertexts, encrypted files or JSON lines under the primary version of a key, or under another key
+    /// Re-encrypt ciphertexts or files under a key's primary version, or under another key
     ///
-    /// In policies this is `reencrypt_from` on the old key and `reencrypt_to` on the new one; where files get a new
-    /// data key, `decrypt` and `encrypt`. To rewrite files also takes `show_key`, or `list_keys` without `--key`.
+    /// Requires the policy actions `reencrypt_from` on the old key and `reencrypt_to` on the new
+    /// one, or `decrypt` and `encrypt` if files get a new data key. Rewriting files also requires
+    /// `show_key`, or `list_keys` without `--key`.
     Reencrypt(campaign::Reencrypt),
-    /// Make a data key, and encrypt it under a key
+    /// Generate a data key, and encrypt it under a key
     DataKey(ciphertext::DataKey),
-    /// Make a key pair, and encrypt its private key under a key
+    /// Generate a key pair, and encrypt its private key under a key
     DataKeyPair(agreement::DataKeyPair),
     /// Sign a file or a pipe
     Sign(signing::Sign),
-    /// Check a signature; ends with 2 if it is not valid
+    /// Verify a signature; exits with 2 if it is not valid
     Verify(signing::Verify),
     /// Create JSON Web Tokens
     #[command(subcommand)]
     Jwt(jwt_sign::Command),
     /// Compute the MAC of a file or a pipe
     Mac(signing::Mac),
-    /// Check a MAC; ends with 2 if it is not valid
+    /// Verify a MAC; exits with 2 if it is not valid
     VerifyMac(signing::VerifyMac),
     /// Compute the digest of a file or a pipe
     Hash(signing::Hash),
-    /// Agree on a secret with the owner of a public key
+    /// Compute a shared secret with another party's public key
     Agree(agreement::Agree),
-    /// Make a shared secret, and the ciphertext from which a key gets it back
+    /// Generate a shared secret and its KEM ciphertext
     Encapsulate(agreement::Encapsulate),
-    /// Get a shared secret back from its ciphertext
+    /// Recover a shared secret from its KEM ciphertext
     Decapsulate(agreement::Decapsulate),
     /// Derive a key from a key and a context
     Derive(agreement::Derive),
@@ -134,22 +136,22 @@ pub enum Command {
     Wrap(wrapping::Wrap),
     /// Unwrap key material
     Unwrap(wrapping::Unwrap),
-    /// Log in, and keep the session for later commands; without options, in a browser
+    /// Log in and save the session; uses a browser by default
     Login(Box<login::Login>),
-    /// End the session
+    /// End the login session
     Logout,
-    /// Show as whom you call, and with which roles
+    /// Show your identity and roles
     Whoami,
     /// Create, list, renew and revoke bearer tokens
     #[command(subcommand)]
     Token(token::Command),
-    /// Give roles to people, groups and workloads, and take them away
+    /// Grant and revoke the roles of users, groups and workloads
     #[command(subcommand)]
     Binding(binding::Command),
-    /// Permit and forbid with policies in Cedar
+    /// Manage Cedar access policies
     #[command(subcommand)]
     Policy(policy::Command),
-    /// Manage namespaces, which have keys, access and quotas of their own
+    /// Manage namespaces, each with its own keys, access rules and quotas
     #[command(subcommand)]
     Namespace(namespace::Command),
     /// Trust an identity provider, Kubernetes or a certificate authority
@@ -158,20 +160,20 @@ pub enum Command {
     /// Manage workloads that log in with a secret
     #[command(subcommand)]
     Machine(machine::Command),
-    /// Revoke everything that was issued to somebody
+    /// Revoke all credentials issued to a principal
     #[command(subcommand)]
     Principal(revocation::Principal),
-    /// Refuse one JWT or certificate
+    /// Block a single JWT or certificate
     #[command(subcommand)]
     Credential(revocation::Credential),
     /// Show whether a call would be permitted, and why
     Explain(Box<explain::Explain>),
-    /// List who may do something
+    /// List who may perform an action
     WhoCan(Box<explain::WhoCan>),
     /// Manage members, joins, the leader, operators, the CA, the KEK and settings
     #[command(subcommand)]
     Cluster(Box<cluster::Command>),
-    /// Prepare the founding of a cluster as an operator
+    /// Prepare the signed files that bootstrap a cluster automatically
     #[command(subcommand)]
     Operator(Box<grant::Command>),
     /// Manage recovery kits, which restore the keys when every HSM is lost
@@ -188,7 +190,7 @@ pub enum Command {
     Bench(bench::Bench),
     /// Print the completion script for a shell
     Completions {
-        /// The shell
+        /// The shell to generate completions for
         #[arg(value_hint = ValueHint::Other)]
         shell: Shell,
     },
@@ -200,8 +202,8 @@ pub enum Command {
     },
 }
 
-/// A command that runs. Boxed, so that it is compiled here: an `async fn` is compiled by the crate that polls
-/// it, with all that it awaits.
+/// The future of a running command. It is boxed so that its code is generated in this crate; an
+/// `async fn` would be compiled, with everything it awaits, in the crate that polls it.
 pub type Running = Pin<Box<dyn Future<Output = ExitCode>>>;
 
 /// Runs one command and returns its exit code. It prints a failure to stderr.
@@ -254,7 +256,7 @@ pub fn run(command: Command, global: Global) -> Running {
     })
 }
 
-/// Shows the status, with what the local node says on its admin socket.
+/// Runs `status`, including the information from the local node's admin socket.
 pub fn status(status: Status, local_node: LocalNode, global: Global) -> Running {
     Box::pin(
         async move { end(status::run(status, Some(local_node), &global).await, &global).await },
@@ -271,7 +273,7 @@ async fn end(outcome: Result<(), Failure>, global: &Global) -> ExitCode {
     }
 }
 
-/// The commands of this crate. The binary has more.
+/// Builds the clap command tree for this crate's commands only, without those that the binary adds.
 fn own_commands() -> clap::Command {
     Command::augment_subcommands(clap::Command::new("strongroom"))
 }

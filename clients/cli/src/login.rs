@@ -1,4 +1,4 @@
-//! `login`, `logout` and `whoami`.
+//! The `login`, `logout` and `whoami` commands.
 
 mod browser;
 mod callback;
@@ -46,7 +46,7 @@ pub struct Login {
     /// A file with the secret of the machine
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, requires = "machine")]
     secret_file: Option<PathBuf>,
-    /// The issuer to log in at; default: the only one that fits
+    /// The issuer to log in with; default: the only suitable one
     #[arg(long, value_name = "NAME")]
     issuer: Option<String>,
     /// The CA certificates to trust for the identity provider; default: those of the system
@@ -55,13 +55,13 @@ pub struct Login {
     /// The OAuth client secret, for providers that require one from public clients; default: the issuer's
     #[arg(long, env = "STRONGROOM_CLIENT_SECRET", hide_env_values = true, value_name = "TEXT")]
     client_secret: Option<String>,
-    /// The port to which the browser comes back, at `http://127.0.0.1:PORT/callback`; default: any free one
+    /// The port of the browser redirect, `http://127.0.0.1:PORT/callback`; default: any free port
     #[arg(long, value_name = "PORT", conflicts_with_all = ["way", "jwt_file"])]
     port: Option<u16>,
-    /// End the session after this time, if that is earlier than it would end
+    /// Shorten the session's lifetime to this duration
     #[arg(long, value_name = "DURATION")]
     ttl: Option<Span>,
-    /// Print the token of the session, and keep nothing
+    /// Print the session token instead of saving it
     #[arg(long)]
     print_token: bool,
     /// Print the identity provider's ID token, for `issuer check`, and start no session
@@ -81,14 +81,15 @@ impl Login {
         }
         let sessions = Sessions::of_the_user().ok_or_else(|| {
             Failure::local(
-                "a session has no place: set XDG_RUNTIME_DIR or HOME, or use --print-token",
+                "there is no directory to save the session in: set XDG_RUNTIME_DIR or HOME, or \
+                 use --print-token",
             )
         })?;
         sessions.prepare()?;
         let mut session = self.session(&client, global).await?;
         sessions.keep(Kept {
             addresses: client.addresses().to_vec(),
-            token: session.token.take().ok_or_else(|| Failure::local("the answer has no token"))?,
+            token: session.token.take().ok_or_else(|| Failure::local("the response has no token"))?,
             principal: session.principal.clone(),
             expires_at: session.expires_at,
         })?;
@@ -158,7 +159,7 @@ fn secret(file: &Path) -> Result<String, Failure> {
     }
     let secret = brought::word(file, "secret")?;
     if !secret.starts_with("srm.") {
-        return Err(crate::source::unread(file, "it has no secret of a machine (`srm.…`)"));
+        return Err(crate::source::unread(file, "it must contain a machine secret (`srm.…`)"));
     }
     Ok(secret)
 }
@@ -175,7 +176,8 @@ fn choose(mut issuers: Vec<LoginIssuer>, asked: Option<&str>) -> Result<LoginIss
     let names = list(issuers.iter().map(|issuer| &issuer.name));
     if issuers.is_empty() {
         return Err(Failure::Unfit(
-            "the cluster has no issuer at which people log in: an admin adds one with `issuer put --client-id`"
+            "the cluster has no issuer for interactive login: an admin can add one with `issuer \
+             put --client-id`"
                 .to_owned(),
         ));
     }
@@ -196,7 +198,7 @@ fn page(session: &Session) -> Page {
     facts(told.into_iter().chain(session.token.clone().map(|token| ("token", token))))
 }
 
-/// Ends the session that `login` kept, or else the one that is given as a token.
+/// Ends the session saved by `login`, or else the session whose token was given explicitly.
 pub(crate) async fn logout(global: &Global) -> Result<(), Failure> {
     let client = global.builder()?.build()?;
     let sessions = Sessions::of_the_user();
@@ -210,7 +212,7 @@ pub(crate) async fn logout(global: &Global) -> Result<(), Failure> {
         notice("logged out");
         return Ok(());
     };
-    // Whoever leaves a machine wants the token gone from it, also while the cluster is down.
+    // Delete the local token first, so that it is removed even if the cluster is unreachable.
     sessions.forget(client.addresses())?;
     match client.with_token(&kept.token)?.logout().await {
         Ok(()) => notice(format!("logged out {}", kept.principal)),

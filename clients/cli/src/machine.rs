@@ -1,4 +1,4 @@
-//! `machine`: workloads that log in with a secret.
+//! The `machine` commands, which manage workloads that log in with a secret.
 
 use std::path::PathBuf;
 
@@ -13,14 +13,14 @@ use crate::{Failure, Format, Global, brought, tip};
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Create a machine; bindings and policies give it its rights
+    /// Create a machine; grant it permissions with bindings or policies
     Create {
         /// The name of the machine
         name: String,
-        /// How long its sessions last; default and maximum: 1h
+        /// The lifetime of the machine's sessions; default and maximum: 1h
         #[arg(long, value_name = "DURATION")]
         session_ttl: Option<Span>,
-        /// The networks from which it may call, comma-separated; default: any
+        /// The networks that the machine may call from, comma-separated; default: any
         #[arg(long, value_name = "NETWORK", value_delimiter = ',')]
         source: Vec<Network>,
     },
@@ -45,17 +45,19 @@ pub enum Command {
 pub enum Secret {
     /// Create a secret and print it; it cannot be printed again
     ///
-    /// Under minting `within` you must hold all that the machine holds, since you see its secret.
+    /// If the `minting` setting is `within`, you must have every permission of the machine, because
+    /// you see its secret.
     Create {
         /// The name of the machine, or its id
         machine: String,
         /// The secret expires after this time; default: 24h
         #[arg(long, value_name = "DURATION")]
         ttl: Option<Span>,
-        /// It is good for so many logins; default: any number
+        /// The maximum number of logins with the secret; default: unlimited
         #[arg(long, value_name = "NUMBER")]
         uses: Option<u32>,
-        /// The networks from which it may be used, comma-separated; default: those of the machine
+        /// The networks that the secret may be used from, comma-separated; default: those of the
+        /// machine
         #[arg(long, value_name = "NETWORK", value_delimiter = ',')]
         source: Vec<Network>,
         /// Seal the secret to the public key in this file
@@ -109,15 +111,15 @@ impl Secret {
                 let told = match (&made.value.secret, &made.value.sealed) {
                     (Some(secret), _) => ("secret", secret.clone()),
                     (None, Some(sealed)) => ("sealed", sealed.to_string()),
-                    (None, None) => return Err(Failure::local("the answer has no secret")),
+                    (None, None) => return Err(Failure::local("the response has no secret")),
                 };
                 if made.value.sealed.is_some() {
                     notice(format!(
-                        "to open it takes the request id {}",
+                        "to unseal the secret, you need the request id {}",
                         or_dash(made.head.request_id)
                     ));
                 }
-                // As with a token, the name is what is shown once.
+                // As for tokens, `-o name` prints the secret itself, which is shown only once.
                 global.show(&made.value, |made| {
                     if global.format == Format::Name {
                         told.1.into()

@@ -1,4 +1,5 @@
-//! A file or a pipe that is signed, authenticated or hashed: whole where a request takes it, else as its digest.
+//! Reads the input of `sign`, `mac` and `hash`. Input that is too large for one request is hashed
+//! locally.
 
 use std::io::{self, Read};
 use std::path::PathBuf;
@@ -23,7 +24,7 @@ pub(crate) enum Message {
     Large(Large),
 }
 
-/// More than a request takes. Only its beginning has been read.
+/// A message that is too large for one request. Only its beginning has been read.
 pub(crate) struct Large {
     name: PathBuf,
     beginning: Vec<u8>,

@@ -1,4 +1,4 @@
-//! `namespace`: tenants and their quotas.
+//! The `namespace` commands, which manage tenants and their quotas.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,7 @@ pub enum Command {
     Create(Settings),
     /// List the namespaces that you may see
     List,
-    /// Show a namespace, with its quotas and what it has
+    /// Show a namespace, with its quotas and usage
     Show {
         /// The name of the namespace
         name: String,
@@ -42,14 +42,14 @@ pub enum Command {
         #[arg(long = "remove-label", value_name = "NAME")]
         removed: Vec<String>,
     },
-    /// Stop every use and change in a namespace; reading and revoking go on
+    /// Block all key operations and changes in a namespace; reading and revoking still work
     Freeze(Confirmed),
     /// Put a frozen namespace back into service
     Thaw {
         /// The name of the namespace
         name: String,
     },
-    /// Delete an empty namespace; its name stays taken
+    /// Delete an empty namespace; its name cannot be reused
     Delete(Confirmed),
 }
 
@@ -113,7 +113,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
             let patch = UpdateNamespace { labels, quotas: typed(quotas)?.into() };
             match client.update_namespace(&name, &patch).await {
                 Err(error) if has_quotas && error.code() == Some(Code::Forbidden) => {
-                    let tip = "--quota takes the role `admin` at the cluster, not in the namespace";
+                    let tip = "--quota requires the role `admin` at the cluster, not in the namespace";
                     return Err(Failure::Advised { error, tip: tip.to_owned() });
                 }
                 updated => updated.map_err(refused)?,
@@ -127,7 +127,7 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
         Command::Thaw { name } => client.thaw_namespace(&name).await?,
         Command::Delete(Confirmed { name, yes }) => {
             confirm_on_a_terminal(
-                &format!("The name {name} can not be used again. Delete it?"),
+                &format!("The name {name} cannot be used again. Delete it?"),
                 yes,
             )?;
             client.delete_namespace(&name).await?;
@@ -138,22 +138,23 @@ pub(crate) async fn run(command: Command, global: &Global) -> Result<(), Failure
     global.show(&namespace, page)
 }
 
-/// The usual tip would name `--namespace`, which these commands do not heed.
+/// Adds a permission tip that does not mention `--namespace`, which the `namespace` commands
+/// ignore.
 fn refused(error: Error) -> Failure {
     Failure::from(error).advised(|error| tip::forbidden(error, None))
 }
 
 fn quota(text: &str) -> Result<(String, Option<u32>), String> {
-    let (name, value) = text.split_once('=').ok_or("a quota has the form NAME=NUMBER")?;
+    let (name, value) = text.split_once('=').ok_or("a quota must have the form NAME=NUMBER")?;
     let name = name.replace('-', "_");
     if !QUOTAS.contains(&name.as_str()) {
         return Err(format!("the quotas are {}", QUOTAS.join(", ")));
     }
     let number = (value != "none").then(|| value.parse::<u32>()).transpose();
-    Ok((name, number.map_err(|why| format!("{why}; `none` takes it away"))?))
+    Ok((name, number.map_err(|why| format!("{why}; use `none` to remove the quota"))?))
 }
 
-/// The names of quotas are the fields of the API.
+/// Converts `--quota` arguments to an API type, whose field names are the quota names.
 fn typed<T: DeserializeOwned>(quotas: Vec<(String, Option<u32>)>) -> Result<Option<T>, Failure> {
     let given = (!quotas.is_empty()).then(|| Value::from_iter(quotas));
     given.map(serde_json::from_value).transpose().map_err(Failure::local)

@@ -1,4 +1,4 @@
-//! How commands name a node: by its id or by its name.
+//! Parses and displays references to nodes, by id or by name.
 
 use std::fmt;
 use std::str::FromStr;
@@ -8,7 +8,8 @@ use wire::{ClusterStatus, NodeId, NodeStatus};
 
 use crate::Failure;
 
-/// A node as a person names it. Digits alone are always an id, also where a node is called `2`.
+/// A command-line argument that identifies a node. All digits always means an id, even if a node is
+/// named `2`.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum NodeArgument {
     Id(NodeId),
@@ -17,9 +18,9 @@ pub enum NodeArgument {
 
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum NotANode {
-    #[error("a node has a name or an id")]
+    #[error("must be the name or the id of a node")]
     Empty,
-    #[error("the id of a node is at most {}", NodeId::MAX)]
+    #[error("a node id must be at most {}", NodeId::MAX)]
     TooLarge,
 }
 
@@ -47,7 +48,7 @@ impl fmt::Display for NodeArgument {
 }
 
 impl NodeArgument {
-    /// The id of the node. Only a name takes a question to the cluster.
+    /// Resolves the node's id. Only a name requires a request to the cluster.
     pub(crate) async fn id(&self, client: &Client) -> Result<NodeId, Failure> {
         match self {
             Self::Id(id) => Ok(*id),
@@ -55,7 +56,8 @@ impl NodeArgument {
         }
     }
 
-    /// The id of the node. A removed node still has its name when its HSM is lost.
+    /// Resolves the node's id from a cluster status. Also finds removed nodes whose HSM was
+    /// reported lost.
     pub(crate) fn among(&self, cluster: &ClusterStatus) -> Result<NodeId, Failure> {
         let name = match self {
             Self::Id(id) => return Ok(*id),
@@ -71,14 +73,14 @@ impl NodeArgument {
     }
 }
 
-/// A node with all that tells it from the others.
+/// Formats a node's name, id, address and zone.
 pub(crate) fn described(node: &NodeStatus) -> String {
     let NodeStatus { id, name, address, zone, .. } = node;
     let zone = zone.as_ref().map(|zone| format!(", zone {zone}")).unwrap_or_default();
     format!("{name} (id {id}, {address}{zone})")
 }
 
-/// Nodes by their ids, with their names where the cluster still knows them.
+/// Formats a list of node ids, with names for those that are still members.
 pub(crate) fn list(nodes: &[NodeId], cluster: &ClusterStatus) -> String {
     let name = |id: &NodeId| match cluster.nodes.iter().find(|node| node.id == *id) {
         Some(node) => format!("{} (id {id})", node.name),

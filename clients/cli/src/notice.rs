@@ -1,10 +1,10 @@
-//! What a person is told beside the answer: on stderr.
+//! Prints notices and warnings to stderr.
 
 use std::io::{self, Write};
 
 use crate::page::{Page, Room};
 
-/// Warns that speed measured with this program says little, if it was built with the development profile.
+/// Warns that benchmark results are misleading if this is a debug build.
 pub fn warn_if_unoptimized() {
     if cfg!(debug_assertions) {
         notice(
@@ -14,7 +14,7 @@ pub fn warn_if_unoptimized() {
     }
 }
 
-/// Nobody has to read it: a closed stderr is no failure.
+/// Prints a message to stderr, ignoring write errors such as a closed pipe.
 pub(crate) fn notice(page: impl Into<Page>) {
     let text = page.into().in_room(Room::on_stderr());
     let _ = writeln!(io::stderr(), "{}", text.trim_end());

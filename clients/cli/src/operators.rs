@@ -1,7 +1,7 @@
-//! `cluster operators`: the operators who sign for members, and their replacement.
+//! `cluster operators`: shows and replaces the operators, whose signatures admit cluster members.
 //!
-//! The change is a file that goes from one operator's machine to the next. Each operator checks it and
-//! adds a signature. No private key leaves its machine.
+//! A proposed change is a file that the operators pass around. Each one reviews it and adds a
+//! signature, so no private key leaves its machine.
 
 use std::path::{Path, PathBuf};
 
@@ -28,11 +28,11 @@ pub enum Command {
         #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
         operator_key: PathBuf,
     },
-    /// Write a file with new operators for the operators to sign
+    /// Write a file that proposes a new set of operators, ready for signing
     Prepare(Prepare),
     /// Check the file from `prepare` and sign it
     Sign(Sign),
-    /// Replace the operators, as the signed file says
+    /// Replace the operators with those in the signed file
     Rotate {
         /// The file from `prepare`, with every signature
         #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
@@ -45,7 +45,7 @@ pub struct Prepare {
     /// The public key of a new operator, 64 hexadecimal digits; repeat it for each
     #[arg(long = "operator", value_name = "PUBLIC", required = true)]
     operators: Vec<String>,
-    /// How many of the new operators must sign for a member
+    /// How many of the new operators must sign to admit a member
     #[arg(long)]
     threshold: u16,
     /// The file to write
@@ -58,7 +58,7 @@ pub struct Sign {
     /// The file from `prepare`; the signatures are added to it
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     change: PathBuf,
-    /// The private key of a present or new operator; repeat it for each one who signs here
+    /// The private key of a current or new operator; repeat for each signer on this machine
     #[arg(
         long = "operator-key",
         env = "STRONGROOM_OPERATOR_KEY",
@@ -80,7 +80,7 @@ pub struct Sign {
 #[serde(deny_unknown_fields)]
 struct Change {
     statement: Bytes64,
-    /// The statements that the new operators confirm.
+    /// The admission statements of the current members, which the new operators endorse.
     members: Vec<Bytes64>,
     recovery_kits: Vec<Bytes64>,
     signatures: Vec<Bytes64>,
@@ -132,7 +132,7 @@ impl Prepare {
         let strange = || Failure::local("the server's lineage is not 32 hexadecimal digits");
         let lineage = Lineage::parse(&now.lineage_id).ok_or_else(strange)?;
         let key = |bytes: &[u8]| -> Result<[u8; 32], Failure> {
-            bytes.try_into().map_err(|_| Failure::local("an operator's public key has 32 bytes"))
+            bytes.try_into().map_err(|_| Failure::local("an operator's public key must be 32 bytes"))
         };
         let before = now.operators.iter().map(|known| key(&known.0)).collect::<Result<_, _>>()?;
         let after = self
@@ -177,7 +177,7 @@ impl Sign {
     }
 }
 
-/// The digests by which a change names the statements that its operators confirm.
+/// Computes the digests of the member and recovery kit statements that the new operators endorse.
 fn vouched(members: &[Bytes64], kits: &[Bytes64]) -> Vec<[u8; 32]> {
     let vouch = OperatorsStatement::vouch;
     let members = members.iter().map(|bytes| vouch(Statement::VOUCHED, &bytes.0));
@@ -196,7 +196,8 @@ impl Change {
         target::replace(file, text.as_bytes())
     }
 
-    /// The change as text. Fails when the statement confirms anything that the text does not show.
+    /// Renders the operator change for review. Fails if the statement to be signed differs from the
+    /// members and kits shown.
     fn check(&self) -> Result<String, Failure> {
         let bytes = &self.statement.0;
         let read: OperatorsStatement = trust::decode(bytes).map_err(Failure::local)?;

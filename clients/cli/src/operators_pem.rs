@@ -1,4 +1,5 @@
-//! The operators' public keys as a file: a line with the threshold, then PEM (RFC 8410).
+//! The file format for operators' public keys: a line with the signature threshold, then PEM (RFC
+//! 8410).
 
 use std::fmt::Write;
 
@@ -6,7 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use trust::Operators;
 
-/// What the `SubjectPublicKeyInfo` of every Ed25519 key begins with, in base64.
+/// The base64 prefix of every Ed25519 `SubjectPublicKeyInfo`.
 const ED25519: &str = "MCowBQYDK2VwAyEA";
 const THRESHOLD: &str = "threshold:";
 
@@ -19,7 +20,7 @@ pub(crate) fn write(all: &wire::ClusterOperators) -> String {
     })
 }
 
-/// Without a threshold all must sign.
+/// Parses an operators file. If it has no threshold line, all operators must sign.
 pub(crate) fn read(text: &str) -> Option<Operators> {
     let after = |prefix| text.lines().filter_map(move |line| line.trim().strip_prefix(prefix));
     let keys: Vec<_> = after(ED25519)

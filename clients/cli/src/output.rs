@@ -1,4 +1,4 @@
-//! Output: answers on stdout, in the format that was asked for; notices and questions on stderr.
+//! Prints results to stdout in the selected format, and notices and prompts to stderr.
 
 use std::borrow::Cow;
 use std::io::{self, BufRead, IsTerminal, Write};
@@ -12,7 +12,7 @@ use crate::page::{Page, Room};
 use crate::{Failure, Format, Global, printable};
 
 impl Global {
-    /// Prints an answer: as the JSON of the API, as the same in YAML, or as the text that `page` makes.
+    /// Prints a response as JSON, as YAML, or as the text that `page` renders, depending on `-o`.
     pub fn show<T: Serialize, P: Into<Page>>(
         &self,
         answer: &T,
@@ -29,7 +29,8 @@ impl Global {
                 let document = serde_saphyr::to_string(answer).map_err(Failure::local)?;
                 match printable::lines(&document) {
                     Cow::Borrowed(_) => document,
-                    // JSON is YAML, and has an escape for each of these characters.
+                    // The YAML contains characters that are unsafe on a terminal. Print JSON, which
+                    // is valid YAML and can escape them.
                     Cow::Owned(_) => json()?,
                 }
             }
@@ -37,20 +38,21 @@ impl Global {
             Format::Wide => page().in_room(Room::on_stdout(true)),
             Format::Name => {
                 let page = page();
-                // The change that it tells of is made: an error would say otherwise.
+                // If there is no name, print the full text. An error would wrongly suggest that the
+                // command failed.
                 page.names().unwrap_or_else(|| page.to_string())
             }
         })
     }
 }
 
-/// Prints an answer as text.
+/// Prints text to stdout, ending with exactly one newline. Prints nothing if it is empty.
 pub fn print(text: &str) -> Result<(), Failure> {
     let text = text.trim_end();
     if text.is_empty() { Ok(()) } else { write(format!("{text}\n").as_bytes()) }
 }
 
-/// Writes an answer to stdout. A reader that closes the pipe early (`| head`) is not a failure.
+/// Writes bytes to stdout. A reader that closes the pipe early (`| head`) is not an error.
 pub(crate) fn write(answer: &[u8]) -> Result<(), Failure> {
     let mut stdout = io::stdout().lock();
     match stdout.write_all(answer).and_then(|()| stdout.flush()) {
@@ -70,7 +72,7 @@ pub(crate) fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
     or_dash((!items.is_empty()).then(|| items.join(", ")))
 }
 
-/// The first few names, and how many follow. `None` when there is none.
+/// Formats the first few names followed by "and N more". Returns `None` for an empty list.
 pub(crate) fn some_of(names: &[String]) -> Option<String> {
     const NAMED_MAX: usize = 5;
     let more = names.len().saturating_sub(NAMED_MAX);
@@ -78,7 +80,7 @@ pub(crate) fn some_of(names: &[String]) -> Option<String> {
     (!names.is_empty()).then(|| list(names.iter().take(NAMED_MAX)) + &more)
 }
 
-/// A number of things, in words: `1 node`, `2 nodes`.
+/// Formats a count with a pluralized noun: `1 node`, `2 nodes`.
 pub(crate) fn count(number: impl Into<u64>, thing: &str) -> String {
     match number.into() {
         1 => format!("1 {thing}"),
@@ -86,24 +88,24 @@ pub(crate) fn count(number: impl Into<u64>, thing: &str) -> String {
     }
 }
 
-/// Takes the field `compromised` of an answer.
+/// Prints a warning if a response reports that the key is compromised.
 pub(crate) fn warn_if_compromised(compromised: bool, key: &str) {
     if compromised {
         notice(format!("warning: {key} is compromised: do not trust the result"));
     }
 }
 
-/// Asks for a confirmation. Without a terminal, `--yes` must give it.
+/// Asks for confirmation unless `--yes` was given. Fails if there is no terminal to ask on.
 pub(crate) fn confirm(question: &str, yes: bool) -> Result<(), Failure> {
     if yes { Ok(()) } else { confirm_by(&format!("{question} Type yes"), "yes") }
 }
 
-/// Asks a person for a confirmation, and lets a script go on.
+/// Asks for confirmation on a terminal, and proceeds without asking otherwise.
 pub(crate) fn confirm_on_a_terminal(question: &str, yes: bool) -> Result<(), Failure> {
     confirm(question, yes || !io::stdin().is_terminal())
 }
 
-/// Has a person at a terminal type something.
+/// Prompts on the terminal, and fails unless the user types `expected`.
 pub(crate) fn confirm_by(question: &str, expected: &str) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {
         return Err(Failure::local("stdin is not a terminal: confirm with --yes"));

@@ -11,7 +11,7 @@ use crate::output::{count, facts, or_dash, rows};
 use crate::page::{Page, Table};
 use crate::{kek, node, remains};
 
-/// The whole status: facts about the cluster, a table of its nodes, and what needs a person.
+/// Renders the cluster status: a summary, a table of nodes, and any problems that need attention.
 pub(crate) fn describe(cluster: &ClusterStatus) -> Page {
     summary(cluster)
         .and(nodes(&cluster.nodes))
@@ -65,7 +65,7 @@ fn summary(cluster: &ClusterStatus) -> Page {
     facts(all)
 }
 
-/// The id comes first, where scripts have always found it.
+/// Formats the leader as `id (name)`. Scripts rely on the id coming first.
 fn leader_name(leader: wire::NodeId, cluster: &ClusterStatus) -> String {
     match cluster.nodes.iter().find(|node| node.id == leader) {
         Some(node) => format!("{leader} ({})", node.name),
@@ -73,7 +73,7 @@ fn leader_name(leader: wire::NodeId, cluster: &ClusterStatus) -> String {
     }
 }
 
-/// What the cluster can lose and still serve.
+/// Formats how many node and zone failures the cluster can tolerate.
 pub(crate) fn survives(survives: Survives) -> String {
     format!("{}, {}", count(survives.nodes, "node"), count(survives.zones, "zone"))
 }
@@ -119,7 +119,8 @@ fn succession(before: &Succession) -> String {
     format!("{cause} from {from_cluster_id} up to index {from_index} at {at}, {how_far}")
 }
 
-/// Who founded the cluster, and what an operator still has to do when its nodes did.
+/// Describes how the cluster was bootstrapped, and any steps left for an operator after an
+/// automatic bootstrap.
 fn founded(installation: Option<&Installation>) -> String {
     let Some(installation) = installation else { return "by an operator".to_owned() };
     let mut lines = vec![match &installation.grant {
@@ -163,7 +164,7 @@ fn backups(backups: &BackupStatus, cluster: &ClusterStatus) -> String {
     text
 }
 
-/// The recovery kits: without one, the loss of every slot is the loss of every key.
+/// Summarizes the recovery kits. Without one, losing every HSM means losing every key.
 fn kits(kits: &[RecoveryKitStatus]) -> String {
     let kit = |kit: &RecoveryKitStatus| {
         let RecoveryKitStatus { name, threshold, shares, escrowed, .. } = kit;
@@ -174,7 +175,8 @@ fn kits(kits: &[RecoveryKitStatus]) -> String {
     if kits.is_empty() { "none".to_owned() } else { kits.join(", ") }
 }
 
-/// When the active epoch was made, when it is due for rotation, and how much is wrapped under it.
+/// Describes when the active KEK was created, when it is due for rotation, and how many keys it has
+/// wrapped.
 fn age(kek: &Kek, cluster: &ClusterStatus) -> String {
     let rotates = match kek.rotates_at {
         Some(at) => format!("rotates at {at}"),
@@ -188,7 +190,8 @@ fn age(kek: &Kek, cluster: &ClusterStatus) -> String {
     format!("made at {made_at}, {rotates}, {wraps}{absent}")
 }
 
-/// The format in force, and the members that delay the next one.
+/// Describes the current state format version, and the members that are blocking an upgrade to the
+/// next one.
 fn format(cluster: &ClusterStatus) -> String {
     let Some(switch) = &cluster.format_switch else { return cluster.format.to_string() };
     let most = |node| {

@@ -1,7 +1,7 @@
-//! An answer as text for people: facts, tables and sentences, laid out for the room that there is.
+//! Lays out human-readable output: name-value lists, tables and text.
 //!
-//! In a window, no table is wider than the window. Without one a program may read the text, so every
-//! column is there and nothing is wrapped.
+//! On a terminal, tables are fitted to its width. Otherwise a script may be reading, so no column
+//! is dropped and nothing is wrapped.
 
 mod room;
 mod table;
@@ -12,14 +12,14 @@ pub(crate) use self::room::Room;
 pub(crate) use self::table::{Table, rows};
 use crate::printable;
 
-/// Parts below one another, with an empty line between them.
+/// A command's text output: a sequence of sections separated by blank lines.
 #[derive(Debug, Default)]
 pub struct Page(Vec<Part>);
 
 #[derive(Debug)]
 struct Part {
     content: Content,
-    /// Whether it is shown with `-o wide` only.
+    /// Whether this section is shown only with `-o wide`.
     detail: bool,
 }
 
@@ -30,15 +30,15 @@ enum Content {
     Table(Table),
 }
 
-/// Names and values, one pair a line.
+/// Creates a page of name-value pairs, one per line.
 pub fn facts<'a>(facts: impl IntoIterator<Item = (&'a str, String)>) -> Page {
     let facts = facts.into_iter().map(|(name, value)| (name.to_owned(), value));
     Page::of(Content::Facts(facts.collect()))
 }
 
-/// Facts that name the thing they are about.
+/// The fields that identify an object, for `-o name`.
 const IDENTITIES: [&str; 3] = ["name", "id", "kit"];
-/// Commands take it in place of a name, and it is shown once.
+/// The field that `-o name` prefers over a name: a new token's secret, which is shown only once.
 const SECRET: &str = "token";
 
 impl Page {
@@ -46,13 +46,14 @@ impl Page {
         Self(vec![Part { content, detail: false }])
     }
 
+    /// Appends the sections of `next`.
     #[must_use]
     pub fn and(mut self, next: impl Into<Self>) -> Self {
         self.0.extend(next.into().0);
         self
     }
 
-    /// Adds what is shown with `-o wide` only.
+    /// Appends sections that are shown only with `-o wide`.
     #[must_use]
     pub(crate) fn and_detail(mut self, next: impl Into<Self>) -> Self {
         let details = next.into().0.into_iter().map(|part| Part { detail: true, ..part });
@@ -60,8 +61,8 @@ impl Page {
         self
     }
 
-    /// The names of the things that the page is about, as commands take them, one a line. `None` when it
-    /// is about nothing that has a name.
+    /// Returns the output for `-o name`: one identifier per line, usable as a command argument.
+    /// Returns `None` if the page has no named objects.
     pub(crate) fn names(&self) -> Option<String> {
         self.0.iter().find_map(|part| match &part.content {
             Content::Table(table) => Some(table.names()),
@@ -105,7 +106,7 @@ impl From<Table> for Page {
     }
 }
 
-/// The text as a program reads it.
+/// Renders the page without a width limit, as for a pipe.
 impl fmt::Display for Page {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.in_room(Room::default()))

@@ -1,4 +1,4 @@
-//! `policy`: policies in Cedar, of the cluster, a namespace or a key.
+//! The `policy` commands, which manage the Cedar policies of the cluster, a namespace or a key.
 
 mod draft;
 mod trial;
@@ -24,10 +24,10 @@ pub enum Command {
         /// A file with `permit` and `forbid` statements in Cedar; `-` for stdin
         #[arg(value_hint = ValueHint::FilePath)]
         file: PathBuf,
-        /// What it is for
+        /// A description of the policy
         #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         description: String,
-        /// Replace it only if it still has this revision
+        /// Replace the policy only if it still has this revision
         #[arg(long, value_name = "REVISION")]
         if_match: Option<u64>,
         #[command(flatten)]
@@ -37,13 +37,13 @@ pub enum Command {
     Show {
         /// The name of the policy
         id: String,
-        /// Print its text alone, as `policy put` takes it
+        /// Print only the Cedar text, suitable for `policy put`
         #[arg(long)]
         text: bool,
         #[command(flatten)]
         owner: Owner,
     },
-    /// List the policies of one place: a namespace, the cluster or a key
+    /// List the policies of a namespace, the cluster or a key
     List {
         #[command(flatten)]
         owner: Owner,
@@ -55,13 +55,13 @@ pub enum Command {
         #[command(flatten)]
         owner: Owner,
     },
-    /// Print the entities, actions and context that policies can name
+    /// Print the entities, actions and context that policies can refer to
     Schema {
         /// Print the built-in roles instead
         #[arg(long)]
         roles: bool,
     },
-    /// Show which recorded calls a change of policies would decide otherwise; nothing is changed
+    /// Dry-run a policy change against recorded calls, and show the decisions that would differ
     Test(trial::Trial),
 }
 
@@ -69,7 +69,7 @@ pub enum Command {
 pub struct Owner {
     #[command(flatten)]
     scope: binding::Scope,
-    /// At this key
+    /// Use the policies attached to this key
     #[arg(long, value_name = "NAME", conflicts_with = "cluster")]
     key: Option<String>,
 }
@@ -169,8 +169,8 @@ async fn warn_if_locked_out(client: &Client, place: &Place, id: &str, body: &Put
         Place::Key(_) => "an admin of the namespace or of the cluster",
     };
     notice(format!(
-        "warning: you have locked yourself out: you can neither replace nor delete {id}. That takes {wider}, \
-         else `strongroom recover-access`"
+        "warning: you have locked yourself out: you can neither replace nor delete {id}. Ask \
+         {wider}, or use `strongroom recover-access`"
     ));
 }
 
@@ -188,7 +188,8 @@ fn state(policy: &Policy) -> &'static str {
     if policy.is_unreadable { "unreadable" } else { "active" }
 }
 
-/// Cedar for people. Tabs and the line ends of Windows would be escaped.
+/// Prepares Cedar text for display by normalizing tabs and CRLF, which would otherwise be printed
+/// as escapes.
 pub(crate) fn shown(text: &str) -> String {
     text.trim_end().replace('\t', "    ").replace("\r\n", "\n")
 }

@@ -1,25 +1,26 @@
-//! Text of callers and servers, made safe to print: a terminal shows it and does not obey it.
+//! Escapes untrusted text so that it cannot inject control sequences into a terminal.
 
 use std::borrow::Cow;
 
-/// The text for one line: line breaks are escaped too.
+/// Escapes control characters, including line breaks.
 pub(crate) fn line(text: &str) -> Cow<'_, str> {
     escape(text, steers, |character| character.escape_default().to_string())
 }
 
-/// The text with its line breaks.
+/// Escapes control characters other than line breaks.
 pub(crate) fn lines(text: &str) -> Cow<'_, str> {
     let steers = |character| character != '\n' && steers(character);
     escape(text, steers, |character| character.escape_default().to_string())
 }
 
-/// A JSON document: its strings keep their meaning. JSON itself does not ask for all of these escapes.
+/// Escapes terminal-unsafe characters that JSON allows unescaped, without changing the document's
+/// meaning.
 pub(crate) fn json(document: &str) -> Cow<'_, str> {
     let steers = |character| character != '\n' && steers(character);
     escape(document, steers, |character| format!("\\u{:04x}", u32::from(character)))
 }
 
-/// Control characters, and those that change the order in which text is shown.
+/// Returns whether this is a control character or a bidirectional text override.
 fn steers(character: char) -> bool {
     let reorders = matches!(
         character,

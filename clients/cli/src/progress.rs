@@ -1,8 +1,8 @@
-//! Shows how far a large transfer is.
+//! A progress bar for large transfers.
 
 use indicatif::{ProgressBar, ProgressStyle};
 
-/// Smaller files need no progress bar.
+/// The minimum transfer size, in bytes, that gets a progress bar.
 const LARGE: u64 = 16 * 1024 * 1024;
 
 /// A progress bar for a large transfer. It draws on stderr, and only on a terminal.

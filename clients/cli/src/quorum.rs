@@ -1,4 +1,4 @@
-//! What is lost when a cluster has no leader, as one node that still answers sees it.
+//! Explains why a cluster has no leader, using the status from a node that still responds.
 
 use std::fmt;
 use std::time::Duration;
@@ -9,14 +9,15 @@ use wire::{ClusterStatus, Code, NodeId, Role, Time};
 
 use crate::{Failure, Global};
 
-/// How long an explanation may take. The command has waited already.
+/// The time limit for the diagnostic request. It is short because the failed command has already
+/// waited.
 const PATIENCE: Duration = Duration::from_secs(3);
 
 #[derive(Debug, Eq, PartialEq, Serialize)]
 pub(crate) struct Loss {
-    /// The voters that do not answer.
+    /// The voters that do not respond.
     lost: Vec<Lost>,
-    /// How many voters answer, of how many.
+    /// The number of voters that respond, out of a total of `nodes`.
     answering: usize,
     nodes: usize,
 }
@@ -25,7 +26,7 @@ pub(crate) struct Loss {
 struct Lost {
     id: NodeId,
     name: String,
-    /// Absent when the node that was asked does not know.
+    /// The time of the last contact, if the queried node knows it.
     #[serde(skip_serializing_if = "Option::is_none")]
     since: Option<Time>,
 }
@@ -57,7 +58,7 @@ impl Loss {
     }
 }
 
-/// One line.
+/// Summarizes the missing leader or quorum in one line.
 impl fmt::Display for Loss {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { lost, answering, nodes } = self;
@@ -80,7 +81,7 @@ impl fmt::Display for Loss {
     }
 }
 
-/// Says what is lost, where a request failed because there is no leader.
+/// Adds the list of unreachable voters to a `no_leader` error.
 pub(crate) async fn explain(failure: Failure, global: &Global) -> Failure {
     let Failure::Client(Error::Problem(mut problem)) = failure else { return failure };
     if problem.code == Code::NoLeader
@@ -89,7 +90,7 @@ pub(crate) async fn explain(failure: Failure, global: &Global) -> Failure {
         && seen.leader.is_none()
     {
         problem.detail = Some(Loss::of(&seen).to_string());
-        // The line says it all. The request did nothing that a log would tell more about.
+        // Omit the request id: the server's log has nothing to add for this error.
         problem.request_id = None;
     }
     Failure::Client(Error::Problem(problem))

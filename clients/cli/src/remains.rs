@@ -1,4 +1,5 @@
-//! Where destroyed material still is, as text.
+//! Describes which Raft logs, snapshots and backups still hold wrapped copies of destroyed key
+//! material.
 
 use wire::{NodeId, Remains};
 

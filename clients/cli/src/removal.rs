@@ -1,4 +1,4 @@
-//! `cluster remove` and `cluster evict`: a node leaves for good.
+//! The `cluster remove` and `cluster evict` commands, which permanently remove a node.
 
 use clap::Args;
 use client::Client;
@@ -12,7 +12,7 @@ use crate::output::{confirm, notice};
 pub struct Remove {
     /// The name or the id of the node
     node: NodeArgument,
-    /// Remove it even if the cluster then survives no further loss
+    /// Remove the node even if the cluster could then tolerate no further failure
     #[arg(long)]
     force: bool,
     /// Do not ask for confirmation
@@ -27,7 +27,7 @@ pub struct Evict {
     /// The HSM of the node is, or may be, lost or stolen
     #[arg(long)]
     hsm_lost: bool,
-    /// Remove it even if the remaining voters cannot serve
+    /// Remove the node even if the remaining voters cannot serve requests
     #[arg(long)]
     force: bool,
     /// Do not ask for confirmation
@@ -35,7 +35,8 @@ pub struct Evict {
     yes: bool,
 }
 
-/// A member sees the credentials of the callers that it answers or forwards.
+/// Advice printed after a removal, because a node sees the credentials of all requests that it
+/// handles or forwards.
 const SEEN_TOKENS: &str = "if others had access to this node, replace the bearer tokens that were used since it \
                            joined, because it may have seen them: `strongroom token list`";
 
@@ -80,9 +81,9 @@ impl Remove {
 
 struct Member {
     id: NodeId,
-    /// All that tells it from other nodes, for questions and messages.
+    /// A description of the node for prompts and messages.
     name: String,
-    /// Whether its cluster admits expected members without an approval.
+    /// Whether the cluster currently admits expected nodes without approval.
     admits: bool,
 }
 
@@ -95,7 +96,8 @@ async fn find(client: &Client, node: &NodeArgument) -> Result<Member, Failure> {
     Ok(Member { id, name, admits })
 }
 
-/// The node is removed whether or not the list can be had.
+/// Lists the tokens that the removed node may have seen. Errors are ignored, because the removal
+/// has already succeeded.
 async fn tell_seen_tokens(client: &Client, node: NodeId) {
     notice(SEEN_TOKENS);
     for token in client.tokens_seen_by(node).await.into_iter().flat_map(|seen| seen.tokens) {

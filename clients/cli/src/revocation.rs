@@ -1,4 +1,5 @@
-//! `principal revoke` and `credential refuse`: ending what an issuer has issued.
+//! The `principal revoke` and `credential refuse` commands, which revoke externally issued
+//! credentials.
 
 mod traces;
 
@@ -12,17 +13,19 @@ use x509_parser::prelude::{FromDer, ParsedExtension, X509Certificate, X509Versio
 use crate::output::notice;
 use crate::{Failure, Global, brought, jwt, source, values};
 
-/// How long a refusal outlasts the end of its credential: clocks differ, and sessions end later.
+/// How long a credential stays blocked after it expires, to cover clock skew and sessions that
+/// outlive it.
 const MARGIN: Span = Span::from_days(1);
 
 #[derive(Debug, Subcommand)]
 pub enum Principal {
-    /// End all credentials and sessions that a principal has got so far; its roles stay, and so do the
-    /// tokens and machines that it made
+    /// Revoke a principal's existing credentials and sessions; its roles, and the tokens and
+    /// machines that it created, remain
     Revoke {
-        /// `user:ISSUER/SUBJECT`, `service:ISSUER/SUBJECT` or `machine:ID`
+        /// The principal: `user:ISSUER/SUBJECT`, `service:ISSUER/SUBJECT` or `machine:ID`
         principal: String,
-        /// End those issued before this time (RFC 3339), or a duration from now; default: now
+        /// Revoke credentials issued before this time (RFC 3339, or a duration from now); default:
+        /// now
         #[arg(long, value_name = "TIME", value_parser = values::ahead)]
         not_before: Option<Time>,
     },
@@ -30,18 +33,19 @@ pub enum Principal {
 
 #[derive(Debug, Subcommand)]
 pub enum Credential {
-    /// End one JWT or client certificate, and the sessions that were made from it
+    /// Block one JWT or client certificate, and end the sessions created from it
     ///
-    /// The certificate of an intermediate CA ends every chain that is shown with it. A root is not shown: take it
-    /// out of its issuer.
+    /// Blocking an intermediate CA blocks every chain that includes it. Clients do not send root
+    /// certificates, so remove a root from its issuer instead.
     Refuse {
         /// A file with the JWT, or with the certificate in PEM; `-` for stdin
         #[arg(value_hint = ValueHint::FilePath, required_unless_present = "sha256")]
         file: Option<PathBuf>,
-        /// The digest of the text of the JWT, or of the certificate in DER
+        /// The SHA-256 of the JWT's text, or of the certificate in DER
         #[arg(long, value_name = "HEX", value_parser = digest, conflicts_with = "file", requires = "until")]
         sha256: Option<String>,
-        /// Refuse it until this time (RFC 3339), or for this long; default: a day beyond its own end
+        /// Block the credential until this time (RFC 3339), or for this long; default: until a day
+        /// after it expires
         #[arg(long, value_name = "TIME", value_parser = values::ahead)]
         until: Option<Time>,
     },
@@ -54,7 +58,8 @@ impl Principal {
         let client = global.client()?;
         client.revoke_principal(&body).await?;
         notice(format!(
-            "revoked {}; a credential that is issued later is valid, unless its bindings and policies go too",
+            "revoked {}; a credential that is issued later is valid, unless you also remove its \
+             bindings and policies",
             body.principal
         ));
         if let Some(id) = body.principal.strip_prefix("token:") {
@@ -78,21 +83,21 @@ impl Credential {
             |end: Time| Time(end.max(Time::now()).0.saturating_add(MARGIN.0)).min(Time::MAX);
         let until = until.or(end.map(later));
         let until =
-            until.ok_or_else(|| Failure::local("it does not say when it ends: use --until"))?;
+            until.ok_or_else(|| Failure::local("the credential has no expiry time: use --until"))?;
         let body = RefuseCredential { sha256, until };
         global.client()?.refuse_credential(&body).await?;
         notice(format!("refused {} until {until}", body.sha256));
         if is_authority {
             notice(
-                "warning: this is a CA. The refusal holds for chains that contain it, and not where it is itself \
-                 a root of an issuer: put such an issuer again without it",
+                "warning: this is a CA. Chains that contain it are blocked, except for issuers \
+                 that trust it as a root: run `issuer put` without it for those",
             );
         }
         Ok(())
     }
 }
 
-/// The digest of the credential in a file, its end, and whether it is the certificate of a CA.
+/// Reads a credential file, and returns its digest, its expiry, and whether it is a CA certificate.
 fn read(file: &Path) -> Result<(String, Option<Time>, bool), Failure> {
     let bytes = brought::read(file)?;
     let text = files::text(bytes.clone()).unwrap_or_default();
@@ -110,8 +115,8 @@ fn read(file: &Path) -> Result<(String, Option<Time>, bool), Failure> {
                 X509Certificate::from_der(&leaf.der).map_err(|why| source::unread(file, why))?;
             if is_root(&parsed) {
                 return Err(Failure::local(
-                    "this is a root CA, which no caller shows, so nothing is refused: put its issuer again \
-                     without it (`issuer put --roots-file`), or delete the issuer",
+                    "this is a root CA, which clients do not send, so nothing is refused: remove \
+                     it from its issuer (`issuer put --roots-file`), or delete the issuer",
                 ));
             }
             (crypto::sha256(&leaf.der), Some(leaf.not_after), parsed.is_ca())
@@ -120,7 +125,8 @@ fn read(file: &Path) -> Result<(String, Option<Time>, bool), Failure> {
     Ok((hex::encode(digest), end_s.map(|seconds| Time(seconds.saturating_mul(1000))), is_authority))
 }
 
-/// A CA that signed itself. One that its former key signed has the same names, and is an intermediate.
+/// Returns whether this is a self-signed CA. Key ids are compared too, because a CA signed by its
+/// own previous key has equal names but is an intermediate.
 fn is_root(certificate: &X509Certificate<'_>) -> bool {
     let (mut own, mut signer) = (None, None);
     for extension in certificate.extensions() {
@@ -130,13 +136,13 @@ fn is_root(certificate: &X509Certificate<'_>) -> bool {
             signer = of.key_identifier.as_ref();
         }
     }
-    // Version 1 has no extension to say that it is a CA.
+    // X.509 version 1 certificates have no extension that marks a CA.
     (certificate.is_ca() || certificate.version() == X509Version::V1)
         && certificate.subject().as_raw() == certificate.issuer().as_raw()
         && own.zip(signer).is_none_or(|(own, signer)| own == signer)
 }
 
-/// Also as OpenSSL prints a fingerprint.
+/// Parses a hex SHA-256 digest, optionally with colons as OpenSSL prints it.
 fn digest(text: &str) -> Result<String, &'static str> {
     let bytes = hex::decode(text.replace(':', "")).ok().filter(|bytes| bytes.len() == 32);
     bytes.map(hex::encode).ok_or("it must have 64 hexadecimal digits")

@@ -1,6 +1,6 @@
-//! The sessions that `login` keeps for later commands: one for each cluster, in one file.
+//! Stores the sessions that `login` saves for later commands: one per cluster, in a single file.
 //!
-//! A session is sent only to addresses that were given at its login.
+//! A session token is sent only to the addresses that were given at login.
 
 use std::ffi::OsString;
 use std::fs::{self, DirBuilder, Permissions};
@@ -16,12 +16,12 @@ use crate::Failure;
 use crate::notice::notice;
 use crate::target::Target;
 
-/// The permissions of the group and of others.
+/// The file mode bits for group and others.
 const OTHERS: u32 = 0o077;
 
 #[derive(Deserialize, Serialize)]
 pub(crate) struct Kept {
-    /// As a client completes them.
+    /// The cluster addresses given at login, as normalized by the client.
     pub(crate) addresses: Vec<String>,
     pub(crate) token: String,
     pub(crate) principal: String,
@@ -33,7 +33,7 @@ impl Kept {
         addresses.iter().all(|address| self.addresses.contains(address))
     }
 
-    /// Why the cluster may have refused it.
+    /// Explains why the cluster probably rejected this session.
     pub(crate) fn refusal(&self, now: Time) -> String {
         let Self { principal, expires_at, .. } = self;
         let why = if *expires_at <= now {
@@ -56,7 +56,8 @@ pub(crate) struct Sessions {
 }
 
 impl Sessions {
-    /// `None` where the environment names no folder of the user.
+    /// Locates the user's session directory. Returns `None` if neither `HOME` nor an XDG directory
+    /// is set.
     pub(crate) fn of_the_user() -> Option<Self> {
         Self::by(|name| std::env::var_os(name))
     }
@@ -73,13 +74,15 @@ impl Sessions {
         self.folder.join("session.json")
     }
 
-    /// A file that is damaged or not private is told of, and counts as absent: many commands need no session.
+    /// Finds the session for `addresses`. A corrupt or non-private file only causes a warning,
+    /// because many commands need no session.
     pub(crate) fn find(&self, addresses: &[String]) -> Option<Kept> {
         let all = self.read().inspect_err(|why| notice(format!("warning: {why}"))).ok()?;
         all.into_iter().find(|kept| kept.serves(addresses))
     }
 
-    /// Makes the folder. A login does that first, so that it spends no secret on a session that has no place.
+    /// Creates the session directory. `login` does this first, so that it does not use up a secret
+    /// on a session that it cannot save.
     pub(crate) fn prepare(&self) -> Result<(), Failure> {
         let folder = &self.folder;
         let made = || {
@@ -93,7 +96,7 @@ impl Sessions {
         made().map_err(|why| Failure::at(folder, format_args!("cannot keep a session: {why}")))
     }
 
-    /// It takes the place of every session that shares an address with it.
+    /// Saves a session, replacing any that share an address with it.
     pub(crate) fn keep(&self, new: Kept) -> Result<(), Failure> {
         let mut all = self.read().unwrap_or_default();
         all.retain(|old| !old.addresses.iter().any(|address| new.addresses.contains(address)));
@@ -109,19 +112,20 @@ impl Sessions {
 
     fn read(&self) -> Result<Vec<Kept>, Failure> {
         let file = self.file();
-        // Under `sudo -u` the environment may name the folder of another user.
+        // Treat an inaccessible file as absent: under `sudo -u`, the environment may point to
+        // another user's directory.
         let Ok(about) = fs::symlink_metadata(&file) else { return Ok(Vec::new()) };
         if !about.is_file() || !is_own(&about) || about.mode() & OTHERS != 0 {
-            return Err(ignored(&file, "it is not a file of this user alone"));
+            return Err(ignored(&file, "it is not a regular file that only you can access"));
         }
         let bytes = files::read(&file).map_err(Failure::unread)?;
-        // What serde says may quote a token.
+        // Discard serde's error, which could quote a token.
         serde_json::from_slice(&bytes).map_err(|_| ignored(&file, "it is damaged"))
     }
 
     fn write(&self, all: &[Kept]) -> Result<(), Failure> {
         let file = self.file();
-        // A link would be followed, to a place that others may read.
+        // Remove a symlink instead of following it to a location that others might read.
         if all.is_empty() || file.is_symlink() {
             fs::remove_file(&file).map_err(|error| Failure::at(&file, error))?;
         }

@@ -12,58 +12,61 @@ use crate::{Failure, Global, consent, values};
 
 #[derive(Args, Debug)]
 pub struct SetSettings {
-    /// The shortest time between scheduling a destruction and destroying, and the default time. Below 24h the
-    /// operators must sign
+    /// The minimum, and default, waiting period before a key is destroyed. Less than 24h requires
+    /// operator signatures
     #[arg(long, value_name = "DURATION")]
     min_destruction_after: Option<Span>,
     /// How long the cluster remembers an `Idempotency-Key`
     #[arg(long, value_name = "DURATION")]
     idempotency_window: Option<Span>,
-    /// Rotate the KEK when its epoch is this old (0s: never)
+    /// Rotate the KEK when it reaches this age (0s: never)
     #[arg(long, value_name = "DURATION")]
     kek_rotation_period: Option<Span>,
-    /// Rotate the KEK when this many blobs were wrapped under its epoch
+    /// Rotate the KEK after it has wrapped this many keys
     #[arg(long, value_name = "NUMBER")]
     kek_wraps_max: Option<u64>,
-    /// How many blobs a second move to a new epoch of the KEK, or `unlimited`
+    /// How many keys per second are rewrapped after a KEK rotation, or `unlimited`
     #[arg(long, value_name = "NUMBER", value_parser = rate)]
     rewrap_rate: Option<u32>,
     /// Let every node have this DNS name or IP address in its certificate; repeat it for each
     #[arg(long, value_name = "HOST", value_parser = model_types::host::canonical)]
     allow_name: Vec<String>,
-    /// Take back `--allow-name`; certificates that have the name stay valid until they expire
+    /// Undo `--allow-name`; existing certificates with the name stay valid until they expire
     #[arg(long, value_name = "HOST", value_parser = model_types::host::canonical)]
     forbid_name: Vec<String>,
-    /// Whether the cluster keeps nothing of value, so that no setting needs signatures. For `true` the operators
-    /// must sign
+    /// Mark the cluster as for development only, so that no setting needs signatures. `true`
+    /// requires operator signatures
     #[arg(long, value_name = "BOOL")]
     development: Option<bool>,
-    /// How long the audit log keeps records: a duration, `disk` or `forever`. To shorten it the operators must sign
+    /// How long the audit log keeps records: a duration, `disk` or `forever`. Shortening it
+    /// requires operator signatures
     #[arg(long, value_name = "RETENTION", value_parser = |text: &str| wire::AuditRetention::try_from(text.to_owned()))]
     audit_retention: Option<wire::AuditRetention>,
-    /// Whether each read gets a record (`noted`), or one a minute counts them (`counted`)
+    /// Whether each read gets its own audit record (`noted`), or reads are summed in one record per
+    /// minute (`counted`)
     #[arg(long, value_name = "HOW")]
     audit_reads: Option<wire::AuditReads>,
-    /// How often the leader signs an audit log that has grown
+    /// How often the leader signs a checkpoint of the audit log, if there are new records
     #[arg(long, value_name = "DURATION")]
     audit_checkpoint_interval: Option<Span>,
-    /// How often the members sign it
+    /// How often the members cosign the audit log
     #[arg(long, value_name = "DURATION")]
     audit_cosign_interval: Option<Span>,
-    /// The audit log is degraded when fewer witnesses have cosigned it in the last hour
+    /// Report the audit log as degraded if fewer than this many witnesses cosigned it in the last
+    /// hour
     #[arg(long, value_name = "NUMBER")]
     audit_witnesses_required: Option<u32>,
-    /// The shortest period of an automatic rotation
+    /// The minimum period for automatic key rotation
     #[arg(long, value_name = "DURATION")]
     min_rotation_period: Option<Span>,
-    /// Destroy a key or a version that was used within this time only with `--force`; or `none`
+    /// Require `--force` to destroy a key or version that was used within this period; or `none`
     #[arg(long, value_name = "DURATION", value_parser = values::span_or_none)]
     destruction_unused_for: Option<Patch<Span>>,
-    /// Whether to allow algorithms that follow a draft (x-wing)
+    /// Whether to allow algorithms that are still draft standards (x-wing)
     #[arg(long, value_name = "BOOL")]
     draft_algorithms: Option<bool>,
-    /// Whether admins and operators may give themselves roles that they do not hold (`open`). To change it the
-    /// operators must sign
+    /// Whether admins and operators may grant themselves roles that they lack (`open`) or not
+    /// (`within`). Changing it requires operator signatures
     #[arg(long, value_parser = one_of!(Minting))]
     minting: Option<Minting>,
     #[command(flatten)]
@@ -75,7 +78,8 @@ impl SetSettings {
     pub(crate) async fn run(&self, client: &Client, global: &Global) -> Result<(), Failure> {
         if self.signers.change.is_some() && !self.may_loosen() {
             return Err(Failure::local(
-                "nothing is signed: with `--change` each operator names the setting and its value",
+                "nothing is signed: with `--change`, each operator must repeat the setting and \
+                 its value",
             ));
         }
         let mut patch = self.patch();

@@ -1,7 +1,8 @@
-//! `sign`, `verify`, `mac`, `verify-mac` and `hash`: files and pipes of any size, in constant memory.
+//! `sign`, `verify`, `mac`, `verify-mac` and `hash`, for files and pipes of any size, in constant
+//! memory.
 //!
-//! What a request does not take is hashed here. Its signature is the one that the whole message would have.
-//! Its MAC is not: that is the MAC of its SHA-256.
+//! A message that is too large for one request is hashed locally. Its signature is still that of
+//! the whole message, but its MAC is computed over the SHA-256 digest.
 
 use std::path::{Path, PathBuf};
 
@@ -20,7 +21,7 @@ use crate::output::{facts, notice, or_dash, warn_if_compromised};
 use crate::target::STANDARD;
 use crate::{Failure, Global, brought};
 
-/// In base64. That of `ml-dsa-87` has 6,172 characters.
+/// The maximum length of a base64 signature. An `ml-dsa-87` signature has 6,172 characters.
 const SIGNATURE_TEXT_MAX: usize = 8 << 10;
 
 #[derive(Args, Debug)]
@@ -53,16 +54,17 @@ pub struct Verify {
     tried: Tried,
 }
 
-/// What a signature is made of.
+/// Options shared by `sign` and `verify`.
 #[derive(Args, Debug)]
 struct Signed {
     /// The name of the key
     #[arg(long, short)]
     key: String,
-    /// The scheme; default: that of the algorithm. ed25519 and ml-dsa take at most 64 KiB
+    /// The signature scheme; the default depends on the algorithm. ed25519 and ml-dsa accept at
+    /// most 64 KiB
     #[arg(long, value_parser = one_of!(Scheme, signs))]
     scheme: Option<Scheme>,
-    /// How the signature is written; default: der for ECDSA, else raw
+    /// The signature encoding; default: der for ECDSA, else raw
     #[arg(long, value_parser = one_of!(Encoding))]
     encoding: Option<Encoding>,
     /// The context of the signature, for ml-dsa and ed25519ph
@@ -72,13 +74,13 @@ struct Signed {
     input: Input,
 }
 
-/// The versions that may check.
+/// Options that select which key versions to verify with.
 #[derive(Args, Debug)]
 struct Tried {
-    /// Only this version; default: each one that may process, the newest first
+    /// Try only this version; default: every usable version, newest first
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,
-    /// Check even if the key or the version is compromised
+    /// Verify even if the key or the version is compromised
     #[arg(long)]
     accept_compromised: bool,
 }
@@ -123,7 +125,7 @@ pub struct Hash {
     input: Input,
 }
 
-/// An answer of the API, and what the MAC in question is of: `message` or `sha-256`.
+/// An API response, plus the field `of`, which states what a MAC covers: `message` or `sha-256`.
 #[derive(Serialize)]
 struct Of<'a, T> {
     #[serde(flatten)]
@@ -247,16 +249,16 @@ fn default_scheme(key: &wire::Key, encoding: Option<Encoding>) -> Result<Scheme,
             Failure::Unfit(format!("{name} does not sign: its algorithm is {algorithm}"))
         }),
         Word::Unknown(_) => Err(Failure::local(format_args!(
-            "this program does not know {algorithm}: name a --scheme"
+            "this client does not know {algorithm}: specify --scheme"
         ))),
     }
 }
 
-/// The hash by which a large message is signed.
+/// Returns the hash function used to prehash a large message for `scheme`.
 fn hash_of(scheme: Scheme) -> Result<HashAlgorithm, Failure> {
     scheme.digest().ok_or_else(|| {
         if !signs(scheme) {
-            return Failure::local(format_args!("{scheme} is no scheme for signatures"));
+            return Failure::local(format_args!("{scheme} is not a signature scheme"));
         }
         let tip = if scheme == Scheme::Ed25519 {
             "with `--scheme ed25519ph` the same key takes any size; `sign` and `verify` both need it"
@@ -270,7 +272,7 @@ fn hash_of(scheme: Scheme) -> Result<HashAlgorithm, Failure> {
     })
 }
 
-/// What the MAC is computed of, and a word for it.
+/// Returns the bytes to compute the MAC over, and a label for them: `message` or `sha-256`.
 fn authenticated(input: &Input) -> Result<(Bytes64, &'static str), Failure> {
     match input.read()? {
         Message::Whole(message) => Ok((message, "message")),
@@ -285,11 +287,12 @@ fn authenticated(input: &Input) -> Result<(Bytes64, &'static str), Failure> {
     }
 }
 
-/// A file that is read besides the message.
+/// Returns the signature or MAC file, after checking that it and the message do not both come from
+/// stdin.
 fn beside<'a>(input: &Input, file: Option<&'a Path>) -> Result<Option<&'a Path>, Failure> {
     if input.is_stdin() && file.is_some_and(|file| file.as_os_str() == STANDARD) {
         return Err(Failure::local(
-            "stdin can have only one of two things: name a file for the other",
+            "only one input can come from stdin: name a file for the other",
         ));
     }
     Ok(file)
@@ -326,7 +329,7 @@ mod tests {
         for (scheme, told) in [
             (Scheme::Ed25519, "64 KiB\ntip: with `--scheme ed25519ph`"),
             (Scheme::MlDsa, "sha512sum"),
-            (Scheme::AesKwp, "no scheme for signatures"),
+            (Scheme::AesKwp, "not a signature scheme"),
         ] {
             let refused = hash_of(scheme).unwrap_err().to_string();
             assert!(refused.contains(told), "{refused}");

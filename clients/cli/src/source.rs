@@ -1,4 +1,4 @@
-//! Where a command reads from: a file, or stdin for `-`.
+//! Opens a command's input: a file, or stdin for `-`.
 
 use std::fmt::Display;
 use std::fs::File;
@@ -10,7 +10,7 @@ use indicatif::ProgressBar;
 use crate::target::STANDARD;
 use crate::{Failure, progress};
 
-/// Bytes of any length, and a progress bar for them.
+/// Opens the input as a stream, and returns it with a progress bar.
 pub(crate) fn open(input: &Path) -> Result<(Box<dyn Read + Send>, ProgressBar), Failure> {
     if input.as_os_str() == STANDARD {
         return Ok((Box::new(io::stdin()), ProgressBar::hidden()));
@@ -23,7 +23,7 @@ pub(crate) fn open(input: &Path) -> Result<(Box<dyn Read + Send>, ProgressBar), 
     Ok((Box::new(file), progress(about.len())))
 }
 
-/// The name by which `files` reads it.
+/// Maps `-` to `/dev/stdin`, for functions that need a path.
 pub(crate) fn named(input: &Path) -> &Path {
     if input.as_os_str() == STANDARD { Path::new("/dev/stdin") } else { input }
 }

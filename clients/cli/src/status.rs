@@ -1,4 +1,4 @@
-//! `status`: the status of each node, asked one by one, and the status of the cluster.
+//! The `status` command, which queries each node and the cluster as a whole.
 
 mod access;
 mod nodes;
@@ -26,19 +26,19 @@ pub struct Status {
     /// Show what the nodes know without a leader; this may be out of date
     #[arg(long, conflicts_with = "check")]
     pub stale: bool,
-    /// With `--stale`: the configuration file of the local node, to ask it on this machine too
+    /// With `--stale`: the local node's configuration file, to also query its admin socket
     #[arg(long, value_name = "FILE", env = "STRONGROOM_CONFIG", value_hint = ValueHint::FilePath)]
     pub config: Option<PathBuf>,
 }
 
-/// What the local node says on its admin socket.
+/// The status that the local node reports on its admin socket.
 #[derive(Debug, Serialize)]
 pub struct LocalNode {
     pub name: String,
     pub phase: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub node_id: Option<NodeId>,
-    /// Why it does not serve yet.
+    /// The reason why the node is not serving requests yet.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }
@@ -73,7 +73,8 @@ pub(crate) async fn run(
         None => return Err(nodes::unreachable(&nodes).into()),
     };
     let (check, loss) = (seen.check(), seen.loss());
-    // An admin may not see the cluster. A monitor has nobody to remind.
+    // Show access warnings even to an admin who may not read the cluster status, but skip them for
+    // `--check`, which runs unattended.
     let is_known = match &seen {
         Seen::Whole(_) => true,
         Seen::Part(..) => false,
@@ -91,9 +92,9 @@ pub(crate) async fn run(
             nodes.extend(nodes::ask_others(&nodes, &cluster, global).await?);
             Some(*cluster)
         }
-        // Programs take what stands under `cluster` for the word of the leader.
+        // Omit a stale status: scripts assume that the `cluster` field comes from the leader.
         Seen::Part(part, error) => {
-            // A node may know why nobody leads.
+            // The nodes' warnings may explain why there is no leader.
             attention::warnings(&part).for_each(notice);
             if loss.is_none()
                 && let Some(error) = error
@@ -104,7 +105,7 @@ pub(crate) async fn run(
         }
         Seen::Nothing(error) => {
             notice(match error.code() {
-                // The status of the nodes needs no token.
+                // Only the cluster status needs a token, so the per-node status is still shown.
                 Some(Code::Unauthenticated | Code::Forbidden) => {
                     let why = global.blame_session(error.into());
                     format!("the status of the cluster is not shown: {why}")
@@ -134,7 +135,7 @@ impl Answer {
         });
         let loss = self.loss.as_ref().map(ToString::to_string).unwrap_or_default();
         let cluster = self.cluster.as_ref().map(describe).unwrap_or_default();
-        // As facts they are wrapped in a narrow window.
+        // Render the warnings as name-value pairs, so that they wrap on a narrow terminal.
         let warning = |line: &String| ("warning:", printable::line(line).into_owned());
         let access = self.access_warnings.iter().map(warning);
         let access = if self.access_warnings.is_empty() { Page::default() } else { facts(access) };

@@ -1,4 +1,5 @@
-//! A look into all namespaces, for a remark. The API lists one at a time, and a remark must not take long.
+//! A time-limited scan of all namespaces, used for optional hints. The API can only query one
+//! namespace at a time.
 
 use std::time::Duration;
 
@@ -6,11 +7,11 @@ use client::Client;
 use model_types::Namespace;
 
 const NAMESPACES_MAX: usize = 100;
-/// For all calls of a remark together.
+/// The total time limit for scanning the namespaces.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
 
-/// Runs `look` in the client's own namespace, then in the others that the caller can list. Returns whether it
-/// got through all of them.
+/// Runs the callback in the client's namespace, then in every other one that the caller can list.
+/// Returns whether all were visited.
 pub(crate) async fn each(client: &Client, mut look: impl AsyncFnMut(&Client, &str)) -> bool {
     let all = async {
         let own = client.namespace_name().unwrap_or(Namespace::DEFAULT);

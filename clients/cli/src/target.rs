@@ -1,7 +1,7 @@
-//! Where `--out` points: a file, or whatever else has that name.
+//! Writes to the destination of `--out`.
 //!
-//! A file appears under its name only when it is complete; until then it has a temporary name in the same
-//! directory. A pipe, a device and an open descriptor are written as they are, and never replaced.
+//! A regular file is written under a temporary name in the same directory, and renamed when
+//! complete. Pipes, devices and open file descriptors are written directly, and never replaced.
 
 pub(crate) mod descriptor;
 mod naming;
@@ -18,52 +18,54 @@ use place::Place;
 
 pub(crate) const STANDARD: &str = "-";
 
-/// What happens to a file or a block device that has the name already.
+/// What to do if the output path is an existing file or block device.
 #[derive(Clone, Copy)]
 enum Taken {
-    /// It stays, and the command can not be told otherwise.
+    /// Never overwrite: the command has no `--force` option.
     Stays,
     StaysWithoutForce,
     IsReplaced,
 }
 
-/// The destination of the bytes. Its errors name it.
+/// An open output destination. Its errors include the path.
 pub(crate) struct Target {
-    /// As it was told.
+    /// The path as the user gave it.
     name: PathBuf,
     writer: BufWriter<File>,
     end: End,
 }
 
-/// What is left to do when everything is written.
+/// The final step to perform after all output is written.
 enum End {
-    /// A pipe, a device or an open descriptor: nothing.
+    /// A pipe, character device or open descriptor needs no final step.
     Stream,
     /// Syncs a block device.
     Block,
-    /// A file in a directory that takes no other one. It is emptied by the first write.
+    /// The file is overwritten in place because its directory is not writable. The first write
+    /// truncates it.
     InPlace { emptied: bool },
-    /// Gives a file its name.
+    /// Renames the temporary file to its final name.
     Name(Pending),
 }
 
-/// A file under a temporary name. It is deleted unless it gets its own.
+/// An output file under a temporary name. It is deleted on drop unless it was renamed.
 struct Pending {
     temporary: PathBuf,
     name: PathBuf,
     taken: Taken,
-    /// It is the only whole one.
+    /// Whether to keep the temporary file, because it is the only complete copy of the output.
     is_kept: bool,
 }
 
 impl Target {
-    /// `mode` is for a new file. Only `force` replaces a file or overwrites a block device.
+    /// Opens the output. `mode` applies to a new file. Overwriting a file or block device requires
+    /// `force`.
     pub(crate) fn open(name: &Path, mode: u32, force: bool) -> Result<Self, Failure> {
         let taken = if force { Taken::IsReplaced } else { Taken::StaysWithoutForce };
         Self::at(name, mode, taken).map_err(|error| Failure::local(unwritten(name, &error)))
     }
 
-    /// For a command that never replaces anything.
+    /// Opens the output for a command that never overwrites anything.
     pub(crate) fn create(name: &Path, mode: u32) -> Result<Self, Failure> {
         Self::at(name, mode, Taken::Stays).map_err(|error| Failure::local(unwritten(name, &error)))
     }
@@ -110,7 +112,7 @@ impl Target {
         let Ok(own) = self.writer.get_ref().metadata() else { return false };
         match self.end {
             End::InPlace { .. } => (own.dev(), own.ino()) == (source.dev(), source.ino()),
-            // One device may have several names.
+            // Compare device numbers, because one device may have several paths.
             End::Block => source.file_type().is_block_device() && own.rdev() == source.rdev(),
             End::Stream | End::Name(_) => false,
         }
@@ -124,7 +126,7 @@ impl Target {
         }
     }
 
-    /// Syncs what was written, and gives a file its name.
+    /// Syncs the output and, for a regular file, renames it to its final name.
     pub(crate) fn finish(mut self) -> io::Result<()> {
         self.flush()?;
         let file = self.writer.get_ref();
@@ -142,7 +144,8 @@ impl Target {
     }
 }
 
-/// Writes a file that may be there already, and may hold what others signed: whole, or not at all.
+/// Creates or atomically replaces a file, so that a failure cannot lose signatures already
+/// collected in it.
 pub(crate) fn replace(name: &Path, bytes: &[u8]) -> Result<(), Failure> {
     let mode = fs::metadata(name).map_or(0o666, |before| before.mode() & 0o777);
     let mut target = Target::open(name, mode, true)?;
@@ -171,7 +174,8 @@ impl Pending {
     fn begin(name: &Path, mode: u32, taken: Taken) -> io::Result<(File, Self)> {
         let mut random = [0; 8];
         crypto::random(&mut random).map_err(io::Error::other)?;
-        // Not made of the name, which may be as long as names can be.
+        // Do not derive the temporary name from the final one, which may already have the maximum
+        // length.
         let hidden = format!(".strongroom-{}.tmp", hex::encode(random));
         let temporary = name.with_file_name(hidden);
         let file = OpenOptions::new().write(true).create_new(true).mode(mode).open(&temporary)?;
@@ -185,7 +189,7 @@ impl Pending {
                 Unplaced::Half(error) => {
                     self.is_kept = true;
                     let whole = self.temporary.display();
-                    io::Error::new(error.kind(), format!("{error}; the whole of it is in {whole}"))
+                    io::Error::new(error.kind(), format!("{error}; the complete output is in {whole}"))
                 }
             })
         } else {
@@ -199,7 +203,7 @@ impl Pending {
 
 impl Drop for Pending {
     fn drop(&mut self) {
-        // After a rename it is gone.
+        // Removal fails harmlessly if the file was already renamed.
         if !self.is_kept {
             let _ = fs::remove_file(&self.temporary);
         }
@@ -219,7 +223,8 @@ impl Taken {
         matches!(self, Self::IsReplaced)
     }
 
-    /// Another program may take the name meanwhile, which nobody was asked about.
+    /// Returns the policy for a path that does not exist yet. `--force` does not cover a file that
+    /// another program creates in the meantime.
     fn of_a_free_name(self) -> Self {
         if self.is_replaced() { Self::StaysWithoutForce } else { self }
     }
@@ -233,8 +238,8 @@ impl Taken {
     }
 }
 
-/// Whether a directory refuses another file. The one that is there may be writable all the same: it is
-/// mounted singly, or has other permissions.
+/// Returns whether the error means that the directory is not writable. An existing file in it may
+/// still be, through a bind mount or its own permissions.
 fn takes_no_file(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::ReadOnlyFilesystem)
 }

@@ -1,4 +1,5 @@
-//! For tests: typed arguments, and a cluster of three nodes, of which kms-3 has the id 2.
+//! Test helpers: argument parsing, and the status of a three-node cluster in which `kms-3` has id
+//! 2.
 
 use serde_json::json;
 use wire::ClusterStatus;
@@ -27,7 +28,7 @@ pub(crate) fn cluster() -> ClusterStatus {
     serde_json::from_value(cluster).expect("it is an answer of the API")
 }
 
-/// The arguments of one command.
+/// Parses space-separated command-line arguments into `T`.
 pub(crate) fn typed<T: clap::Args>(words: &str) -> T {
     let command = T::augment_args(clap::Command::new("typed").no_binary_name(true));
     let matches = command.try_get_matches_from(words.split(' ')).expect("they parse");

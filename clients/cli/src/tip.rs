@@ -1,4 +1,5 @@
-//! What to try after a refusal. The cluster knows no flags, and does not say where it looked or why it refuses.
+//! Adds troubleshooting tips to API errors. The server's messages do not mention CLI flags, the
+//! scope that was searched, or the cause of a denial.
 
 use client::{Error, Place};
 use model_types::Right;
@@ -8,12 +9,12 @@ use crate::{Failure, Global, jwt};
 
 pub(crate) const JWT: &str = "a JWT is refused if it has expired or is revoked, if its issuer, audience or key is \
     unknown, if it is older than the issuer's --max-age (1h by default), or has more than 64 groups";
-pub(crate) const CERTIFICATE: &str = "a certificate is refused if it has expired or is revoked, if its chain leads \
-    to no root of an issuer, if its key usage is not for a client, or if it has not exactly one name of the \
-    issuer's --subject-from (uri by default)";
-const CHECK: &str = "an admin or auditor sees the reason with `strongroom issuer check`";
+pub(crate) const CERTIFICATE: &str = "a certificate is refused if it has expired or is revoked, if its chain does not lead to a \
+     root of an issuer, if its key usage is not for a client, or if it does not have exactly one \
+     name of the type in the issuer's --subject-from (uri by default)";
+const CHECK: &str = "an admin or auditor can see the reason with `strongroom issuer check`";
 
-/// Paths and fields that the cluster names in a detail, and what stands for them here.
+/// API paths and fields that appear in server errors, each with the equivalent advice for the CLI.
 const PATHS: [(&str, &str); 5] = [
     ("`audiences` needs", "add --audience, or --client-id"),
     ("`options.secret` must", "a webhook needs --secret-file"),
@@ -22,7 +23,7 @@ const PATHS: [(&str, &str); 5] = [
     ("/v1/tokens", "leave out --namespace, and unset STRONGROOM_NAMESPACE"),
 ];
 
-/// For a failure about which its command had nothing to say.
+/// Adds a generic tip to an error that has no command-specific one.
 pub(crate) fn general(failure: Failure, global: &Global) -> Failure {
     failure.advised(|error| {
         if error.code() == Some(Code::Unauthenticated) {
@@ -39,7 +40,8 @@ pub(crate) fn general(failure: Failure, global: &Global) -> Failure {
     })
 }
 
-/// For a command that names its place. `flags` are those that name another one.
+/// Adds a tip that states which scope the command used. `flags` lists the options that select
+/// another scope.
 pub(crate) fn at(failure: Failure, place: &Place, flags: &str, global: &Global) -> Failure {
     let place = name(place, global);
     failure.advised(|error| {
@@ -50,13 +52,15 @@ pub(crate) fn at(failure: Failure, place: &Place, flags: &str, global: &Global) 
     })
 }
 
-/// Whether the thing is missing, and not its place.
+/// Returns whether the requested object was not found, as opposed to its enclosing namespace or
+/// key.
 pub(crate) fn is_absent(error: &Error) -> bool {
     let is_place = ["the namespace ", "the key "].iter().any(|it| detail(error).starts_with(it));
     error.code() == Some(Code::NotFound) && !is_place
 }
 
-/// `None` for a 403 that tells its own cause, such as missing signatures.
+/// Returns a tip for a permission error, or `None` for a 403 that explains itself, such as missing
+/// signatures.
 pub(crate) fn forbidden(error: &Error, place: Option<&str>) -> Option<String> {
     let right = denied(error)?;
     let place = place.filter(|_| !right.is_of_cluster());
@@ -74,7 +78,7 @@ pub(crate) fn forbidden(error: &Error, place: Option<&str>) -> Option<String> {
     ))
 }
 
-/// The right that no role or policy gave.
+/// Extracts the missing permission from the message of a 403 error.
 fn denied(error: &Error) -> Option<Right> {
     let (right, rest) = detail(error).strip_prefix('`')?.split_once('`')?;
     let is_denied = error.code() == Some(Code::Forbidden) && rest.contains("policy that permits");

@@ -1,4 +1,4 @@
-//! `token`: bearer tokens.
+//! The `token` commands, which manage bearer tokens.
 
 mod remarks;
 mod revoke;
@@ -23,17 +23,18 @@ pub enum Command {
     Create(Create),
     /// List the tokens of one namespace
     List {
-        /// List the sessions of logins instead
+        /// List login sessions instead
         #[arg(long)]
         sessions: bool,
     },
-    /// Put off the end of a token
+    /// Extend the lifetime of a token
     ///
-    /// Its parent may, and whoever could create it. That also holds for `--self`: else a stolen token would never end.
+    /// You must use the token's parent, or be allowed to create the token. This also applies to
+    /// `--self`, so that a stolen token cannot renew itself forever.
     Renew {
         #[command(flatten)]
         which: Which,
-        /// It expires this long from now; default and maximum: the time that it was created with
+        /// The new lifetime, counted from now; default and maximum: the token's original lifetime
         #[arg(long, value_name = "DURATION")]
         ttl: Option<Span>,
     },
@@ -51,18 +52,18 @@ pub struct Create {
     /// Make a token that never expires, without a warning
     #[arg(long, conflicts_with = "ttl")]
     no_expiry: bool,
-    /// The duties of the token, comma-separated: officer, user, auditor, operator, admin. With `--namespace`
-    /// they hold in that namespace alone
+    /// The roles of the token, comma-separated: officer, user, auditor, operator, admin. With
+    /// `--namespace` they apply only in that namespace
     #[arg(long = "role", value_delimiter = ',')]
     roles: Vec<TokenRole>,
-    /// Make a token that may do nothing yet, without a warning
+    /// Create a token with no roles, without a warning
     #[arg(long, conflicts_with = "roles")]
     no_role: bool,
-    /// The networks from which it may be used, comma-separated; default: any
+    /// The networks that the token may be used from, comma-separated; default: any
     #[arg(long, value_name = "NETWORK", value_delimiter = ',')]
     source: Vec<Network>,
-    /// Make a child of your own token, for which you need no right. It has only the roles of `--role`, may
-    /// nothing that yours may not, and ends with it
+    /// Create a child of your own token, which needs no permission. The child has only the roles in
+    /// `--role`, never exceeds your permissions, and ends when your token does
     #[arg(long)]
     child: bool,
 }
@@ -99,7 +100,7 @@ async fn call(command: Command, global: &Global) -> Result<(), Failure> {
     }
 }
 
-/// Programs read the first five columns.
+/// Renders the token list. Scripts depend on the first five columns.
 fn table(tokens: &[Token], of_sessions: bool) -> Table {
     let row = |token: &Token| {
         let roles: Vec<_> = remarks::roles(token).iter().map(ToString::to_string).collect();
@@ -136,11 +137,12 @@ impl Create {
         let Self { name, ttl, no_expiry, roles, no_role, source, child } = self;
         let mut remarks = Vec::new();
         if ttl.is_none() && !no_expiry && !child {
-            remarks.push("this token never expires: use --ttl, or say --no-expiry");
+            remarks.push("this token never expires: use --ttl, or confirm with --no-expiry");
         }
         if roles.is_empty() && !no_role {
             remarks.push(
-                "this token may do nothing until a policy permits it: use --role, or say --no-role",
+                "this token may do nothing until a policy permits it: use --role, or confirm \
+                 with --no-role",
             );
         }
         let is_of_cluster =

@@ -1,4 +1,4 @@
-//! Values of options as people type them: times, labels, and `none` for what is to be taken away.
+//! Parsers for option values: times, labels, and `none` to clear a setting.
 
 use wire::{Patch, Span, Time};
 
@@ -27,7 +27,7 @@ pub(crate) fn number_or_none(text: &str) -> Result<Patch<u64>, String> {
 pub(crate) fn label(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
-        None => Err("a label has the form NAME=VALUE".to_owned()),
+        None => Err("a label must have the form NAME=VALUE".to_owned()),
     }
 }
 
@@ -35,7 +35,7 @@ fn or_none<T>(text: &str, parse: fn(&str) -> Result<T, String>) -> Result<Patch<
     if matches!(text, "none" | "never") {
         return Ok(Patch::Clear);
     }
-    parse(text).map(Patch::Set).map_err(|why| format!("{why}; `none` takes it away"))
+    parse(text).map(Patch::Set).map_err(|why| format!("{why}; use `none` to clear the value"))
 }
 
 fn time(text: &str, from_now: fn(Span) -> Option<u64>) -> Result<Time, String> {
@@ -45,10 +45,11 @@ fn time(text: &str, from_now: fn(Span) -> Option<u64>) -> Result<Time, String> {
             "neither a time such as \"2030-01-31T12:00:00Z\" nor a duration such as \"90d\"",
         )?),
     };
-    time.filter(|time| *time <= Time::MAX).ok_or_else(|| "not in the years 1970 to 9999".to_owned())
+    time.filter(|time| *time <= Time::MAX).ok_or_else(|| "must be in the years 1970 to 9999".to_owned())
 }
 
-/// The API has times in UTC only, but `date -Iseconds` prints the local one.
+/// Parses a time with a UTC offset, as `date -Iseconds` prints it. The API's own parser accepts
+/// only UTC.
 fn with_offset(text: &str) -> Option<Time> {
     let (local, offset) = text.split_at_checked(text.len().checked_sub("+00:00".len())?)?;
     let (sign, offset) = offset.split_at_checked(1)?;

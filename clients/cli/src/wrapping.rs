@@ -1,4 +1,5 @@
-//! `wrap` and `unwrap`: key material under a key of the cluster, in forms that other systems read.
+//! The `wrap` and `unwrap` commands, which encrypt key material under a cluster key in standard
+//! formats.
 
 use std::path::PathBuf;
 
@@ -22,13 +23,13 @@ pub struct Wrap {
     input: PathBuf,
     #[command(flatten)]
     written: Written,
-    /// Wrap this key of the cluster in place of a file; that is an export of it
+    /// Wrap this cluster key instead of a file; this counts as an export
     #[arg(long, value_name = "KEY", conflicts_with_all = ["input", "hex", "base64"])]
     export: Option<String>,
     /// The form of the material; default: pkcs8 for PEM and for an exported private key, else raw
     #[arg(long, value_parser = one_of!(KeyFormat))]
     form: Option<KeyFormat>,
-    /// The scheme; default: that of the wrapping key
+    /// The wrapping scheme; the default depends on the wrapping key
     #[arg(long, value_parser = one_of!(Scheme, wraps))]
     scheme: Option<Scheme>,
     #[command(flatten)]
@@ -40,13 +41,13 @@ pub struct Unwrap {
     /// The name of the wrapping key
     #[arg(long, short)]
     key: String,
-    /// A file with what was wrapped: its bytes, or base64; `-` for stdin
+    /// A file with the wrapped key: its bytes, or base64; `-` for stdin
     #[arg(default_value = STANDARD, value_hint = ValueHint::FilePath)]
     input: PathBuf,
-    /// The scheme; default: the one that fits the key and the length
+    /// The wrapping scheme; default: inferred from the key and the input length
     #[arg(long, value_parser = one_of!(Scheme, wraps))]
     scheme: Option<Scheme>,
-    /// Only this version; default: each one that may process, the newest first
+    /// Try only this version; default: every usable version, newest first
     #[arg(long, value_name = "NUMBER")]
     version: Option<u32>,
     /// Unwrap even if the key or the version is compromised

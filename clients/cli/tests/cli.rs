@@ -1,4 +1,4 @@
-//! The commands as a shell runs them, against a node that only pretends.
+//! Tests CLI commands end to end against a mock node.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -24,7 +24,7 @@ use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 use wire::{Bytes64, Code, Problem};
 
-/// As the binary mounts the commands.
+/// The top-level argument parser, mirroring the one in the `strongroom` binary.
 #[derive(Debug, Parser)]
 #[command(name = "strongroom")]
 struct Cli {
@@ -34,7 +34,7 @@ struct Cli {
     command: Command,
 }
 
-/// Wraps nothing: a "ciphertext" is the plaintext behind a mark.
+/// A mock node that does no encryption: its "ciphertext" is the plaintext with a prefix.
 struct Node {
     address: String,
     directory: TempDir,
@@ -112,7 +112,7 @@ fn statement(name: &str, identity: u8) -> Vec<u8> {
     bytes
 }
 
-/// What the domain computes for the statement of "n4".
+/// The expected fingerprint of the join statement for node "n4".
 const FINGERPRINT: &str = "svooo-lunlr-bug3k-bqvuq-e7ajq-edln4-y3k7o-sbrbj-ytict-kkoly";
 
 const BACKUP: &[u8] = b"what a node would send";
@@ -125,9 +125,9 @@ async fn answer(
     let body = request.into_body().collect().await.unwrap().to_bytes();
     let body: Value = serde_json::from_slice(&body).unwrap_or_default();
     if path == "/v1/cluster/backup" {
-        // For two recipients it breaks off.
+        // With two recipients, announce one byte too many to simulate a truncated download.
         let length = BACKUP.len() + body["recipients"].as_array().unwrap().len() - 1;
-        // Mapped, a body does not say how long it is.
+        // `map_frame` hides the body's size hint, so that hyper sends our `content-length`.
         let backup = Full::new(Bytes::from_static(BACKUP)).map_frame(|frame| frame);
         return http::Response::builder().header("content-length", length).body(backup.boxed());
     }
@@ -232,7 +232,7 @@ async fn a_backup_that_breaks_off_leaves_nothing() {
     assert_eq!(names(), ["ca.pem", "one", "two"]);
     ended(node.run(&["backup", "-r", first, "--out", &file]).await, 0);
     assert_eq!(fs::read(&file).unwrap(), BACKUP);
-    // It is there already; and these are no recipients.
+    // These fail because the output exists, the recipient is missing, and the recipient is invalid.
     ended(node.run(&["backup", "-r", first, "--out", &file]).await, 1);
     ended(node.run(&["backup", "--out", &path("other")]).await, 1);
     ended(node.run(&["backup", "-r", "age1", "--out", &path("other")]).await, 1);
@@ -246,7 +246,8 @@ async fn an_approval_signs_what_was_compared() {
     fs::write(node.path("operator.pem"), operator.to_pem().as_bytes()).unwrap();
     let key = node.path("operator.pem").to_str().unwrap().to_owned();
     let approve = ["cluster", "approve", "--operator-key", &key];
-    // Two nodes ask and none is named; no node has this name; the fingerprint is of other keys.
+    // These fail because the node is ambiguous, the name is unknown, or the fingerprint does not
+    // match.
     ended(node.run(&[&approve[..], &["--yes"]].concat()).await, 1);
     ended(node.run(&[&approve[..], &["n6", "--yes"]].concat()).await, 1);
     ended(node.run(&[&approve[..], &["n5", "--yes"]].concat()).await, 1);

@@ -1,13 +1,14 @@
-//! How many items a record stands for.
+//! Formats the keys and batch item counts of an audit record.
 
 use wire::AuditKey;
 
-/// Whether the list of keys alone would hide how much was processed.
+/// Returns whether the audit record describes a batch, whose item counts must be shown next to the
+/// key names.
 pub(super) fn is_batch(keys: &[AuditKey]) -> bool {
     keys.iter().any(|key| key.items > 1 || (key.failed > 0 && keys.len() > 1))
 }
 
-/// Such as `orders v2 (20 items, 1 failed)`.
+/// Formats the keys of an audit record, for example `orders v2 (20 items, 1 failed)`.
 pub(super) fn describe_keys(keys: &[AuditKey]) -> String {
     let is_batch = is_batch(keys);
     let describe = |AuditKey { name, id, version, items, failed }: &AuditKey| {

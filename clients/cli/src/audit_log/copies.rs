@@ -1,10 +1,13 @@
-//! A node answers 500 for leaves that it lacks: it is new, found damage, or has a small disk. Another one may
-//! have them.
+//! Retries audit log reads on other nodes.
+//!
+//! A node responds with 500 if it lacks the requested records, because it is new, found corruption,
+//! or has a small disk. Another node may still have them.
 
 use client::{Client, Error};
 use wire::Code;
 
-const LACKING: &str = "each node that was asked may lack these leaves: see `audit status`, and give --addr the others";
+const LACKING: &str = "the nodes that were tried may lack these leaves: check `audit status`, and pass the other \
+     nodes with --addr";
 
 pub(super) async fn from_any<T>(
     client: &Client,

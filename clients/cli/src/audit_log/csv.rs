@@ -32,7 +32,8 @@ pub(super) fn row(it: &AuditEntry) -> String {
     format!("{},{},{}\r\n", it.leaf, it.at, texts.map(cell).join(","))
 }
 
-/// One number for each key. They go in `details`, because scripts depend on the set of columns.
+/// Formats a batch's item and failure counts per key. They go in the `details` column because
+/// scripts depend on the set of columns.
 fn batch_counts(keys: &[AuditKey]) -> Option<String> {
     let counts = |count: fn(&AuditKey) -> u32| {
         keys.iter().map(|key| count(key).to_string()).collect::<Vec<_>>().join(" ")
@@ -41,8 +42,10 @@ fn batch_counts(keys: &[AuditKey]) -> Option<String> {
         .then(|| format!("items={}; failed={}", counts(|key| key.items), counts(|key| key.failed)))
 }
 
-/// Callers choose their request ids, and a spreadsheet must not take one for a formula. A
-/// spreadsheet that splits at another separator ignores our quotes, so a cell can begin after any.
+/// Quotes a CSV cell and prevents formula injection through caller-chosen text such as request ids.
+///
+/// A spreadsheet that splits on a different separator ignores our quotes, so a formula is also
+/// escaped after any character that could be a separator.
 fn cell(text: &str) -> String {
     let mut cell = String::from('"');
     let mut may_begin_cell = true;

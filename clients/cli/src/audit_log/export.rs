@@ -1,4 +1,4 @@
-//! `audit export`: the log up to a fresh checkpoint that most members signed.
+//! `audit export`: exports the audit log up to a fresh checkpoint signed by a majority of members.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -25,23 +25,24 @@ const TRIES: usize = 5;
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("form").required(true)))]
 pub struct Export {
-    /// A file of JSON lines, which `audit verify` checks
+    /// Write a file of JSON lines, which `audit verify` can check
     #[arg(long, group = "form", value_name = "FILE", value_hint = ValueHint::FilePath)]
     jsonl: Option<PathBuf>,
-    /// A file for spreadsheets; it proves nothing
+    /// Write a CSV file for spreadsheets; this format cannot be verified
     #[arg(long, group = "form", value_name = "FILE", value_hint = ValueHint::FilePath)]
     csv: Option<PathBuf>,
     /// Begin the CSV with a byte-order mark, which Excel needs to read it as UTF-8
     #[arg(long, conflicts_with_all = ["jsonl", "tiles"])]
     bom: bool,
-    /// A new directory in the layout of c2sp.org/tlog-tiles, for `audit verify` and other tools. It begins with
-    /// a whole tile of 256 leaves. Other tools need the newest tiles, so give no `--to` for them
+    /// Write a new directory in the c2sp.org/tlog-tiles layout, for `audit verify` and other tools.
+    /// The start is rounded down to a multiple of 256 leaves. Omit `--to` for other tools, which
+    /// need the newest tiles
     #[arg(long, group = "form", conflicts_with = "force", value_name = "DIRECTORY", value_hint = ValueHint::DirPath)]
     tiles: Option<PathBuf>,
-    /// The first leaf; default: the oldest that is kept
+    /// The first leaf to export; default: the oldest retained leaf
     #[arg(long, value_name = "LEAF")]
     from: Option<u64>,
-    /// The last leaf; default: the newest
+    /// The last leaf to export; default: the newest
     #[arg(long, value_name = "LEAF")]
     to: Option<u64>,
     /// Replace the file if it exists
@@ -145,7 +146,8 @@ impl Export {
     }
 }
 
-/// The checkpoint covers the record of the last prune, by which a verifier knows where the log begins.
+/// Fetches a cosigned checkpoint and the log's status, retrying if a prune happens in between. The
+/// checkpoint must cover the latest prune record, which tells a verifier where the log starts.
 async fn signed_log(client: &Client) -> Result<(String, AuditStatus), Failure> {
     let mut minimum = client.audit().await?.minimum;
     for _ in 0..TRIES {
@@ -157,7 +159,8 @@ async fn signed_log(client: &Client) -> Result<(String, AuditStatus), Failure> {
     Err(Failure::local("the log is being pruned: export again"))
 }
 
-/// Reads ahead for the leaf that makes another `unknown`. An export says only what its own leaves prove.
+/// Scans ahead for a later audit leaf that marks an earlier leaf's outcome as `unknown`. An export
+/// reports `unknown` only if it also contains that later leaf.
 #[derive(Default)]
 struct Ahead {
     next: u64,
@@ -178,7 +181,7 @@ impl Ahead {
     }
 }
 
-/// At least one entry, from `next` on.
+/// Fetches a non-empty page of audit entries, starting at leaf `next`.
 async fn page(client: &Client, next: u64, end: u64) -> Result<Vec<AuditEntry>, Failure> {
     let query = [
         ("order", Some("oldest".to_owned())),
@@ -187,12 +190,13 @@ async fn page(client: &Client, next: u64, end: u64) -> Result<Vec<AuditEntry>, F
     ];
     let entries = from_any(client, async |node| node.audit_entries(&query).await).await?.entries;
     if entries.first().is_none_or(|first| first.leaf != next) {
-        return Err(Failure::local(format_args!("leaf {next} was pruned meanwhile: export again")));
+        return Err(Failure::local(format_args!("leaf {next} was pruned during the export: export again")));
     }
     Ok(entries)
 }
 
-/// A tile is served whole while any of its leaves is kept, unless the others were never here.
+/// Rounds the start of `leaves` down to a tile boundary. The server serves a whole tile while it
+/// retains any of its leaves, unless it never had the earlier ones.
 async fn start_of_tile(client: &Client, leaves: std::ops::Range<u64>) -> Result<u64, Failure> {
     let Some(tile) = Tile::over(None, leaves.clone()).next() else { return Ok(leaves.start) };
     match fetch(client, tile).await {
@@ -212,7 +216,7 @@ async fn tiles(
     if fs::read_dir(directory).is_ok_and(|mut names| names.next().is_some()) {
         return Err(Failure::at(directory, "it is not empty"));
     }
-    // As private as the other forms, unless the directory was made for it.
+    // Make a new directory owner-only, like exported files. An existing directory keeps its mode.
     let made = fs::DirBuilder::new().recursive(true).mode(0o700).create(directory);
     made.map_err(|error| Failure::at(directory, error))?;
     let write = |name: &str, bytes: &[u8]| {

@@ -1,5 +1,7 @@
-//! Which leaves an export must have. Anybody can cut one at either end and make its header fit, so an auditor who
-//! expects more than a part has to say so.
+//! Checks that an audit export contains the expected range of leaves.
+//!
+//! An export that is truncated at either end, with its header adjusted, still verifies. To detect
+//! that, the auditor must state which range they expect.
 
 use std::ops::Range;
 
@@ -9,25 +11,26 @@ use crate::Failure;
 
 #[derive(Args, Debug)]
 pub(super) struct Extent {
-    /// Demand every leaf under its checkpoint that was not pruned
+    /// Require every unpruned leaf that the export's checkpoint covers
     #[arg(long)]
     whole: bool,
-    /// Demand the leaves from this one on; without --to, up to the checkpoint
+    /// Require the leaves starting at this one; without --to, up to the checkpoint
     #[arg(long, value_name = "LEAF")]
     from: Option<u64>,
-    /// Demand the leaves up to this one; without --from, all that were not pruned
+    /// Require the leaves up to this one; without --from, starting at the oldest unpruned leaf
     #[arg(long, value_name = "LEAF")]
     to: Option<u64>,
 }
 
 impl Extent {
-    /// `kept` goes from the minimum that the exported leaves record to the size of the checkpoint.
+    /// Fails if `exported` lacks a required leaf. `kept` is the unpruned range: from the last prune
+    /// point recorded in the export to the size of the checkpoint.
     pub(super) fn check(&self, exported: Range<u64>, kept: Range<u64>) -> Result<(), Failure> {
         if !self.whole && self.from.or(self.to).is_none() {
             return Ok(());
         }
         if let Some((from, to)) = self.from.zip(self.to).filter(|(from, to)| from > to) {
-            return Err(Failure::local(format_args!("`--from` {from} is behind `--to` {to}")));
+            return Err(Failure::local(format_args!("`--from` {from} must not be after `--to` {to}")));
         }
         let Range { start, end } = exported;
         let (first, last) = (self.from.unwrap_or(kept.start), self.to.unwrap_or(kept.end - 1));
@@ -70,6 +73,6 @@ mod tests {
             assert_eq!(named, missing.map(Ok::<u64, _>), "{case}");
         }
         let reversed = Extent { whole: false, from: Some(20), to: Some(10) }.check(0..90, 0..90);
-        assert_eq!(reversed.unwrap_err().to_string(), "`--from` 20 is behind `--to` 10");
+        assert_eq!(reversed.unwrap_err().to_string(), "`--from` 20 must not be after `--to` 10");
     }
 }

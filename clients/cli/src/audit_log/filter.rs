@@ -1,6 +1,7 @@
-//! Filter values as people type them. An empty result must not hide that a name was wrong.
+//! Resolves user-typed audit search filters, and warns when an empty result is probably due to a
+//! typo.
 //!
-//! The lookups are optional: the caller may lack the right to list tokens, keys or records.
+//! The lookups are best effort: the caller may lack permission to list tokens, keys or records.
 
 use client::Client;
 use model_types::{Action, TokenId};
@@ -11,11 +12,12 @@ use crate::Failure;
 use crate::output::notice;
 use crate::token::secret::Secret;
 
-/// How many keys are compared with a mistyped name.
+/// The maximum number of keys fetched to suggest a correction for a mistyped name.
 const KEYS_MAX: u32 = 1_000;
 const EDIT_DISTANCE_MAX: usize = 2;
 
-/// The principal as records have it. Also takes a bare id, a name, or the text of a token.
+/// Converts `given` to the principal string used in audit records. Also accepts a bare id, a name,
+/// or a token's secret.
 pub(super) async fn resolve_principal(client: &Client, given: &str) -> Result<String, Failure> {
     if let Some(secret) = Secret::find(given) {
         return Ok(format!("token:{}", secret.token_id()?));
@@ -70,7 +72,8 @@ pub(super) async fn warn_if_unknown_principal(client: &Client, principal: &str) 
 }
 
 pub(super) async fn warn_if_unknown_key(client: &Client, key: &str) {
-    // Not `client.key`: a failed call for the name could itself become a record with that name.
+    // Avoid `client.key`: a failed lookup could itself create an audit record with the mistyped
+    // name.
     let keys = client.first_keys(&ListKeys::default(), KEYS_MAX).await.map(|page| page.keys);
     let keys = keys.unwrap_or_default();
     if !keys.iter().any(|it| it.name == key || it.id == key)
@@ -81,7 +84,8 @@ pub(super) async fn warn_if_unknown_key(client: &Client, key: &str) {
     }
 }
 
-/// Not an error: the cluster's own work has further actions, and so may a newer cluster.
+/// Warns about an unrecognized action. It is not an error, because internal cluster tasks and newer
+/// servers record additional actions.
 pub(super) fn warn_if_unknown_action(action: &str) {
     if action.parse::<Action>().is_err() {
         let tip = suggestion(action, Action::ALL.iter().map(|it| it.as_str()));

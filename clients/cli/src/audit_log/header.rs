@@ -1,4 +1,5 @@
-//! What an export says of itself: the first line of JSON lines, or a file beside the tiles.
+//! The metadata of an audit export: the first line of a JSON lines export, or a separate file in a
+//! tiles export.
 
 use merkle_log::Hash;
 use serde::{Deserialize, Serialize};
@@ -13,10 +14,12 @@ pub(super) struct Header {
     pub(super) checkpoint: String,
     #[serde(flatten)]
     pub(super) signers: AuditSigners,
-    /// The first leaf, and the right edge of the tree before it.
+    /// The index of the first exported leaf. `before` is the Merkle tree's right edge at that
+    /// point.
     pub(super) from: u64,
     pub(super) before: Vec<Bytes64>,
-    /// The size behind the last leaf, and the proof from there to the checkpoint.
+    /// The index after the last exported leaf. `consistency` proves that the checkpoint extends the
+    /// tree of this size.
     pub(super) end: u64,
     pub(super) consistency: Vec<Bytes64>,
 }

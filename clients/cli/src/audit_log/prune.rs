@@ -1,4 +1,4 @@
-//! `audit prune`: gives up the oldest leaves.
+//! `audit prune`: permanently deletes the oldest audit records.
 
 use clap::Args;
 use client::Client;
@@ -14,13 +14,14 @@ use crate::{Failure, Global};
 
 #[derive(Args, Debug)]
 pub struct Prune {
-    /// The first leaf that stays. If those before it are younger than 90 days, the operators must sign
+    /// The first leaf to keep. Deleting leaves that are less than 90 days old requires operator
+    /// signatures
     #[arg(long, value_name = "LEAF")]
     before: u64,
-    /// The SHA-256 of the export that has the pruned leaves, for the record
+    /// The SHA-256 of the export that archives the pruned leaves, to be recorded in the audit log
     #[arg(long, value_name = "HEX", value_parser = |text: &str| Hash::from_hex(text).map_err(|_| "expected 64 hexadecimal digits"))]
     archived_sha256: Option<Hash>,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
     #[command(flatten)]
@@ -30,7 +31,7 @@ pub struct Prune {
 impl Prune {
     pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
         let Self { before, archived_sha256: archived, yes, signers } = self;
-        confirm(&format!("No node will have the leaves before {before} any more."), yes)?;
+        confirm(&format!("The leaves before {before} will be permanently deleted from every node."), yes)?;
         let mut prune = PruneAudit {
             before,
             archived_sha256: archived.map(hex::encode),

@@ -1,4 +1,4 @@
-//! Builds the tree again from the leaves of an export. Its errors name the leaf.
+//! Rebuilds the Merkle tree from the leaves of an audit export. Errors identify the offending leaf.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use wire::AuditEntry;
 use super::header::{Header, hashes};
 use crate::Failure;
 
-/// A checkpoint that the verifier has kept from before.
+/// A checkpoint that the auditor saved earlier, which the exported log must extend.
 pub(super) struct Earlier {
     checkpoint: Checkpoint,
     note: String,
@@ -25,20 +25,22 @@ impl Earlier {
 
 pub(super) struct Replay {
     tree: Frontier,
-    /// The size behind the last leaf that the export announces.
+    /// The index after the last leaf, according to the export's header.
     end: u64,
     earlier: Option<Earlier>,
-    /// That of the tree when it had the size of `earlier`.
+    /// The root hash that the rebuilt tree had at the size of the earlier checkpoint.
     root_then: Option<Hash>,
     log_key: Option<Verifier>,
-    /// As the last leaf lists them that lists any.
+    /// The cluster's member ids, from the most recent audit leaf that lists them.
     pub(super) members: BTreeSet<u64>,
-    /// Its leaves say that the cluster has none below this.
+    /// The oldest leaf index that the cluster retains, according to the prune and restore records
+    /// in the export.
     pub(super) minimum: u64,
-    /// Leaves that the export calls `unknown`, and those that its leaves renounce.
+    /// The leaves whose outcome the export shows as `unknown`. They must match `renounced`, the
+    /// leaves that a later leaf marks as unknown.
     pub(super) unknown: BTreeSet<u64>,
     pub(super) renounced: BTreeSet<u64>,
-    /// What the last leaf completed of the tiles above level 0.
+    /// Subtree hashes that the latest leaf completed and that are stored in tiles above level 0.
     pub(super) tiled: Vec<(Subtree, Hash)>,
 }
 
@@ -52,7 +54,9 @@ impl Replay {
         match earlier.as_ref().map(|it| it.checkpoint.size) {
             Some(size) if size < from => {
                 return Err(Failure::local(format_args!(
-                    "leaf {size} is missing: the export begins with leaf {from}, behind the given checkpoint of {size} leaves. Verify an export that has those between, and give its checkpoint"
+                    "leaf {size} is missing: the export begins with leaf {from}, after the given \
+                     checkpoint of {size} leaves. Verify an export that covers the gap, and use \
+                     its checkpoint"
                 )));
             }
             Some(size) if size > end => {
@@ -91,7 +95,7 @@ impl Replay {
         );
         if said.leaf != self.tree.size() {
             return Err(self.fault(format_args!(
-                "is removed or out of order: leaf {} stands in its place",
+                "is removed or out of order: found leaf {} instead",
                 said.leaf
             )));
         }
@@ -134,7 +138,7 @@ impl Replay {
         let (from, end) = (header.from, header.end);
         if self.tree.size() < end {
             return Err(self.fault(format_args!(
-                "is missing: the export is cut, and should end with leaf {}",
+                "is missing: the export is truncated, and should end with leaf {}",
                 end - 1
             )));
         }
@@ -146,7 +150,8 @@ impl Replay {
         }
         if size > end && header.consistency.is_empty() {
             return Err(self.fault(format_args!(
-                "is missing: the export is cut, or its checkpoint of {size} leaves is that of a newer one"
+                "is missing: the export is truncated, or its checkpoint of {size} leaves belongs \
+                 to a newer export"
             )));
         }
         let fits = hashes(&header.consistency)
@@ -157,7 +162,8 @@ impl Replay {
                 end - 1
             )));
         }
-        // Last, or the cluster would be blamed for a changed export.
+        // Compare with the earlier checkpoint last, so that a tampered export is not reported as a
+        // forked log.
         self.compare_earlier()
     }
 
@@ -170,7 +176,7 @@ impl Replay {
     }
 
     fn parse(&self, bytes: &[u8]) -> Result<Leaf, Failure> {
-        Leaf::parse(bytes).map_err(|why| self.fault(format_args!("can not be read: {why}")))
+        Leaf::parse(bytes).map_err(|why| self.fault(format_args!("cannot be read: {why}")))
     }
 
     fn compare_earlier(&self) -> Result<(), Failure> {
@@ -179,11 +185,13 @@ impl Replay {
         let Some(Earlier { checkpoint, note }) = self.earlier.as_ref().filter(differs) else {
             return Ok(());
         };
-        // A forger brings a log key of his own, so this is no excuse.
+        // Fail even if the export's log key did not sign the earlier checkpoint: a forger would
+        // supply their own key.
         let doubt = if self.log_key.as_ref().is_some_and(|key| key.has_signed(note)) {
             ""
         } else {
-            ", unless that file is damaged or of another log: the export's log key has not signed it"
+            ", unless that file is damaged or belongs to another log: the export's log key has \
+             not signed it"
         };
         Err(Failure::local(format_args!(
             "leaf {} follows another history than the given checkpoint: the log has forked{doubt}",
@@ -192,7 +200,8 @@ impl Replay {
     }
 }
 
-/// Where the log begins after a prune, or after a restore that did not have all leaves.
+/// Returns the log's new first index if `leaf` records a prune, or a restore that lacked older
+/// leaves.
 fn minimum_after(leaf: &Leaf) -> Option<u64> {
     let detail = match leaf.action.as_str() {
         "pruned" => "before",

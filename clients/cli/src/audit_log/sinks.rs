@@ -1,4 +1,4 @@
-//! `audit sinks`: where the log is sent.
+//! `audit sinks`: manages the external destinations that receive the audit log.
 
 use std::path::{Path, PathBuf};
 
@@ -21,42 +21,42 @@ pub enum Command {
     List,
     /// Show a sink
     Show {
-        /// Its name
+        /// The name of the sink
         id: String,
     },
-    /// Add a sink. It gets the records from now on, or from --position
+    /// Add a sink. It receives new records, or those starting at --position
     Add {
-        /// A name for it
+        /// The name of the new sink
         id: String,
-        /// `file`, `syslog`, `webhook` or `otlp`
+        /// The type of sink: `file`, `syslog`, `webhook` or `otlp`
         #[arg(long)]
         kind: SinkKind,
         #[command(flatten)]
         options: Box<Options>,
     },
-    /// Change a sink. What is not given stays
+    /// Change a sink. Omitted options keep their values
     Update {
-        /// Its name
+        /// The name of the sink
         id: String,
         #[command(flatten)]
         options: Box<Options>,
     },
     /// Remove a sink
     Remove {
-        /// Its name
+        /// The name of the sink
         id: String,
     },
 }
 
 #[derive(Args, Debug)]
 pub struct Options {
-    /// webhook, otlp: where to POST
+    /// webhook, otlp: the URL to POST records to
     #[arg(long)]
     url: Option<String>,
-    /// webhook: the key with which each request is signed
+    /// webhook: a file with the key that signs each request
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     secret_file: Option<PathBuf>,
-    /// webhook, otlp: the value of the header `Authorization`, or of --header
+    /// webhook, otlp: a file with the value of the `Authorization` header, or of --header
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     authorization_file: Option<PathBuf>,
     /// webhook, otlp: the header in which --authorization-file is sent, such as `api-key`
@@ -65,37 +65,37 @@ pub struct Options {
     /// syslog: how messages are separated; default: octet-counting
     #[arg(long, value_parser = one_of!(SyslogFraming))]
     framing: Option<SyslogFraming>,
-    /// syslog: where it listens on TCP
+    /// syslog: the TCP address of the server
     #[arg(long, value_name = "HOST:PORT")]
     address: Option<String>,
     /// syslog: whether to use TLS; default: false
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     tls: Option<bool>,
-    /// The CA of the receiver, or its own certificate; default: those of the leader's system
+    /// The receiver's CA or its own certificate; default: the system trust store of the leader
     #[arg(long = "ca", value_name = "FILE", value_hint = ValueHint::FilePath)]
     receiver_ca: Option<PathBuf>,
-    /// file: below the folder that `files` in each node's `[audit]` names
+    /// file: the path, relative to the directory set by `files` in each node's `[audit]` section
     #[arg(long)]
     path: Option<String>,
-    /// file: rotate it at this size; default: 104857600
+    /// file: rotate the file at this size in bytes; default: 104857600
     #[arg(long, value_name = "NUMBER")]
     rotate_bytes: Option<u64>,
-    /// file: how many rotated files stay; default: 5
+    /// file: the number of rotated files to keep; default: 5
     #[arg(long, value_name = "NUMBER")]
     keep: Option<u32>,
-    /// Only records about these keys, with commas between them; empty for all
+    /// Send only records about these keys, separated by commas; empty for all
     #[arg(long, value_name = "KEYS")]
     key: Option<String>,
-    /// Only records of these principals
+    /// Send only records of these principals
     #[arg(long, value_name = "PRINCIPALS")]
     principal: Option<String>,
-    /// Only records of these actions
+    /// Send only records of these actions
     #[arg(long, value_name = "ACTIONS")]
     action: Option<String>,
-    /// Only records with these outcomes
+    /// Send only records with these outcomes
     #[arg(long, value_name = "OUTCOMES")]
     outcome: Option<String>,
-    /// The next leaf to send
+    /// The index of the next audit leaf to send
     #[arg(long, value_name = "LEAF")]
     position: Option<u64>,
 }

@@ -1,4 +1,5 @@
-//! Checks a directory of tiles: its leaves, and every hash that other tools would take from it.
+//! Verifies an audit export in tlog-tiles format: the leaves, and every hash that third-party tools
+//! would read.
 
 use std::fs;
 use std::path::Path;
@@ -10,7 +11,7 @@ use super::replay::Replay;
 use crate::Failure;
 
 pub(super) fn check(directory: &Path, header: &Header, replay: &mut Replay) -> Result<(), Failure> {
-    // Of leaves that were pruned the tiles above level 0 still have hashes.
+    // Tiles above level 0 still contain hashes that cover pruned leaves, so check those too.
     let before = Subtree::covering(0..header.from).zip(hashes(&header.before).unwrap_or_default());
     for (subtree, hash) in before.filter(|(subtree, _)| subtree.level >= Tile::HEIGHT) {
         check_above(directory, header.end, subtree, &hash)?;
@@ -44,7 +45,7 @@ pub(super) fn check(directory: &Path, header: &Header, replay: &mut Replay) -> R
     Ok(())
 }
 
-/// Whether the hashes that a tile above level 0 has for a subtree make this one.
+/// Checks that the hashes stored for `subtree` in a tile above level 0 combine to `hash`.
 fn check_above(directory: &Path, size: u64, subtree: Subtree, hash: &Hash) -> Result<(), Failure> {
     let height = subtree.level % Tile::HEIGHT;
     let leftmost = Subtree { level: subtree.level - height, index: subtree.index << height };

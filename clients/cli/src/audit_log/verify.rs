@@ -1,4 +1,4 @@
-//! `audit verify`: needs the export and public keys, and nothing of the cluster.
+//! `audit verify`: verifies an audit export offline, using only public keys.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -18,21 +18,22 @@ use super::replay::{Earlier, Replay};
 use crate::output::{facts, notice};
 use crate::{Failure, Global, operators_pem, progress};
 
-/// Far more than the largest leaf takes as JSON.
+/// The line length limit, well above the JSON size of the largest audit record.
 const LINE_MAX: u64 = 4 << 20;
 
 #[derive(Args, Debug)]
 pub struct Verify {
-    /// What `audit export` wrote with --jsonl or --tiles
+    /// The file or directory written by `audit export` with --jsonl or --tiles
     #[arg(value_hint = ValueHint::AnyPath)]
     path: PathBuf,
-    /// A checkpoint that you kept earlier: the log must have grown from it
+    /// A checkpoint that you saved earlier; the exported log must extend it
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     checkpoint: Option<PathBuf>,
-    /// The log key as you know it; default: what the export says
+    /// The trusted public key of the log; default: the key named in the export
     #[arg(long, value_name = "VKEY")]
     log_key: Option<String>,
-    /// What `cluster operators` printed: most members must have signed, and these operators for them
+    /// A file with the output of `cluster operators`; requires signatures from a majority of
+    /// members, admitted by these operators
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     operators: Option<PathBuf>,
     /// The key of a witness that must have cosigned; repeat it for each
@@ -48,7 +49,7 @@ struct Verified {
     from: u64,
     to: u64,
     size: u64,
-    /// The leaves say that the cluster has none below this.
+    /// The oldest leaf index that the cluster retains, according to the exported records.
     minimum: u64,
     signed_by: Vec<String>,
 }
@@ -87,10 +88,11 @@ impl Verify {
             Checkpoint::parse(&header.checkpoint).filter(|it| it.origin == header.origin);
         let checkpoint = checkpoint
             .ok_or_else(|| Failure::local("the export has no checkpoint of its origin"))?;
-        // First, or the leaves would be blamed for a changed checkpoint.
+        // Check the signature first, so that a tampered checkpoint is not reported as tampered
+        // leaves.
         let log_key = Verifier::parse(self.log_key.as_ref().unwrap_or(&header.log_key).trim());
         if !log_key
-            .ok_or_else(|| Failure::local("the log key is not `name+id+key` of Ed25519"))?
+            .ok_or_else(|| Failure::local("the log key must be an Ed25519 key in the form `name+id+key`"))?
             .has_signed(&header.checkpoint)
         {
             return Err(Failure::local("the log key has not signed the checkpoint"));
@@ -99,7 +101,7 @@ impl Verify {
         self.extent.check(header.from..header.end, replay.minimum..checkpoint.size)?;
         let mut signed_by = vec!["the log key".to_owned()];
         if header.end < checkpoint.size {
-            // They may have changed since.
+            // The membership may have changed between the last exported leaf and the checkpoint.
             replay.members.clear();
         }
         match operators {
@@ -159,7 +161,7 @@ fn lines(path: &Path, earlier: Option<Earlier>) -> Result<(Header, Replay), Fail
         (&mut file)
             .take(LINE_MAX)
             .read_until(b'\n', &mut line)
-            // A byte that is no UTF-8 is damage to the leaf of its line.
+            // Decode lossily, so that invalid UTF-8 is reported as damage to a specific leaf.
             .map(|bytes| (bytes > 0).then(|| String::from_utf8_lossy(&line).into_owned()))
             .map_err(unread)
     };
@@ -191,7 +193,9 @@ fn tiles(directory: &Path, earlier: Option<Earlier>) -> Result<(Header, Replay),
     Ok((header, replay))
 }
 
-/// From the operators' keys to their statements, to the identity keys, to the lines under the checkpoint.
+/// Returns the members that signed the checkpoint, and fails unless they are a majority. Trust is
+/// chained from the operator keys, through their admission statements, to each member's identity
+/// key.
 fn cosigners(
     header: &Header,
     operators: &Operators,
@@ -205,7 +209,8 @@ fn cosigners(
     let mut signed = std::collections::BTreeMap::new();
     for member in &header.signers.members {
         let said: Statement = trust::decode(&member.statement.0).map_err(Failure::local)?;
-        // The given operators may be those of any time.
+        // The supplied operator set may come from any point in the history of operator changes, so
+        // try each.
         let pins = (0..=links.len()).map(|known| {
             Pinned::latest(said.lineage, operators.clone(), &links[..known]).after(&links).0
         });

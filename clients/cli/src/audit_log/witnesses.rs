@@ -1,4 +1,4 @@
-//! `audit witnesses`: who cosigns the log from outside.
+//! `audit witnesses`: manages the external witnesses that cosign audit log checkpoints.
 
 use clap::Subcommand;
 use client::Client;
@@ -12,21 +12,22 @@ use crate::{Failure, Global};
 pub enum Command {
     /// List the witnesses, and what each cosigned last
     List,
-    /// Add a witness, or give one another URL. It must know the origin and the log key of `audit status`
+    /// Add a witness or change its URL. Configure the witness with the origin and log key from
+    /// `audit status`
     Add {
-        /// What stands before `/add-checkpoint`
+        /// The base URL of the witness, without `/add-checkpoint`
         #[arg(long)]
         url: String,
-        /// Its verifier key: `name+id+key`
+        /// The verifier key of the witness: `name+id+key`
         #[arg(long)]
         vkey: String,
-        /// Default: the name in its key
+        /// The name of the witness; default: the name in its key
         #[arg(long)]
         name: Option<String>,
     },
     /// Remove a witness
     Remove {
-        /// Its name
+        /// The name of the witness
         name: String,
     },
 }

@@ -1,4 +1,4 @@
-//! What a campaign asks a cluster. The calls block, as its work on files does.
+//! The API calls used to re-encrypt files. They are blocking, like the file I/O around them.
 
 use client::{Client, Error};
 use tokio::runtime::Handle;

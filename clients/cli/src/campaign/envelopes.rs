@@ -1,7 +1,8 @@
-//! Files of `strongroom encrypt`.
+//! Re-encrypts files written by `strongroom encrypt`.
 //!
-//! A file gets a new header before the same chunks, and its data key does not leave the cluster. Where that key
-//! may be known, the file gets a new one: then its plaintext goes from one thread to another, and to no disk.
+//! Normally only the header changes, and the data key never leaves the cluster. If the data key may
+//! be exposed, the file gets a new one. The plaintext is then piped between two threads and never
+//! written to disk.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -19,11 +20,12 @@ use super::report::Why;
 use super::state::{Campaign, Envelope};
 use crate::batches::batches;
 
-/// Files of one batch. Few, because the data keys of a batch that is interrupted were made in vain.
+/// The maximum number of files per batch. It is small because an interruption wastes the batch's
+/// new data keys.
 const WAITING_MAX: usize = 64;
 const DATA_KEY_BYTES: usize = 32;
 
-/// The data key of a file, and its next one.
+/// A file's current data key and its replacement.
 struct DataKeys {
     old: SecretBytes,
     new: SecretBytes,
@@ -38,7 +40,8 @@ impl Campaign<'_> {
         }
         let header = StreamHeader::read(&mut file).map_err(Why::local)?;
         let wrapped = header.wrapped_key().to_vec();
-        // Whoever knows the version that it was moved from knows its data key.
+        // A file whose header was rewrapped kept its data key, which anyone with the previous key
+        // version can know.
         let is_exposed = self.options.makes_data_keys() && header.was_moved();
         match self.judge(&wrapped, is_exposed)? {
             None => {}
@@ -87,7 +90,8 @@ impl Campaign<'_> {
         }
     }
 
-    /// The header grows, and a write in place would not be atomic: so the chunks are copied.
+    /// Writes a copy of the file with a new header. An in-place update is not possible: the header
+    /// grows, and the write would not be atomic.
     fn move_header(&self, envelope: &Envelope, wrapped: &[u8]) -> Result<(), StreamError> {
         let (header, mut source, mut replacement) = self.begin(envelope)?;
         replacement.writer.write_all(&header.moved(wrapped)?)?;
@@ -118,7 +122,8 @@ impl Campaign<'_> {
         opened
     }
 
-    /// The new data keys are made here and encrypted by the cluster, because `data-key` takes no batch.
+    /// Re-encrypts files with new data keys. The keys are generated locally and encrypted by the
+    /// cluster, because the `data-key` endpoint has no batch form.
     fn rewrite_opened(&mut self, opened: Vec<(&Envelope, DataKeys)>) {
         let Some((first, _)) = opened.first() else { return };
         let key = self.options.to_key.as_deref().unwrap_or(&first.old.key);
@@ -138,7 +143,8 @@ impl Campaign<'_> {
         }
     }
 
-    /// What the cluster answered, and in it what became of the file.
+    /// Adds one file's outcome to the report. The outer result is from the API call, the inner one
+    /// from rewriting the file.
     fn account_for(&mut self, envelope: &Envelope, outcome: Result<Result<(), StreamError>, Why>) {
         match outcome {
             Ok(Ok(())) => {
@@ -153,7 +159,8 @@ impl Campaign<'_> {
         }
     }
 
-    /// The file behind its header, and what will take its place.
+    /// Opens the file and returns its header, a reader for the rest, and the temporary file that
+    /// will replace it.
     fn begin(
         &self,
         envelope: &Envelope,
@@ -190,9 +197,11 @@ impl Campaign<'_> {
                 &mut replacement.writer,
                 |_| (),
             );
-            // After a failed write nobody reads on, and the other thread must not wait for that.
+            // Close the pipe, so that the decrypting thread does not block forever after a failed
+            // write.
             drop(plaintext);
-            // A file that does not open looks like a shorter one from here: only both results say that it is whole.
+            // To the encrypting side, a decryption failure looks like an early end of file, so
+            // check both results.
             let decrypted =
                 decrypting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
             encrypted.and(decrypted)
@@ -214,7 +223,7 @@ struct Interruptible<'a, R> {
 impl<R: io::Read> io::Read for Interruptible<'_, R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         if self.interrupted.load(Ordering::Relaxed) {
-            // Not of the kind `Interrupted`, which readers repeat.
+            // Avoid `ErrorKind::Interrupted`, which callers of `read` retry.
             return Err(io::Error::other("interrupted"));
         }
         self.source.read(buffer)

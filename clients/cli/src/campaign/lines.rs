@@ -1,7 +1,7 @@
-//! Files of JSON lines. Only the ciphertexts change: every other byte is copied, never parsed and printed.
+//! Re-encrypts ciphertexts inside JSON lines files. All other bytes are copied unchanged.
 //!
-//! A file is read in pieces of whole lines. Nothing is written before the first piece that needs it. When the
-//! campaign ends early, the rest is copied as it is, so that what was done in the file stays done.
+//! A file is read in chunks of whole lines, and writing starts at the first chunk that changes. If
+//! the run stops early, the rest of the file is copied as is, so that progress is kept.
 
 use std::collections::BTreeMap;
 use std::fs::{File, Metadata};
@@ -20,30 +20,32 @@ use super::state::Campaign;
 use crate::batches::batches;
 
 pub(super) const LINE_MAX: usize = 16 << 20;
-/// A piece ends with the line that makes it this long, or that fills a batch.
+/// A chunk ends at the first line that brings it to this size or fills an API batch.
 const PIECE_BYTES: usize = 4 << 20;
 const MARK: &[u8] = "\u{feff}".as_bytes();
 
-/// One file on its way.
+/// The state of re-encrypting one JSON lines file.
 struct Pass<'a> {
     path: &'a Path,
     before: Metadata,
     reader: BufReader<File>,
-    /// The number of the last line that was begun.
+    /// The current line number.
     line: u64,
-    /// That line is too long, and its end is still to be read.
+    /// Whether the reader is in the middle of a line that exceeds the length limit.
     is_in_long_line: bool,
-    /// Bytes of the pieces before the present one.
+    /// The file offset of the current chunk.
     passed: u64,
     writing: Writing,
-    /// What has new ciphertexts, which count once the file is replaced.
+    /// The number of re-encrypted values per old key version. Added to the report once the file is
+    /// replaced.
     moved: BTreeMap<Old, u64>,
 }
 
 enum Writing {
     NotYet,
     Into(Box<Replacement>),
-    /// A dry run, or a file that can not be replaced: what is old in it is only counted.
+    /// Outdated ciphertexts are only counted, because this is a dry run or the file cannot be
+    /// replaced.
     Never,
 }
 
@@ -53,10 +55,10 @@ struct Piece {
     items: Vec<Item>,
 }
 
-/// A ciphertext under an old version.
+/// A ciphertext that needs re-encryption.
 struct Item {
     line: u64,
-    /// In its piece, with the quotes.
+    /// The byte range of the JSON string within its chunk, including the quotes.
     place: Range<usize>,
     ciphertext: Bytes64,
     aad: Bytes64,
@@ -155,10 +157,10 @@ impl Campaign<'_> {
         Ok(piece)
     }
 
-    /// Adds the items of the last line of a piece, which begins at `start`.
+    /// Collects the outdated ciphertexts in the chunk's last line, which begins at `start`.
     fn read_line(&mut self, &Pass { path, line, .. }: &Pass<'_>, piece: &mut Piece, start: usize) {
         let text = &piece.bytes[start..];
-        // On any line, because files are joined with `cat`.
+        // Accept a byte-order mark on any line, because files may have been joined with `cat`.
         let text = text.strip_prefix(MARK).unwrap_or(text).trim_ascii();
         if text.is_empty() {
             return;
@@ -195,11 +197,11 @@ impl Campaign<'_> {
         let is_number = value.starts_with(|first: char| first == '-' || first.is_ascii_digit());
         let aad = if is_number { Ok(value.to_owned()) } else { serde_json::from_str(value) };
         let aad = aad
-            .map_err(|_| Why::local(format_args!("there is no text and no number at {pointer}")))?;
+            .map_err(|_| Why::local(format_args!("the value at {pointer} must be a string or a number")))?;
         Ok(aad.into_bytes().into())
     }
 
-    /// The new ciphertexts, with their places.
+    /// Re-encrypts `items`, and returns each new ciphertext with the byte range that it replaces.
     fn reencrypt(
         &mut self,
         path: &Path,
@@ -241,7 +243,7 @@ impl Campaign<'_> {
 }
 
 impl Pass<'_> {
-    /// A replacement that has the pieces so far.
+    /// Creates the replacement file and copies the already processed chunks into it.
     fn begin(&self) -> io::Result<Box<Replacement>> {
         let mut replacement = Replacement::begin(self.path, self.before.clone())?;
         io::copy(&mut File::open(self.path)?.take(self.passed), &mut replacement.writer)?;
@@ -252,10 +254,11 @@ impl Pass<'_> {
 fn ciphertext(value: &RawValue, pointer: &Pointer) -> Result<Bytes64, Why> {
     let text = serde_json::from_str::<String>(value.get()).ok();
     let bytes = text.and_then(|text| Bytes64::parse(&text).ok());
-    bytes.ok_or_else(|| Why::local(format_args!("the value at {pointer} is no text in base64")))
+    bytes.ok_or_else(|| Why::local(format_args!("the value at {pointer} must be a base64 string")))
 }
 
-/// Without the parser's own words, which count lines from the one at hand.
+/// Describes invalid JSON. The parser's message is omitted because its line number is relative to
+/// this line.
 fn no_json(error: &serde_json::Error) -> Why {
     Why::local(format_args!("the line is not one JSON value in UTF-8 (column {})", error.column()))
 }

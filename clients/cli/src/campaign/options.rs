@@ -8,7 +8,8 @@ use super::pointer::Pointer;
 
 #[derive(Args, Debug)]
 pub struct Reencrypt {
-    /// The name of the key that the ciphertexts are under; for files that are rewritten, default: every key
+    /// The key that the ciphertexts are currently encrypted under; when rewriting files, default:
+    /// every key
     #[arg(long, short, required_unless_present = "paths")]
     pub(crate) key: Option<String>,
     /// The key to encrypt under; default: the same key, with its primary version
@@ -17,27 +18,28 @@ pub struct Reencrypt {
     /// The additional authenticated data of the ciphertexts
     #[arg(long, default_value = "")]
     pub(crate) aad: String,
-    /// The additional authenticated data from now on; default: the same
+    /// The new additional authenticated data; default: unchanged
     #[arg(long, value_name = "AAD")]
     pub(crate) to_aad: Option<String>,
-    /// Rewrite files of JSON lines, which have a ciphertext at this place, such as `/card/number`; repeat it
-    /// for each
+    /// Rewrite JSON lines files that have a ciphertext at this JSON pointer, such as
+    /// `/card/number`; repeatable
     #[arg(long = "pointer", value_name = "POINTER", requires = "paths")]
     pub(crate) pointers: Vec<Pointer>,
-    /// The place in each line that has its additional authenticated data: a text or a number
+    /// The JSON pointer to each line's additional authenticated data, a string or a number
     #[arg(long, value_name = "POINTER", requires = "pointers", conflicts_with = "aad")]
     pub(crate) aad_pointer: Option<Pointer>,
-    /// Rewrite nothing, and report what is under old versions
+    /// Report which ciphertexts use old versions, without rewriting anything
     #[arg(long, requires = "paths")]
     pub(crate) dry_run: bool,
     /// Give encrypted files a new data key, and not only a new header
     #[arg(long, requires = "paths")]
     pub(crate) new_data_key: bool,
-    /// Go on even if the old key or version is compromised; encrypted files get a new data key
+    /// Proceed even if the old key or version is compromised; encrypted files get a new data key
     #[arg(long)]
     pub(crate) accept_compromised: bool,
-    /// Encrypted files, files of JSON lines, and directories with them: they are rewritten. Or one file with
-    /// ciphertexts of the API in base64, one a line: the new ones are printed. Default: such lines from stdin
+    /// Encrypted files, JSON lines files or directories to rewrite in place. Or a single file with
+    /// one base64 ciphertext per line, for which the new ciphertexts are printed. Default: read
+    /// such lines from stdin
     #[arg(value_name = "PATH", value_hint = ValueHint::AnyPath)]
     pub(crate) paths: Vec<PathBuf>,
 }

@@ -1,4 +1,5 @@
-//! JSON pointers (RFC 6901) that find the bytes of a value, so that all around it can stay as it is.
+//! JSON pointers (RFC 6901) that locate a value's raw bytes, so that it can be replaced without
+//! reformatting the document.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -17,7 +18,7 @@ pub(crate) struct Pointer {
 pub(crate) struct NoPointer;
 
 impl Pointer {
-    /// The value as a part of the document's own text. `None` where there is none, or `null`.
+    /// Returns the value as a slice of `document`, or `None` if it is missing or `null`.
     pub(super) fn find<'a>(
         &self,
         document: &'a RawValue,

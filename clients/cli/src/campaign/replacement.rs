@@ -1,6 +1,7 @@
-//! A file that takes the place of another one: whole or not at all, also when the machine loses power.
+//! Atomic file replacement that is safe against power loss.
 //!
-//! Unlike `--out`, it never falls back to writing in place: the old file may be the only copy of its data.
+//! Unlike `--out`, it never falls back to writing in place: the old file may be the only copy of
+//! its data.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata, OpenOptions};
@@ -11,7 +12,7 @@ use std::path::{Path, PathBuf};
 const PREFIX: &str = ".strongroom-";
 const SUFFIX: &str = ".tmp";
 
-/// Deleted unless it is finished.
+/// A temporary file that replaces the original on `finish`, and is deleted if dropped earlier.
 pub(super) struct Replacement {
     pub(super) writer: BufWriter<File>,
     temporary: PathBuf,
@@ -19,13 +20,14 @@ pub(super) struct Replacement {
     before: Metadata,
 }
 
-/// Whether it is the name of what a program is writing, or was writing when it was killed.
+/// Returns whether `name` is one of our temporary files, either in use or left by a killed process.
 pub(super) fn is_temporary(name: &OsStr) -> bool {
     name.to_str().is_some_and(|name| name.starts_with(PREFIX) && name.ends_with(SUFFIX))
 }
 
 impl Replacement {
-    /// `before` is of the file at `path`, from before any of it was read.
+    /// Starts replacing `path`. `before` is the file's metadata from before it was read, used to
+    /// detect concurrent changes.
     pub(super) fn begin(path: &Path, before: Metadata) -> io::Result<Self> {
         if before.nlink() > 1 {
             let links = before.nlink();
@@ -38,9 +40,9 @@ impl Replacement {
         crypto::random(&mut random).map_err(io::Error::other)?;
         let temporary = name.with_file_name(format!("{PREFIX}{}{SUFFIX}", hex::encode(random)));
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary);
-        let writer = BufWriter::new(file.map_err(because("no file can be created beside it"))?);
+        let writer = BufWriter::new(file.map_err(because("cannot create a temporary file in its directory"))?);
         let replacement = Self { writer, temporary, name, before };
-        replacement.inherit().map_err(because("its owner and mode can not be kept"))?;
+        replacement.inherit().map_err(because("cannot preserve its owner and mode"))?;
         Ok(replacement)
     }
 
@@ -65,20 +67,21 @@ impl Replacement {
             return Err(changed());
         }
         fs::rename(&self.temporary, &self.name)?;
-        // The old version may be destroyed next: the old file must not come back after a crash.
+        // Sync the directory: the old key version may be destroyed next, so a crash must not bring
+        // back the old file.
         File::open(self.name.with_file_name("."))?.sync_all()
     }
 }
 
 impl Drop for Replacement {
     fn drop(&mut self) {
-        // After the rename it is gone.
+        // This fails harmlessly if the temporary file was already renamed.
         let _ = fs::remove_file(&self.temporary);
     }
 }
 
 pub(super) fn changed() -> io::Error {
-    io::Error::other("another program changed it meanwhile")
+    io::Error::other("another program changed the file during re-encryption")
 }
 
 fn because(what: &'static str) -> impl Fn(io::Error) -> io::Error {

@@ -1,4 +1,4 @@
-//! What a campaign has done, and what is left. Its size does not grow with the number of ciphertexts.
+//! The summary of a re-encryption run. Its size does not grow with the number of ciphertexts.
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
@@ -11,19 +11,19 @@ use crate::Failure;
 use crate::output::{count, facts, or_dash, rows};
 use crate::page::Page;
 
-/// How many failures are named.
+/// The maximum number of failures listed individually in the report.
 const NAMED_MAX: usize = 20;
 
 #[derive(Debug, Default, Serialize)]
 pub(super) struct Report {
     dry_run: bool,
-    /// Whether every path was gone through. If not, more may be left than is counted.
+    /// Whether every path was processed. If not, more old ciphertexts may remain than were counted.
     pub(super) complete: bool,
-    /// Encrypted files and files of JSON lines.
+    /// The number of encrypted files and JSON lines files examined.
     pub(super) files: u64,
     pub(super) rewritten_files: u64,
     pub(super) skipped_files: u64,
-    /// Of those, the ones that `--pointer` would have taken.
+    /// The number of JSON lines files skipped because `--pointer` was not given.
     pub(super) skipped_for_pointer: u64,
     pub(super) reencrypted: u64,
     pub(super) current: u64,
@@ -31,7 +31,7 @@ pub(super) struct Report {
     #[serde(serialize_with = "by_version")]
     left: BTreeMap<Old, u64>,
     failed: u64,
-    /// The first ones.
+    /// Details of the first `NAMED_MAX` failures.
     failures: Vec<Failed>,
     #[serde(skip)]
     was_refused: bool,
@@ -45,13 +45,13 @@ struct Failed {
     why: String,
 }
 
-/// Why something was not done.
+/// The reason why a file or ciphertext was not re-encrypted.
 #[derive(Clone, Debug)]
 pub(super) enum Why {
-    /// By the cluster.
+    /// The cluster rejected the request.
     Refused(String),
     Local(String),
-    /// The campaign ends early, and says why once.
+    /// The whole run is stopping early. The cause is reported once, not per item.
     Stopped,
 }
 

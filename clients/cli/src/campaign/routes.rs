@@ -1,6 +1,7 @@
-//! Whether a ciphertext is where it should be, by the key and the version that it names.
+//! Decides whether a ciphertext needs re-encryption, from the key id and version in its header.
 //!
-//! That name is not authenticated. It chooses what is sent, and the cluster checks what it gets.
+//! The header is not authenticated here. It only selects what to send; the cluster verifies each
+//! ciphertext.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,13 +17,13 @@ use crate::Failure;
 pub(super) enum Standing {
     Current,
     Old(Old),
-    /// `--key` names another one.
+    /// The ciphertext belongs to a key other than the one selected with `--key`.
     OfOtherKey,
-    /// It names no key of this cluster and namespace.
+    /// The ciphertext does not belong to any key in this cluster and namespace.
     Foreign,
 }
 
-/// A version that ciphertexts should leave.
+/// A key name and version, usually one that ciphertexts must be migrated away from.
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) struct Old {
     pub(super) key: Arc<str>,
@@ -37,11 +38,12 @@ pub(super) struct Routes {
     rest: Rest,
 }
 
-/// The keys that are not known.
+/// How to handle a key id that is not cached yet.
 enum Rest {
-    /// They are of no interest.
+    /// Ignore other keys, because `--key` selects one.
     Others,
-    /// They are listed from this page on, as far as is needed: no call finds a key by its id.
+    /// Continue listing keys from this page token until the id turns up. The API has no lookup by
+    /// key id.
     Unlisted(Option<String>),
     Nothing,
 }
@@ -60,7 +62,7 @@ impl Routes {
         if let Some(name) = to_key {
             let key = named(cluster, name)?;
             let id = KeyId::parse(&key.id)
-                .ok_or_else(|| Failure::local("the answer has no id of a key"))?;
+                .ok_or_else(|| Failure::local("the server's response has no valid key id"))?;
             routes.target = Some((id, key.primary_version));
         }
         Ok(routes)
@@ -108,7 +110,7 @@ fn named(cluster: &dyn Cluster, name: &str) -> Result<Key, Failure> {
     let key = cluster.key(name)?;
     if matches!(key.algorithm, Word::Known(known) if known.material().suite.is_none()) {
         return Err(Failure::Unfit(format!(
-            "{name} has the algorithm {}, which makes no ciphertexts that name their key",
+            "{name} has the algorithm {}, whose ciphertexts do not identify their key",
             key.algorithm
         )));
     }

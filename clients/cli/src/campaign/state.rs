@@ -1,4 +1,4 @@
-//! What a campaign knows while it runs, and how it asks the cluster.
+//! The state of a re-encryption run, and its handling of API errors.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,11 +18,12 @@ pub(super) struct Campaign<'a> {
     pub(super) cluster: &'a dyn Cluster,
     pub(super) interrupted: &'a AtomicBool,
     pub(super) routes: Routes,
-    /// Encrypted files that wait for their batch.
+    /// Encrypted files queued for the next batch request.
     pub(super) waiting: Vec<Envelope>,
-    /// For each pointer, whether a line had a value there. `None` until a line is read.
+    /// For each `--pointer`, whether it has matched a value in any line. `None` until a line is
+    /// read.
     pub(super) pointed: Option<Vec<bool>>,
-    /// Why the cluster is asked no more.
+    /// The fatal API error that stopped the run, if any.
     pub(super) halt: Option<Error>,
     pub(super) report: Report,
     pub(super) bar: ProgressBar,
@@ -30,7 +31,7 @@ pub(super) struct Campaign<'a> {
 
 pub(super) struct Envelope {
     pub(super) path: PathBuf,
-    /// Its device and inode.
+    /// The file's device and inode numbers.
     pub(super) identity: (u64, u64),
     pub(super) wrapped: Vec<u8>,
     pub(super) old: Old,
@@ -41,8 +42,8 @@ impl Campaign<'_> {
         self.halt.is_some() || self.interrupted.load(Ordering::Relaxed)
     }
 
-    /// Counts a ciphertext that needs nothing, and returns where any other one is. One that `is_exposed` is
-    /// old under the primary version of its key too.
+    /// Returns the ciphertext's key version if it needs re-encryption; otherwise counts it in the
+    /// report. With `is_exposed`, it needs re-encryption even under its key's primary version.
     pub(super) fn judge(
         &mut self,
         ciphertext: &[u8],
@@ -57,7 +58,7 @@ impl Campaign<'_> {
             Ok(Standing::OfOtherKey) => self.report.other_keys += 1,
             Ok(Standing::Foreign) => {
                 return Err(Why::local(
-                    "it is no ciphertext of a key of this cluster and namespace",
+                    "the ciphertext does not belong to a key in this cluster and namespace",
                 ));
             }
             Err(error) => {
@@ -68,8 +69,8 @@ impl Campaign<'_> {
         Ok(None)
     }
 
-    /// Sends a batch of `items`. A refusal of the whole batch concerns its key, and the campaign goes on with
-    /// the others; what every further request would meet ends it.
+    /// Sends one batch. If the cluster rejects the batch, the run continues with other keys. An
+    /// error that would affect every later request stops the run.
     pub(super) fn ask<T>(
         &mut self,
         items: usize,
@@ -117,10 +118,11 @@ impl Campaign<'_> {
             return Err(error.into());
         }
         if !self.report.complete {
-            return Err(Failure::local("interrupted: the same command goes on from here"));
+            return Err(Failure::local("interrupted: run the same command again to resume"));
         }
         self.report.outcome()?;
-        // A mistyped pointer must not look as if nothing were left.
+        // Fail if a pointer never matched, so that a typo is not mistaken for a completed
+        // migration.
         let mut pointed = self.options.pointers.iter().zip(self.pointed.iter().flatten());
         match pointed.find(|(_, has_value)| !**has_value) {
             Some((pointer, _)) => {

@@ -1,4 +1,4 @@
-//! Campaigns over real files, against keys that are kept in the test.
+//! Tests re-encryption of real files against an in-memory mock cluster.
 
 use std::cell::{Cell, RefCell};
 use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
@@ -19,12 +19,13 @@ const PRIMARY: u32 = 2;
 
 type Event = fn(&Scene, usize) -> Result<(), Error>;
 
-/// A folder, and a cluster with the keys `a` and `b`. The id of a key is its letter, sixteen times.
+/// A temporary directory and a mock cluster with keys `a` and `b`. A key's id is its letter
+/// repeated 16 times.
 struct Scene {
     folder: TempDir,
-    /// The sizes of the batches so far.
+    /// The size of each batch request received so far.
     batches: RefCell<Vec<usize>>,
-    /// What happens before a batch is answered, by the number of those before it.
+    /// A hook that runs before each batch request, given the number of earlier batches.
     before_batch: Cell<Event>,
     interrupted: AtomicBool,
 }
@@ -121,7 +122,7 @@ impl Scene {
         Ok(results)
     }
 
-    /// The report and the exit code of a campaign over the folder.
+    /// Runs `reencrypt` on the temporary directory and returns its report and exit code.
     fn run(&self, options: &str) -> (Value, u8) {
         let options = typed(format!("{} {options}", self.folder.path().display()).trim_end());
         let (report, outcome) =
@@ -150,7 +151,7 @@ impl Scene {
         (Header::parse(header.wrapped_key()).unwrap().version, plaintext)
     }
 
-    /// Rows with the ciphertext at `/c`.
+    /// Writes a JSON lines file with one ciphertext per line, in the field `c`.
     fn write_rows(&self, versions: impl Iterator<Item = u32>) {
         let row = |version| json!({"c": encrypted("a", version, b"", b"x")}).to_string() + "\n";
         fs::write(self.path("rows.jsonl"), versions.map(row).collect::<String>()).unwrap();
@@ -240,7 +241,7 @@ fn a_file_that_can_not_be_rewritten_stays_as_it_is() {
     let (report, code) = scene.run("--new-data-key");
     assert_eq!((&report["left"], &report["reencrypted"], code), (&left("a", 2), &json!(1), 1));
     let failures = report["failures"].to_string();
-    for told in ["does not open", "2 hard links", "no ciphertext of a key"] {
+    for told in ["does not open", "2 hard links", "does not belong to a key"] {
         assert!(failures.contains(told), "{failures}");
     }
     assert!(fs::read(scene.path("cut")).unwrap() == cut);
@@ -259,7 +260,7 @@ fn of_json_lines_only_the_ciphertexts_change() {
     let values = [("b", "7"), ("a", "7"), ("a", "x")];
     let mut text = around[0].to_owned();
     for ((key, aad), after) in values.iter().zip(&around[1..]) {
-        // Some writers escape what they need not.
+        // Some JSON writers escape characters unnecessarily.
         text += &encrypted(key, 1, aad.as_bytes(), b"secret").to_string().replace('A', "\\u0041");
         text += after;
     }

@@ -1,4 +1,5 @@
-//! Which files a campaign takes: those that were named, and in directories those that it recognises.
+//! Finds the files to re-encrypt: those given as arguments, and recognized files inside
+//! directories.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek};
@@ -10,10 +11,10 @@ use super::replacement;
 use super::report::Why;
 use super::state::Campaign;
 
-/// Of the files in a directory that are taken as JSON lines.
+/// File extensions that are treated as JSON lines when walking a directory.
 const EXTENSIONS: [&str; 2] = ["jsonl", "ndjson"];
 
-/// A regular file, and whether `encrypt` wrote it.
+/// Opens a regular file, and also returns whether `strongroom encrypt` wrote it.
 pub(super) fn open(path: &Path) -> io::Result<(File, bool)> {
     let mut file = File::open(path)?;
     let mut beginning = Vec::new();
@@ -23,12 +24,13 @@ pub(super) fn open(path: &Path) -> io::Result<(File, bool)> {
 }
 
 impl Campaign<'_> {
-    /// Follows `named` if it is a link, and no link below it.
+    /// Processes a file or directory tree. Follows `named` if it is a symlink, but no symlinks
+    /// inside it.
     pub(super) fn walk(&mut self, named: &Path) {
         let has_pointers = !self.options.pointers.is_empty();
         if !named.is_dir() {
             if !self.is_stopped() && !self.take(named, has_pointers) {
-                let why = "it is no file of `strongroom encrypt`, and JSON lines need --pointer";
+                let why = "the file was not written by `strongroom encrypt`; JSON lines need --pointer";
                 self.report.fail(named, None, Why::local(why));
             }
             return;
@@ -58,7 +60,7 @@ impl Campaign<'_> {
         }
     }
 
-    /// False for a file that is of neither kind.
+    /// Processes one file. Returns `false` if it is neither an encrypted file nor JSON lines.
     fn take(&mut self, path: &Path, has_lines: bool) -> bool {
         let taken = match open(path) {
             Ok((_, false)) if !has_lines => return false,
@@ -84,7 +86,8 @@ fn is_named_as_lines(path: &Path) -> bool {
     path.extension().is_some_and(|its| EXTENSIONS.iter().any(|it| its.eq_ignore_ascii_case(it)))
 }
 
-/// All at once: a directory that is read while files are replaced in it may show one twice.
+/// Reads the whole directory up front, because replacing files during iteration could list one
+/// twice.
 fn entries(directory: &Path) -> io::Result<Vec<(PathBuf, fs::FileType)>> {
     let entry =
         |entry: io::Result<fs::DirEntry>| entry.and_then(|it| Ok((it.path(), it.file_type()?)));

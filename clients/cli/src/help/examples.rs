@@ -1,6 +1,6 @@
-//! Examples for the help of commands. A test of the binary parses each of them.
+//! Examples shown in `--help`. A test in the `node` crate checks that each one parses.
 
-/// Commands without the name of the program, each with lines to type.
+/// Pairs of a subcommand path, such as `key create`, and its example command lines.
 pub(super) const EXAMPLES: &[(&str, &[&str])] = &[
     (
         "",

@@ -1,14 +1,15 @@
-//! What `issuer put` did to an issuer that was there: it replaces all, so what is left out goes.
+//! Reports how `issuer put` changed an existing issuer. It replaces all settings, so omitted ones
+//! are removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
 use wire::Issuer;
 
-/// A longer value, such as a certificate, is not shown.
+/// The longest setting value that is printed. Longer ones, such as certificates, are omitted.
 const SHOWN_MAX: usize = 80;
 
-/// `None` where nothing changed.
+/// Returns a warning that lists the changed settings, or `None` if nothing changed.
 pub(super) fn between(old: &Issuer, new: &Issuer) -> Option<String> {
     let lines = lines(&settings(old), &settings(new));
     let sessions = match &lines[..] {
@@ -38,7 +39,8 @@ fn lines(old: &Settings, new: &Settings) -> Vec<String> {
     old.keys().chain(new.keys()).collect::<BTreeSet<_>>().into_iter().filter_map(line).collect()
 }
 
-/// By their names in the API. Keys that are fetched are no setting.
+/// Flattens an issuer's settings, keyed by API field name. Automatically fetched keys are not
+/// settings and are left out.
 fn settings(issuer: &Issuer) -> Settings {
     let keys = if issuer.keys_state.is_some() { Vec::new() } else { issuer.keys.clone() };
     let mut all = Settings::new();

@@ -1,4 +1,4 @@
-//! `issuer check`: why an issuer rejects a credential, or as whom it accepts it.
+//! `issuer check`: shows which principal a credential maps to, or why it is rejected.
 
 use std::path::{Path, PathBuf};
 
@@ -45,7 +45,7 @@ impl Check {
 }
 
 fn read_jwt(file: &Path) -> Result<SecretText, Failure> {
-    // The error for a missing file would print the token.
+    // Catch a token passed in place of a path: the "file not found" error would print it.
     if file.to_string_lossy().starts_with("eyJ") && !file.exists() {
         return Err(Failure::local("--jwt takes a file, or `-` for stdin, not the token itself"));
     }

@@ -1,4 +1,4 @@
-//! `issuer put`: an issuer from options, or from a file.
+//! `issuer put`: builds an issuer definition from command-line options or a JSON file.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -19,7 +19,8 @@ use crate::{Failure, source};
 pub struct Put {
     /// The name of the issuer, which is part of the names of its principals and groups
     name: String,
-    /// The whole issuer as the JSON of the API, in place of the other options; `-` for stdin
+    /// Read the whole issuer from a file in the API's JSON format, instead of from options; `-` for
+    /// stdin
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "Options")]
     file: Option<PathBuf>,
     #[command(flatten)]
@@ -28,37 +29,38 @@ pub struct Put {
 
 #[derive(Args, Debug)]
 struct Options {
-    /// What it issues; default: `certificate` with `--roots-file`, else `jwt`
+    /// The type of credential issued; default: `certificate` with `--roots-file`, else `jwt`
     #[arg(long, value_parser = one_of!(IssuerKind))]
     kind: Option<IssuerKind>,
-    /// The `iss` of its JWTs; its keys are found from it
+    /// The issuer URL, which must match the JWTs' `iss` and is used to discover the signing keys
     #[arg(long, required_unless_present_any = ["file", "roots_file"])]
     url: Option<String>,
-    /// A JWT must have one of these in `aud`; repeat it for each; default: the `--client-id`
+    /// An accepted value of the `aud` claim; repeatable; default: the `--client-id`
     #[arg(long = "audience", value_name = "AUDIENCE")]
     audiences: Vec<String>,
-    /// Where its keys are, if that is on another host
+    /// The URL of the issuer's signing keys, if they are on another host
     #[arg(long, value_name = "URL")]
     jwks_url: Option<String>,
-    /// A file with its public keys as a JWK set; with it nothing is fetched
+    /// A file with the issuer's public keys as a JWK set; disables fetching
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     keys_file: Option<PathBuf>,
-    /// A file with the CA certificates to trust when keys are fetched; default: those of the nodes' systems
+    /// A file with the CA certificates to trust when fetching keys; default: each node's system
+    /// trust store
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     ca_file: Option<PathBuf>,
     /// How often keys are fetched; default: 15m
     #[arg(long, value_name = "DURATION")]
     refresh: Option<Span>,
-    /// How long keys stay in force while fetching fails; default: 24h
+    /// How long fetched keys remain valid while refreshing fails; default: 24h
     #[arg(long, value_name = "DURATION")]
     stale_for: Option<Span>,
-    /// How long after it was issued a JWT is accepted, however late it expires; default: 1h
+    /// The maximum age of an accepted JWT, regardless of its expiry; default: 1h
     #[arg(long, value_name = "DURATION")]
     max_age: Option<Span>,
-    /// The algorithms of its JWTs, comma-separated; default: all
+    /// The accepted JWT algorithms, comma-separated; default: all
     #[arg(long = "algorithm", value_name = "ALGORITHM", value_delimiter = ',', value_parser = one_of!(JwtAlgorithm))]
     algorithms: Vec<JwtAlgorithm>,
-    /// Whether it vouches for people or for workloads
+    /// Whether the issuer's subjects are people or workloads
     #[arg(long, value_name = "TYPE", value_parser = one_of!(SubjectType))]
     subject_type: Option<SubjectType>,
     /// The claim that names the subject: a name, a path with dots, or a JSON pointer; default: sub
@@ -88,19 +90,20 @@ struct Options {
     /// A value of `acr` that means a second factor; repeat it for each
     #[arg(long, value_name = "VALUE")]
     mfa_acr: Vec<String>,
-    /// A file with the CA certificates of client certificates
+    /// A file with the CA certificates that issue client certificates
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     roots_file: Option<PathBuf>,
-    /// Client certificates are SPIFFE SVIDs of this domain
+    /// Treat client certificates as SPIFFE SVIDs of this trust domain
     #[arg(long, value_name = "DOMAIN")]
     trust_domain: Option<String>,
-    /// Take tokens of Kubernetes at a login only, and ask Kubernetes about each
+    /// Accept Kubernetes tokens only at login, and have Kubernetes review each one
     #[arg(long)]
     review: bool,
-    /// The public client as which `strongroom login` asks the issuer
+    /// The id of the public OAuth client that `strongroom login` uses
     #[arg(long, value_name = "ID")]
     client_id: Option<String>,
-    /// The secret of that public client, if the provider requires one; anyone can read it from the cluster
+    /// The secret of the public OAuth client, if the provider requires one; anyone can read it from
+    /// the cluster
     #[arg(long, value_name = "SECRET", requires = "client_id")]
     client_secret: Option<String>,
     /// The scopes that `strongroom login` asks for, comma-separated; default: openid
@@ -109,7 +112,7 @@ struct Options {
 }
 
 impl Put {
-    /// The name of the issuer, and the issuer.
+    /// Returns the issuer's name and the request body.
     pub(super) fn request(self) -> Result<(String, Extended<PutIssuer, IssuerOptions>), Failure> {
         let body = match &self.file {
             Some(file) => json(file)?,
@@ -125,7 +128,7 @@ impl Options {
         if keys.iter().flatten().any(|key| key.get("d").or(key.get("k")).is_some()) {
             return Err(Failure::local("--keys-file has a private or secret key: nothing is sent"));
         }
-        // The audience of an ID token is its client.
+        // An OIDC ID token's audience is the client id.
         if self.audiences.is_empty() {
             self.audiences.extend(self.client_id.clone());
         }
@@ -196,15 +199,16 @@ fn key_set(file: &Path) -> Result<Vec<serde_json::Value>, Failure> {
     Ok(set?.keys)
 }
 
-/// The certificates alone: a private key in the same file stays here.
+/// Reads only the certificates from a PEM file, so that a private key in the same file is never
+/// sent.
 pub(super) fn certificates(file: &Path) -> Result<String, Failure> {
     let bytes = files::read(source::named(file)).map_err(Failure::unread)?;
     files::pem::certificates(&bytes).map_err(|why| source::unread(file, why))
 }
 
-/// A distinguished name has `=` in it.
+/// Parses `PATTERN=GROUP`, splitting at the last `=` because distinguished names contain `=`.
 fn pattern(text: &str) -> Result<(String, String), &'static str> {
-    let (pattern, group) = text.rsplit_once('=').ok_or("it has the form PATTERN=GROUP")?;
+    let (pattern, group) = text.rsplit_once('=').ok_or("must have the form PATTERN=GROUP")?;
     Ok((pattern.to_owned(), group.to_owned()))
 }
 

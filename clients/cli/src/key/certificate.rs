@@ -24,22 +24,23 @@ pub struct Csr {
 pub struct Certificate {
     /// The name of the key
     name: String,
-    /// Print the stored chain of this version; default: of the primary one
+    /// Print the chain stored for this version; default: the primary version
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["store", "self_signed"])]
     version: Option<u32>,
-    /// Store the chain in this PEM file with the version whose certificate comes first; `-` for stdin
+    /// Store the chain in this PEM file, under the key version that matches its first certificate;
+    /// `-` for stdin
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "self_signed")]
     store: Option<PathBuf>,
     /// Print a new self-signed certificate that is valid this long; it is not stored
     #[arg(long, value_name = "DURATION", requires = "subject")]
     self_signed: Option<Span>,
-    /// Its subject, such as `CN=shop,O=Example`
+    /// The subject of the self-signed certificate, such as `CN=shop,O=Example`
     #[arg(long, requires = "self_signed")]
     subject: Option<String>,
-    /// An alternative name of it that begins with `dns:`, `ip:`, `uri:` or `email:`; repeat it for each
+    /// A subject alternative name that begins with `dns:`, `ip:`, `uri:` or `email:`; repeatable
     #[arg(long, value_name = "NAME", requires = "self_signed")]
     san: Vec<String>,
-    /// It may sign certificates
+    /// Make the self-signed certificate a CA certificate
     #[arg(long = "ca", requires = "self_signed")]
     is_authority: bool,
 }
@@ -59,7 +60,7 @@ impl Certificate {
             let body = SelfSigned { subject, san, ttl, ca: is_authority };
             client.self_signed_certificate(&name, body).await?
         } else if let Some(file) = store {
-            // Only the certificates: the file may have a private key as well.
+            // Send only the certificates: the file may also contain a private key.
             let chain = files::pem::certificates(&brought::read(&file)?);
             client
                 .store_certificate(&name, chain.map_err(|why| source::unread(&file, why))?)

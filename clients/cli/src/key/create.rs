@@ -1,4 +1,4 @@
-//! `key create`.
+//! The `key create` command.
 
 use clap::Args;
 use wire::{
@@ -15,10 +15,10 @@ pub struct Create {
     /// The algorithm; default: aes-256-gcm
     #[arg(long, value_parser = one_of!(Algorithm))]
     algorithm: Option<Algorithm>,
-    /// The purpose; default: that of the algorithm
+    /// The purpose of the key; the default depends on the algorithm
     #[arg(long, value_parser = one_of!(Purpose))]
     purpose: Option<Purpose>,
-    /// A description, for people
+    /// A free-text description of the key
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     /// A label; repeat it for each
@@ -27,49 +27,51 @@ pub struct Create {
     /// Rotate the key automatically, at this interval
     #[arg(long, value_name = "DURATION")]
     rotation_period: Option<Span>,
-    /// Rotate earlier by a random time up to this
+    /// Bring each rotation forward by a random time up to this duration
     #[arg(long, value_name = "DURATION", requires = "rotation_period")]
     rotation_jitter: Option<Span>,
     /// Disable a version this long after it was replaced
     #[arg(long, value_name = "DURATION", requires = "rotation_period")]
     retire_after: Option<Span>,
-    /// How the material may leave the cluster; default: none. It can not be changed later
+    /// How the key material may be exported; default: none. This cannot be changed later
     #[arg(long, value_parser = one_of!(Export))]
     export: Option<Export>,
     /// The same as `--export sealed`
     #[arg(long, conflicts_with = "export")]
     exportable: bool,
-    /// With `external`, the key has no material until `key import` brings it
+    /// With `external`, the key has no material until you run `key import`
     #[arg(long, value_parser = one_of!(Origin))]
     origin: Option<Origin>,
-    /// With `hsm`, every use unwraps the key in the HSM slot, and no node keeps it in memory
+    /// With `hsm`, the HSM unwraps the key for every operation, and no node caches it in memory
     #[arg(long, value_parser = one_of!(Protection))]
     protection: Option<Protection>,
-    /// Refuse every use until then: a time (RFC 3339), or a duration from now
+    /// Reject all operations before this time: RFC 3339, or a duration from now
     #[arg(long, value_name = "TIME", value_parser = values::ahead)]
     activate_at: Option<Time>,
-    /// Only decrypt and verify from then on: a time, or a duration from now
+    /// Allow only decrypting and verifying after this time: RFC 3339, or a duration from now
     #[arg(long, value_name = "TIME", value_parser = values::ahead)]
     deactivate_at: Option<Time>,
-    /// Destroy the key then: a time, or a duration from now
+    /// Destroy the key at this time: RFC 3339, or a duration from now
     #[arg(long, value_name = "TIME", value_parser = values::ahead)]
     expires_at: Option<Time>,
-    /// How often all versions together may encrypt or sign
+    /// The maximum number of encrypt or sign operations, across all versions
     #[arg(long, value_name = "NUMBER")]
     max_uses: Option<u64>,
-    /// How many bytes all versions together may encrypt or sign; a file counts as its data key or digest
+    /// The maximum number of bytes to encrypt or sign, across all versions; for a file, only its
+    /// data key or digest counts
     #[arg(long, value_name = "NUMBER")]
     max_bytes: Option<u64>,
     /// Refuse to destroy the key until `key update` turns this off
     #[arg(long)]
     deletion_protection: bool,
-    /// Destroy what was used within this time only with `--force`
+    /// Require `--force` to destroy the key or a version if it was used within this period
     #[arg(long, value_name = "DURATION")]
     destruction_unused_for: Option<Span>,
 }
 
 impl Create {
-    /// Options that were not given are not sent: an older cluster refuses fields that it does not know.
+    /// Builds the request. Omitted options are not sent, because an older cluster rejects unknown
+    /// fields.
     pub(super) fn body(self) -> CreateKey {
         let limits = Limits { uses: self.max_uses, bytes: self.max_bytes };
         CreateKey {

@@ -1,4 +1,4 @@
-//! `key destroy`.
+//! The `key destroy` command.
 
 use std::io::IsTerminal;
 
@@ -14,10 +14,11 @@ use crate::{Failure, Global};
 pub struct Destroy {
     #[command(flatten)]
     target: Target,
-    /// Destroy it after this time; default: the cluster's `min_destruction_after`
+    /// The waiting period before destruction; default: the cluster's `min_destruction_after`
     #[arg(long, value_name = "DURATION")]
     after: Option<Span>,
-    /// Even if it was used within the `destruction_unused_for` of the key or the cluster
+    /// Proceed even if the key was used within the key's or the cluster's `destruction_unused_for`
+    /// period
     #[arg(long)]
     force: bool,
     /// Do not ask for confirmation
@@ -28,7 +29,7 @@ pub struct Destroy {
 impl Destroy {
     pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
         let Self { target: Target { name, version }, after, force, yes } = self;
-        // Scripts of before are not asked: they have no terminal.
+        // Prompt only on a terminal, so that scripts work without `--yes`.
         if !yes && std::io::stdin().is_terminal() {
             let key = client.key(&name).await?;
             let last_used_at = match version {
@@ -73,12 +74,12 @@ impl Destroy {
 }
 
 fn what_is_lost(key: &Key, version: Option<u32>, last_used_at: Option<Time>) -> String {
-    // An older cluster names the primary version only, which is its latest.
+    // An older cluster reports only the primary version, which there is always the latest.
     let versions = count(key.latest_version.max(key.primary_version), "version");
     let what = match version {
         Some(version) => format!("version {version} of {} encrypted", key.name),
         None => format!("{} encrypted since {}, with {versions},", key.name, key.created_at),
     };
     let used = last_used_at.map(|at| format!(" It was last used at {at}.")).unwrap_or_default();
-    format!("Whatever {what} can not be read afterwards.{used} Destroy it?")
+    format!("Everything that {what} will become unreadable.{used} Destroy it?")
 }

@@ -1,5 +1,5 @@
-//! `key import`: the whole ceremony. The material leaves this program only sealed to a key of the cluster
-//! that is good for one import.
+//! `key import`: runs all steps of a key import. The material is sent only encrypted to a
+//! single-use public key of the cluster.
 
 mod detect;
 #[cfg(test)]
@@ -32,17 +32,18 @@ pub struct Import {
     file: PathBuf,
     #[command(flatten)]
     written: Written,
-    /// The algorithm of the key, which is created if it does not exist; default: the one that the file states.
-    /// `key create --origin external` has more options
+    /// The algorithm of the key, which is created if it does not exist; default: detected from the
+    /// file. `key create --origin external` has more options
     #[arg(long, value_parser = one_of!(Algorithm))]
     algorithm: Option<Algorithm>,
-    /// The purpose of that key; default: that of the algorithm
+    /// The purpose of a newly created key; the default depends on the algorithm
     #[arg(long, value_parser = one_of!(Purpose))]
     purpose: Option<Purpose>,
-    /// The material is not the one that the key has, and becomes its new primary version
+    /// Import different material as the key's new primary version
     #[arg(long)]
     new_version: bool,
-    /// Delete the material then, until it is imported again: a time (RFC 3339), or a duration from now
+    /// Delete the material at this time (RFC 3339, or a duration from now); it can be imported
+    /// again
     #[arg(long, value_name = "TIME", value_parser = values::ahead)]
     material_expires_at: Option<Time>,
 }
@@ -54,14 +55,16 @@ impl Import {
             Ok(key) => self.material_for(&key, &bytes)?,
             Err(error) if error.code() == Some(Code::NotFound) => {
                 let decoded = self.decode(&bytes, self.algorithm)?;
-                // With --new-version the name is mistyped, and the user does not want a new key.
+                // With --new-version, a missing key means a mistyped name, so do not infer an
+                // algorithm to create it.
                 let inferred = self.infer_algorithm(&decoded).filter(|_| !self.new_version);
                 let Some(algorithm) = self.algorithm.or(inferred) else {
-                    let tip = "with --algorithm the key is created";
+                    let tip = "pass --algorithm to create the key";
                     return Err(Failure::Unfit(format!("{error}\ntip: {tip}")));
                 };
                 let new_key = self.new_key(algorithm, decoded.usage);
-                // First, because the name of a key stays taken for ever.
+                // Validate the material before creating the key, because a key name can never be
+                // reused.
                 let material = self.check(algorithm, decoded)?;
                 client.create_key(&new_key).await?;
                 material
@@ -83,7 +86,8 @@ impl Import {
     }
 
     fn decode(&self, bytes: &[u8], algorithm: Option<Algorithm>) -> Result<DecodedKey, Failure> {
-        // Any bytes can be a symmetric key, also those that look like a key file.
+        // Skip format detection: any bytes can be a symmetric key, even if they look like a key
+        // file.
         if self.written.is_explicit() && algorithm.is_some_and(|it| !it.has_public_key()) {
             self.written.warn_about_text(bytes);
             return Ok(DecodedKey::raw(bytes));
@@ -132,7 +136,7 @@ impl Import {
         }
         match algorithm {
             Word::Known(algorithm) => self.check(*algorithm, self.decode(bytes, Some(*algorithm))?),
-            // Only a newer cluster can check it.
+            // This client does not know the algorithm, so leave validation to the cluster.
             Word::Unknown(_) => {
                 let pem = files::pem::decoded_private_keys(bytes);
                 Ok(DecodedKey::raw(pem.as_ref().map_or(bytes, |keys| &keys[0])).material)
@@ -140,17 +144,19 @@ impl Import {
         }
     }
 
-    /// The cluster checks it as well, but does not say what is wrong.
+    /// Checks that the material fits `algorithm`. The cluster checks too, but its error gives no
+    /// details.
     fn check(&self, algorithm: Algorithm, decoded: DecodedKey) -> Result<SecretBytes, Failure> {
         let DecodedKey { material, algorithm: stated, usage } = decoded;
-        // HMAC would take the bytes of a private key, and Ed25519 those of an AES key.
+        // Compare the key types too: HMAC would accept a private key's bytes, and Ed25519 an AES
+        // key's.
         let fits = stated.is_none_or(|it| it.has_public_key() == algorithm.has_public_key())
             && crypto::key::Key::import(algorithm, &material).is_ok();
         if !fits {
             let why = match stated.filter(|it| *it != algorithm) {
                 Some(stated) => format!("it is a key of {stated}, not of {algorithm}"),
                 None => format!(
-                    "its {} bytes are no key of {algorithm}, which takes {}",
+                    "its {} bytes are not a valid key for {algorithm}, which takes {}",
                     material.len(),
                     expected(algorithm)
                 ),

@@ -1,4 +1,4 @@
-//! The commands that bring a key, or one version of it, into another state.
+//! Commands that change the lifecycle state of a key or key version.
 
 use std::io::IsTerminal;
 
@@ -26,7 +26,7 @@ pub struct Compromise {
     /// What happened, in one line
     #[arg(long, value_name = "TEXT")]
     reason: String,
-    /// Since when: a time (RFC 3339), or a duration before now
+    /// When the compromise happened: a time (RFC 3339), or a duration before now
     #[arg(long, value_name = "TIME", value_parser = values::ago)]
     occurred_at: Option<Time>,
     /// Do not ask for confirmation
@@ -59,11 +59,11 @@ impl Compromise {
     }
 }
 
-/// Asks a person. A script is not asked, as with `destroy`.
+/// Asks for confirmation of an irreversible state change, but only on a terminal.
 fn confirm_end(target: &Target, state: &str, yes: bool) -> Result<(), Failure> {
     let of = target.version.map(|version| format!("version {version} of ")).unwrap_or_default();
     let question = format!(
-        "Once {state}, {of}{} never encrypts or signs again, and this is final. Go on?",
+        "Once {state}, {of}{} never encrypts or signs again, and this is final. Continue?",
         target.name
     );
     confirm(&question, yes || !std::io::stdin().is_terminal())

@@ -1,4 +1,4 @@
-//! `key list`.
+//! The `key list` command.
 
 use std::io::{IsTerminal, stdout};
 use std::num::NonZeroU32;
@@ -30,10 +30,10 @@ pub struct List {
     /// List only keys that this principal created, such as `token:ID`
     #[arg(long, value_name = "PRINCIPAL")]
     owner: Option<String>,
-    /// The order; default: name
+    /// The sort order; default: name
     #[arg(long, value_name = "ORDER", value_parser = one_of!(KeyOrder))]
     order_by: Option<KeyOrder>,
-    /// List only the first keys; default: 200 for a table on a terminal, else all
+    /// The maximum number of keys to list; default: 200 for a table on a terminal, else all
     #[arg(long, value_name = "NUMBER")]
     limit: Option<NonZeroU32>,
 }
@@ -41,7 +41,7 @@ pub struct List {
 impl List {
     pub(super) async fn run(self, client: &Client, global: &Global) -> Result<(), Failure> {
         let Self { state, algorithm, label, owner, order_by, limit } = self;
-        // As it is typed where a key gets one, or as the API has it.
+        // Accept both `NAME=VALUE`, as in `key create`, and the API's `NAME:VALUE`.
         let label = label.map(|label| match label.split_once('=') {
             Some((name, value)) if !name.contains(':') => format!("{name}:{value}"),
             _ => label,
@@ -57,8 +57,8 @@ impl List {
     }
 }
 
-/// How many keys are listed without `--limit`. Programs get all, on a terminal too: `ssh -t` and `docker -t` give
-/// them one.
+/// Returns the number of keys to list without `--limit`. Machine-readable formats are never
+/// truncated, because scripts run with `ssh -t` or `docker -t` also have a terminal.
 fn unasked(format: Format, on_a_terminal: bool) -> u32 {
     let is_table = matches!(format, Format::Table | Format::Wide);
     if is_table && on_a_terminal { ON_A_TERMINAL } else { u32::MAX }

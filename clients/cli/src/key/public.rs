@@ -1,4 +1,4 @@
-//! `key public-key`.
+//! The `key public-key` command.
 
 use clap::{Args, ValueEnum};
 use client::Client;

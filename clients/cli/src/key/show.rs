@@ -1,4 +1,5 @@
-//! A key and its versions as text. Programs read it too, so what is new comes after what was there.
+//! Renders a key and its versions as text. Scripts parse this output, so add new fields only at the
+//! end.
 
 use std::io::IsTerminal;
 
@@ -53,7 +54,7 @@ fn page(key: &Key) -> Page {
     if key.transitions.is_empty() { page } else { page.and(transitions(&key.transitions)) }
 }
 
-/// What is shown only where a key has it.
+/// Returns the optional fields of a key, which are shown only when set.
 fn details(key: &Key) -> Vec<(&'static str, Option<String>)> {
     fn text(value: Option<impl ToString>) -> Option<String> {
         value.map(|value| value.to_string())
@@ -147,7 +148,8 @@ fn versions_table(versions: &[Version]) -> Table {
     table.spare(["EXPOSED", "USES", "USED"]).wide(["BYTES", "EXPIRES", "COMPROMISED"])
 }
 
-/// What stands above the time of a destruction. Programs read the word that it always had.
+/// Chooses the label for a destruction time. The future tense appears only on a terminal, because
+/// scripts expect a fixed label.
 fn ending(is_ahead: bool, always: &'static str, ahead: &'static str) -> &'static str {
     if is_ahead && std::io::stdout().is_terminal() { ahead } else { always }
 }

@@ -1,4 +1,4 @@
-//! What a command on the state of a key is about.
+//! The arguments that select a key or key version for a lifecycle command.
 
 use clap::Args;
 
@@ -7,7 +7,7 @@ use clap::Args;
 pub struct Target {
     /// The name of the key
     pub(super) name: String,
-    /// Only this version
+    /// Apply only to this version of the key
     #[arg(long, value_name = "NUMBER")]
     pub(super) version: Option<u32>,
 }

@@ -1,4 +1,4 @@
-//! `key export`, `key backup` and `key restore`: a key on its way out of a cluster, and back into one.
+//! The `key export`, `key backup` and `key restore` commands.
 
 use std::path::{Path, PathBuf};
 
@@ -28,8 +28,8 @@ pub struct Export {
     /// The form of the material; default: pkcs8 (DER) for a private key, else raw
     #[arg(long, value_parser = one_of!(KeyFormat))]
     form: Option<KeyFormat>,
-    /// Seal it (HPKE) to the public key in this file: X25519, ML-KEM or X-Wing. Without it the key needs
-    /// `--export plaintext`
+    /// Seal the material with HPKE to the X25519, ML-KEM or X-Wing public key in this file.
+    /// Required unless the key was created with `--export plaintext`
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath, conflicts_with = "out")]
     recipient: Option<PathBuf>,
     /// Export even if the key or the version is compromised
@@ -43,7 +43,8 @@ pub struct Export {
 pub struct Backup {
     /// The name of the key
     name: String,
-    /// For an unrelated cluster: a file with what its `key backup-recipient` printed. That is an export
+    /// Back up for another cluster, given a file with its `key backup-recipient` output. This
+    /// counts as an export
     #[arg(long, value_name = "FILE", value_hint = ValueHint::FilePath)]
     recipient: Option<PathBuf>,
     #[command(flatten)]
@@ -60,7 +61,7 @@ pub struct Restore {
     name: Option<String>,
 }
 
-/// The answer of the API, and the `info` of HPKE, without which the recipient can not open it.
+/// The export response plus the HPKE `info` value, which the recipient needs for decryption.
 #[derive(Serialize)]
 struct Sealed<'a> {
     #[serde(flatten)]
@@ -87,7 +88,7 @@ impl Export {
             );
         };
         let request_id =
-            head.request_id.ok_or_else(|| Failure::local("the answer has no request id"))?;
+            head.request_id.ok_or_else(|| Failure::local("the response has no request id"))?;
         let info =
             model_types::sealing_info(&request_id, key, *version, &crypto::sha256(b"")).into();
         global.show(&Sealed { answer: &answer, info }, |it| {
@@ -105,7 +106,7 @@ impl Backup {
         let recipient = self.recipient.as_deref().map(recipient).transpose()?;
         let delivery = self.out.for_the_owner()?;
         let made = client.backup_key(&self.name, &KeyBackupRequest { recipient }).await?;
-        // Nothing but the base64, so that `key restore` reads what was printed.
+        // Print only the base64, so that `key restore` can read the output.
         delivery.deliver(global, &made.backup.0, &made, made.backup.to_string())
     }
 }
@@ -124,19 +125,21 @@ impl Restore {
     }
 }
 
-/// The raw public key that the API takes, also from a `SubjectPublicKeyInfo`.
+/// Reads a recipient's public key in the raw form that the API expects, unpacking a
+/// `SubjectPublicKeyInfo` if needed.
 fn recipient(file: &Path) -> Result<Bytes64, Failure> {
     let given = brought::public_key(file)?;
     let unpacked =
         Algorithm::ALL.iter().find_map(|it| Some((*it, PublicKey::from_spki(*it, &given.0)?)));
     let raw = unpacked.as_ref().map_or(&given.0[..], |(_, key)| key.raw());
     match crypto::seal::recipient_algorithm(raw.len()) {
-        // A key of Ed25519 is as long as one of X25519, and nobody could open what is sealed to it.
+        // Check the algorithm too: an Ed25519 key has the same length as an X25519 key, but could
+        // not decrypt the result.
         Some(fitting) if unpacked.as_ref().is_none_or(|(named, _)| *named == fitting) => {
             Ok(raw.to_vec().into())
         }
         Some(_) | None => {
-            Err(source::unread(file, "it has no public key of X25519, ML-KEM or X-Wing"))
+            Err(source::unread(file, "it must contain an X25519, ML-KEM or X-Wing public key"))
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `key update`.
+//! The `key update` command.
 
 use std::collections::BTreeMap;
 
@@ -26,7 +26,7 @@ pub struct Update {
     /// Rotate the key automatically, at this interval
     #[arg(long, value_name = "DURATION")]
     rotation_period: Option<Span>,
-    /// Rotate earlier by a random time up to this; or `none`
+    /// Bring each rotation forward by a random time up to this duration; or `none`
     #[arg(long, value_name = "DURATION", value_parser = values::span_or_none)]
     rotation_jitter: Option<Patch<Span>>,
     /// Disable a version this long after it was replaced; or `none`
@@ -35,16 +35,18 @@ pub struct Update {
     /// Stop the automatic rotation
     #[arg(long, conflicts_with_all = ["rotation_period", "rotation_jitter", "retire_after"])]
     no_rotation: bool,
-    /// Refuse every use until then: a time (RFC 3339), a duration from now, or `none` to wait for `key activate`
+    /// Reject all operations before this time: RFC 3339, a duration from now, or `none` to wait for
+    /// `key activate`
     #[arg(long, value_name = "TIME", value_parser = values::ahead_or_none)]
     activate_at: Option<Patch<Time>>,
-    /// Only decrypt and verify from then on: a time, a duration from now, or `none`
+    /// Allow only decrypting and verifying after this time: RFC 3339, a duration from now, or
+    /// `none`
     #[arg(long, value_name = "TIME", value_parser = values::ahead_or_none)]
     deactivate_at: Option<Patch<Time>>,
-    /// Put off the end of an ephemeral key: a later time, a duration from now, or `none`
+    /// Postpone the expiry of an ephemeral key: a later time, a duration from now, or `none`
     #[arg(long, value_name = "TIME", value_parser = values::ahead_or_none)]
     expires_at: Option<Patch<Time>>,
-    /// Put off the deletion of imported material: a later time, a duration from now, or `none`
+    /// Postpone the deletion of imported material: a later time, a duration from now, or `none`
     #[arg(long, value_name = "TIME", value_parser = values::ahead_or_none)]
     material_expires_at: Option<Patch<Time>>,
     /// The oldest version that may decrypt and verify
@@ -53,16 +55,18 @@ pub struct Update {
     /// The oldest version that may encrypt and sign
     #[arg(long, value_name = "VERSION")]
     protect_from: Option<u32>,
-    /// How often all versions together may encrypt or sign; or `none`
+    /// The maximum number of encrypt or sign operations, across all versions; or `none`
     #[arg(long, value_name = "NUMBER", value_parser = values::number_or_none)]
     max_uses: Option<Patch<u64>>,
-    /// How many bytes all versions together may encrypt or sign; a file counts as its data key or digest; or `none`
+    /// The maximum number of bytes to encrypt or sign, across all versions, or `none`; for a file,
+    /// only its data key or digest counts
     #[arg(long, value_name = "NUMBER", value_parser = values::number_or_none)]
     max_bytes: Option<Patch<u64>>,
-    /// Whether to refuse the destruction of the key
+    /// Whether the key is protected from destruction
     #[arg(long, value_name = "true|false", action = ArgAction::Set)]
     deletion_protection: Option<bool>,
-    /// Destroy what was used within this time only with `--force`; or `none`
+    /// Require `--force` to destroy the key or a version if it was used within this period; or
+    /// `none`
     #[arg(long, value_name = "DURATION", value_parser = values::span_or_none)]
     destruction_unused_for: Option<Patch<Span>>,
     /// Whether only the key's own policies permit using and changing it; roles still permit reading and revoking
@@ -124,7 +128,7 @@ async fn warn_if_unusable(client: &Client, name: &str) {
     let cause = match client.policies(&Place::Key(name.to_owned())).await {
         Ok(all) if all.iter().any(|policy| policy.text.contains("permit")) => return,
         Ok(_) => format!("no policy at {name} permits anything:"),
-        // An officer may not list them.
+        // The caller may lack permission to list policies, as the `officer` role does.
         Err(_) => format!("unless a policy at {name} permits it,"),
     };
     notice(format!(

@@ -1,6 +1,7 @@
-//! `recovery-kit drill`: tests that share files open every epoch that a cluster has wrapped to their kit.
+//! `recovery-kit drill`: tests that share files can decrypt every KEK that the cluster has
+//! encrypted for their kit.
 //!
-//! The binary implements a drill with a backup, because it can open one.
+//! A drill against a backup is implemented in the `node` crate, which can open backups.
 
 use std::path::PathBuf;
 
@@ -43,13 +44,14 @@ impl Drill {
         })
     }
 
-    /// Opens the KEK of each epoch in use, and compares it with its canary.
+    /// Decrypts each KEK in use with the kit, and checks it against its stored check value
+    /// (canary).
     async fn test(&self, client: &Client) -> Result<Drilled, Failure> {
         let kit = combine(&self.shares)?;
         let id = hex_id(&kit);
         let kits = client.recovery_kits().await?;
         let shown = kits.into_iter().find(|shown| shown.id == id).ok_or_else(|| {
-            Failure::local(format_args!("the cluster wraps nothing to the kit {id}"))
+            Failure::local(format_args!("the recovery kit {id} is not registered with this cluster"))
         })?;
         if !shown.escrow.iter().any(|escrow| escrow.state == KekState::Active) {
             return Err(Failure::local("the active epoch is not wrapped to this kit"));

@@ -1,4 +1,4 @@
-//! The files that the holders of a kit keep.
+//! Reads and writes the secret share files of a recovery kit.
 
 use std::fs::OpenOptions;
 use std::io::Write;

@@ -1,4 +1,4 @@
-//! The authorization code flow with PKCE, for a program on the machine of the browser (RFC 8252).
+//! The OAuth authorization code flow with PKCE and a loopback redirect (RFC 8252).
 
 use std::net::Ipv4Addr;
 use std::process::{Command, Stdio};
@@ -15,14 +15,14 @@ use crate::{Failure, jwt};
 
 const PATIENCE: Duration = Duration::from_mins(5);
 
-/// `invite` brings a person to the URL that it is given.
+/// Runs the browser login and returns the ID token. `invite` must direct the user to the given URL.
 pub(super) async fn id_token(
     provider: &Provider,
     port: u16,
     invite: impl FnOnce(&str),
 ) -> Result<String, Failure> {
     let endpoint = provider.endpoints.authorization.as_deref().ok_or_else(|| {
-        Failure::local("the identity provider has no login in a browser: try --device")
+        Failure::local("the identity provider does not support browser login: try --device")
     })?;
     let separator = if Web::check(endpoint)?.query().is_some() { '&' } else { '?' };
     let unbound =
@@ -42,17 +42,17 @@ pub(super) async fn id_token(
     ]);
     invite(&format!("{endpoint}{separator}{query}"));
 
-    let late = |_| Failure::local("the browser did not come back within 5 minutes");
+    let late = |_| Failure::local("the browser login was not completed within 5 minutes");
     let answer = tokio::time::timeout(PATIENCE, callback::wait(listener, &state)).await;
     let mut answer = answer.map_err(late)??;
-    // RFC 9207: a code of another provider is not shown to this one.
+    // Prevent mix-up attacks (RFC 9207): never redeem a code that another provider issued.
     if answer.get("iss").is_some_and(|issuer| *issuer != provider.endpoints.issuer) {
         return Err(Failure::local("the browser came back from another identity provider"));
     }
     if let Some(error) = answer.remove("error") {
         return Err(Refusal { error, error_description: answer.remove("error_description") }.into());
     }
-    let code = answer.get("code").ok_or_else(|| Failure::local("the browser brought no code"))?;
+    let code = answer.get("code").ok_or_else(|| Failure::local("the browser's redirect contains no authorization code"))?;
     let grant = [
         ("grant_type", "authorization_code"),
         ("code", code),
@@ -61,7 +61,7 @@ pub(super) async fn id_token(
     ];
     let token = provider.redeem(&grant).await??;
     if jwt::claims(&token).is_none_or(|claims| claims.get("nonce") != Some(&nonce.into())) {
-        return Err(Failure::local("the ID token is not of this login: it has another nonce"));
+        return Err(Failure::local("the ID token does not belong to this login: it has another nonce"));
     }
     Ok(token)
 }
@@ -79,14 +79,15 @@ pub(super) fn invite(url: &str) {
     for words in commands(&browsers, url) {
         let mut command = Command::new(&words[0]);
         command.args(&words[1..]).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-        // It may run for longer than this program, so nobody waits for it.
+        // Do not wait for the browser, which may outlive this process.
         if command.env_remove("STRONGROOM_TOKEN").spawn().is_ok() {
             return;
         }
     }
 }
 
-/// `BROWSER` lists commands between colons, in which `%s` stands for the URL. No shell reads them.
+/// Parses `BROWSER`, a colon-separated list of commands in which `%s` is replaced by the URL. No
+/// shell is involved.
 fn commands(browsers: &str, url: &str) -> Vec<Vec<String>> {
     let command = |browser: &str| {
         let words = browser.split_whitespace().map(|word| word.replace("%s", url));

@@ -1,7 +1,7 @@
-//! The port on which the browser comes back.
+//! The loopback HTTP listener that receives the OAuth redirect.
 //!
-//! Every program of this machine can reach it, and so can every page in the browser. A request without the
-//! `state` of this login is refused and changes nothing.
+//! Any local process or web page can reach it, so a request without this login's `state` is
+//! rejected and has no effect.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,9 +20,9 @@ const CONNECTIONS_MAX: usize = 64;
 
 pub(super) type Query = BTreeMap<String, String>;
 
-/// The query of the first request that has this `state`.
+/// Waits for a request with the expected OAuth `state`, and returns its query parameters.
 pub(super) async fn wait(listener: TcpListener, state: &str) -> Result<Query, Failure> {
-    // Browsers open connections on which they never send anything.
+    // Serve connections concurrently, because browsers open some that they never use.
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -42,15 +42,16 @@ pub(super) async fn wait(listener: TcpListener, state: &str) -> Result<Query, Fa
 async fn serve(mut stream: TcpStream, state: String) -> Option<Query> {
     let mut lines = BufReader::new((&mut stream).take(HEAD_BYTES_MAX)).lines();
     let first = lines.next_line().await.ok()??;
-    // To close with headers unread would reset the connection, and the browser would show no page.
+    // Read all headers: closing with unread data would reset the connection, and the browser would
+    // show no page.
     while !lines.next_line().await.ok()??.is_empty() {}
     let is_ours = |query: &Query| {
         query.get("state").is_some_and(|it| crypto::digest::equal(state.as_bytes(), it.as_bytes()))
     };
     let query = target(&first).map(fields).filter(is_ours);
     let (status, text) = match &query {
-        Some(_) => ("200 OK", "You can close this window. The terminal says how the login went.\n"),
-        None => ("400 Bad Request", "This is not the login that Strongroom waits for.\n"),
+        Some(_) => ("200 OK", "You can close this window. The terminal shows the result of the login.\n"),
+        None => ("400 Bad Request", "This request does not match the login that Strongroom is waiting for.\n"),
     };
     let answer = format!(
         "HTTP/1.1 {status}\r\nContent-Type: text/plain\r\nContent-Length: {}\r\n\

@@ -1,4 +1,5 @@
-//! The device flow (RFC 8628): a person logs in elsewhere, while this program asks whether that is done.
+//! The OAuth device flow (RFC 8628): the user logs in on another device while this process polls
+//! for the result.
 
 use std::time::Duration;
 
@@ -10,17 +11,17 @@ use crate::output::notice;
 use crate::{Failure, printable};
 
 const GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
-/// The interval where the provider names none, and what `slow_down` adds to it.
+/// The default polling interval, and the amount that a `slow_down` response adds to it.
 const STEP: Duration = Duration::from_secs(5);
 const PATIENCE_MAX: Duration = Duration::from_mins(30);
-/// Questions in a row without a usable answer.
+/// The number of consecutive connection failures after which polling stops.
 const FAILURES_MAX: u32 = 3;
 
 #[derive(Deserialize)]
 struct Begun {
     device_code: String,
     user_code: String,
-    /// Google has the name of a draft.
+    /// Google uses `verification_url`, the field's name in a draft of the RFC.
     #[serde(alias = "verification_url")]
     verification_uri: String,
     verification_uri_complete: Option<String>,
@@ -70,7 +71,7 @@ pub(super) async fn id_token<F: Future<Output = ()>>(
                     _ => return Err(refusal.into()),
                 }
             }
-            // Only a connection that failed is worth another try.
+            // Retry only connection failures.
             Err(Failure::Client(_)) if failures + 1 < FAILURES_MAX => {
                 failures += 1;
                 interval *= 2;
@@ -78,5 +79,5 @@ pub(super) async fn id_token<F: Future<Output = ()>>(
             Err(failure) => return Err(failure),
         }
     }
-    Err(Failure::local("the code expired before anybody logged in with it"))
+    Err(Failure::local("the code expired before the login was completed"))
 }

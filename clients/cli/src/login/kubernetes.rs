@@ -1,10 +1,10 @@
-//! The token files of a pod.
+//! Locates the service account token of a Kubernetes pod.
 
 use std::path::{Path, PathBuf};
 
 use crate::Failure;
 
-/// The directory in which a pod has its tokens.
+/// The directory in which Kubernetes mounts a pod's tokens.
 pub(super) const SECRETS: &str = "/var/run/secrets";
 const PROJECTED: &str = "strongroom/token";
 const AUTOMOUNTED: &str = "kubernetes.io/serviceaccount/token";
@@ -12,7 +12,7 @@ const AUTOMOUNTED: &str = "kubernetes.io/serviceaccount/token";
 /// The projected token, or else the automounted one, which an issuer may be set up to accept.
 pub(super) fn token_file(secrets: &Path) -> Result<PathBuf, Failure> {
     let files = [secrets.join(PROJECTED), secrets.join(AUTOMOUNTED)];
-    // A file that cannot be checked counts, so that reading it reports why.
+    // Treat an inaccessible file as present, so that reading it reports the real error.
     let found = files.into_iter().find(|file| file.try_exists().unwrap_or(true));
     found
         .ok_or_else(|| Failure::local(format_args!("found no service account token: {}", remedy())))

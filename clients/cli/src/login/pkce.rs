@@ -12,7 +12,7 @@ pub(super) fn random() -> Result<String, Failure> {
     Ok(URL_SAFE_NO_PAD.encode(bytes))
 }
 
-/// By the method `S256`.
+/// Computes the PKCE code challenge with the `S256` method.
 pub(super) fn challenge(verifier: &str) -> String {
     URL_SAFE_NO_PAD.encode(crypto::sha256(verifier.as_bytes()))
 }

@@ -1,4 +1,4 @@
-//! An identity provider that speaks OIDC, as a public client sees it.
+//! A public OIDC client for an identity provider.
 
 use std::path::Path;
 
@@ -13,13 +13,13 @@ use crate::{Failure, printable};
 pub(super) struct Provider {
     web: Web,
     pub(super) client_id: String,
-    /// Google requires one even from public clients, where it is not confidential.
+    /// Google requires a client secret even from public clients, for which it is not confidential.
     pub(super) client_secret: Option<String>,
     pub(super) scope: String,
     pub(super) endpoints: Endpoints,
 }
 
-/// From its discovery document.
+/// The provider's endpoints, from its OIDC discovery document.
 #[derive(Deserialize)]
 pub(super) struct Endpoints {
     pub(super) issuer: String,
@@ -31,7 +31,7 @@ pub(super) struct Endpoints {
     token: String,
 }
 
-/// An error of OAuth 2.0 (RFC 6749, 5.2).
+/// An OAuth 2.0 error response (RFC 6749, 5.2).
 #[derive(Debug, Deserialize)]
 pub(super) struct Refusal {
     pub(super) error: String,
@@ -60,13 +60,13 @@ impl Provider {
         let endpoints: Endpoints = read(&web.get(&document).await?)??;
         if endpoints.issuer != url {
             return Err(Failure::local(format_args!(
-                "{document} is of the issuer {:?}, and the cluster expects {url:?}",
+                "{document} belongs to the issuer {:?}, but the cluster expects {url:?}",
                 endpoints.issuer
             )));
         }
-        // Before anybody types a password for nothing.
+        // Validate the token endpoint now, before the user goes through the login.
         Web::check(&endpoints.token)?;
-        // Without it there is no ID token.
+        // Providers return an ID token only for the `openid` scope.
         if !scopes.iter().any(|scope| scope == "openid") {
             scopes.insert(0, "openid".to_owned());
         }
@@ -84,7 +84,7 @@ impl Provider {
         Ok(self.web.post(url, &fields).await?)
     }
 
-    /// Asks for the ID token. The other tokens of the answer are dropped.
+    /// Exchanges a grant for the ID token, discarding the response's other tokens.
     pub(super) async fn redeem(
         &self,
         grant: &[(&str, &str)],
@@ -103,15 +103,15 @@ impl Provider {
     }
 }
 
-/// The body is never quoted: it may hold tokens.
+/// Parses a response from the provider. Errors never quote the body, which may contain tokens.
 pub(super) fn read<T: DeserializeOwned>(answer: &Response) -> Result<Result<T, Refusal>, Failure> {
-    // Some providers refuse with the status 200.
+    // Some providers return errors with status 200.
     if let Ok(refusal) = serde_json::from_slice(&answer.body) {
         return Ok(Err(refusal));
     }
     let Response { address, status, .. } = answer;
     let value = status.is_success().then(|| serde_json::from_slice(&answer.body).ok()).flatten();
     value.map(Ok).ok_or_else(|| {
-        Failure::local(format_args!("{address} answered {status}, and not as OIDC describes it"))
+        Failure::local(format_args!("{address} answered {status}, which is not a valid OIDC response"))
     })
 }

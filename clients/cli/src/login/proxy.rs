@@ -1,4 +1,4 @@
-//! Which proxy `HTTPS_PROXY` and `NO_PROXY` choose for a request to the identity provider.
+//! Selects the proxy for requests to the identity provider, from `HTTPS_PROXY` and `NO_PROXY`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -42,7 +42,8 @@ fn proxy_at(url: &str) -> Option<Proxy> {
     (is_http && has_valid_port).then(|| Proxy::new(uri, authorization))
 }
 
-/// An entry is `*`, a network, or an address or domain with an optional port. A domain includes its subdomains.
+/// Returns whether a `NO_PROXY` entry matches `target`. An entry is `*`, a network, or an address
+/// or domain with an optional port. A domain includes its subdomains.
 fn exempts(entry: &str, target: &Uri) -> bool {
     let normalized = |host: &str| host.trim_matches(['[', ']', '.']).to_ascii_lowercase();
     let host = normalized(target.host().unwrap_or_default());

@@ -1,4 +1,5 @@
-//! What to print when the cluster rejects a login. The cluster gives an unauthenticated caller no reason.
+//! Troubleshooting tips for a rejected login. The cluster itself gives unauthenticated callers no
+//! reason.
 
 use std::path::Path;
 
@@ -8,7 +9,8 @@ use wire::{Code, Login, LoginMethod, Span, Time};
 use super::kubernetes;
 use crate::{Failure, jwt, printable, tip};
 
-/// `file` is where the JWT came from. The usual advice, to set a token, would not help.
+/// Adds login-specific tips to an authentication error, in place of the usual advice to set a
+/// token. `file` is the JWT's source.
 pub(super) fn explain(mut error: client::Error, login: &Login, file: Option<&Path>) -> Failure {
     match &mut error {
         client::Error::Problem(problem) if problem.code == Code::Unauthenticated => {
@@ -36,7 +38,7 @@ pub(super) fn explain(mut error: client::Error, login: &Login, file: Option<&Pat
     Failure::Advised { error, tip: tips.join("\ntip: ") }
 }
 
-/// The claims that most often do not match the issuer's settings.
+/// Describes the JWT claims that most often mismatch the issuer's settings.
 fn describe(token: &str, now: Time) -> Option<String> {
     let claims = jwt::claims(token)?;
     let text = |name| claims.get(name).map_or_else(|| "(none)".to_owned(), Value::to_string);

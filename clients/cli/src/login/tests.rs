@@ -1,4 +1,4 @@
-//! The flows against a provider that follows a script.
+//! Tests the login flows against a mock identity provider.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -20,11 +20,11 @@ use super::*;
 #[derive(Default)]
 struct Script {
     url: String,
-    /// What the token endpoint answers, in order.
+    /// The responses that the token endpoint returns, in order.
     answers: VecDeque<Value>,
-    /// What it was sent.
+    /// The forms that the token endpoint received.
     forms: Vec<Query>,
-    /// What the device endpoint was sent.
+    /// The form that the device endpoint received.
     device_form: Query,
 }
 
@@ -38,7 +38,7 @@ impl Script {
             }
             "/device" => {
                 self.device_form = fields(std::str::from_utf8(body).unwrap());
-                // The client with a secret stands for Google.
+                // Imitate Google when the client sends a secret.
                 let is_google = self.device_form.contains_key("client_secret");
                 let name = if is_google { "verification_url" } else { "verification_uri" };
                 json!({"device_code": "d", "user_code": "U", name: url, "expires_in": 20, "interval": 2})
@@ -87,7 +87,8 @@ async fn provider() -> (Provider, Arc<Mutex<Script>>) {
     (Provider::discover(issuer("id", &url), None).await.unwrap(), script)
 }
 
-/// A browser that comes back with `answer`, after strangers have called. The ID token has `nonce`, or the right one.
+/// Simulates a browser login that redirects with the query `answer`, after an idle connection and a
+/// forged callback. `nonce` overrides the ID token's nonce.
 async fn in_a_browser(
     answer: &str,
     nonce: Option<&str>,
@@ -189,7 +190,7 @@ async fn a_provider_must_be_the_one_that_the_cluster_names() {
     let (provider, _) = provider().await;
     let other = issuer("id", &format!("{}/other", provider.endpoints.issuer));
     let said = Provider::discover(other, None).await.err().unwrap().to_string();
-    assert!(said.contains("and the cluster expects"), "{said}");
+    assert!(said.contains("but the cluster expects"), "{said}");
 }
 
 #[test]

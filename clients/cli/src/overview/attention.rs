@@ -1,4 +1,5 @@
-//! What needs a person: one line each, none for what passes by itself.
+//! Lists the cluster problems that need an operator's attention, one per line. Conditions that
+//! resolve themselves are omitted.
 
 use wire::{ClusterStatus, HsmState, KeyToRotate, NodeStatus, OutgoingEpoch, StorageState};
 
@@ -28,7 +29,7 @@ pub(super) fn without_zone(nodes: &[NodeStatus]) -> Option<String> {
     })
 }
 
-/// The line about exposed keys, for which `status --check` fails.
+/// Returns the warning about keys exposed by a lost HSM, which also makes `status --check` fail.
 pub(crate) fn exposed_keys(cluster: &ClusterStatus) -> Option<String> {
     let names = key_names(&cluster.exposed_keys)?;
     Some(format!(
@@ -54,7 +55,7 @@ fn key_names(keys: &[KeyToRotate]) -> Option<String> {
     (!names.is_empty()).then(|| names.join(", "))
 }
 
-/// Only what the nodes themselves warn of.
+/// Returns only the warnings that the nodes report themselves.
 pub(crate) fn warnings(cluster: &ClusterStatus) -> impl Iterator<Item = String> {
     cluster.nodes.iter().flat_map(|node| warnings_of(node).map(|line| about(node, &line)))
 }
@@ -80,7 +81,8 @@ fn of_node(node: &NodeStatus) -> Vec<String> {
         lines.push(format!("cannot use its HSM: {reason}"));
     }
     lines.extend(warnings_of(node));
-    // The column with the profile is the first that a narrow window loses.
+    // Repeat urgent notes from the HSM column, which is the first to be dropped on a narrow
+    // terminal.
     let profile = node.hsm.iter().flat_map(|hsm| hsm.profile.split("; "));
     let is_urgent =
         |part: &&str| part.starts_with("REPLACE THIS TOKEN") || part.starts_with("SHARED WITH");
@@ -106,13 +108,14 @@ fn of_node(node: &NodeStatus) -> Vec<String> {
     lines
 }
 
-/// An epoch that cannot retire by itself.
+/// Reports an old KEK that cannot be retired because damaged key versions are still wrapped under
+/// it.
 fn damaged(one: &OutgoingEpoch) -> Option<String> {
     (one.damaged > 0).then(|| {
         let versions = count(one.damaged, "key version");
         format!(
-            "epoch {} of the KEK cannot retire: {versions} under it cannot be opened; the log of the \
-             leader names them, and destroying them ends this",
+            "epoch {} of the KEK cannot retire: {versions} under it cannot be opened; find them \
+             in the leader's log, and destroy them to let it retire",
             one.epoch
         )
     })
@@ -125,7 +128,8 @@ mod tests {
     use super::*;
     use crate::testing::cluster;
 
-    /// As it is one minute after `dev` with a recovery kit.
+    /// A retired KEK that awaits cleanup is normal, for example just after `dev` creates a recovery
+    /// kit.
     #[test]
     fn what_passes_by_itself_is_not_told() {
         let mut cluster = cluster();

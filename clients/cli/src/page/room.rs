@@ -1,16 +1,16 @@
-//! Where text is printed.
+//! Determines the width available for text output.
 
 use std::io;
 use std::os::fd::AsFd;
 
 use terminal_size::{Width, terminal_size_of};
 
-/// The room that text has.
+/// The constraints for laying out text output.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Room {
-    /// The width of the window. `None` when the text goes to a pipe or a file.
+    /// The terminal width, or `None` when writing to a pipe or a file.
     pub(crate) width: Option<u16>,
-    /// With `-o wide`: everything there is to say.
+    /// Whether `-o wide` was given, which shows all columns and details.
     pub(crate) wide: bool,
 }
 

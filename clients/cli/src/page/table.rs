@@ -1,4 +1,4 @@
-//! Text in columns.
+//! Renders tables that adapt to the terminal width.
 
 use comfy_table::presets::NOTHING;
 use comfy_table::{ColumnConstraint, ContentArrangement, Width};
@@ -10,7 +10,8 @@ use crate::printable;
 /// The space between two columns.
 const GAP: usize = 2;
 
-/// Things below a header, one in each row. The first column has their names, as commands take them.
+/// A table with one object per row. The first column holds the identifier that commands accept as
+/// an argument.
 #[derive(Debug)]
 pub(crate) struct Table {
     header: Vec<&'static str>,
@@ -30,7 +31,7 @@ pub(crate) fn rows<const N: usize>(
 }
 
 impl Table {
-    /// The columns to leave out, the first one first, when the window is too narrow for all.
+    /// Sets the columns to drop, in this order, when the terminal is too narrow.
     pub(crate) fn spare(self, columns: impl Into<Vec<&'static str>>) -> Self {
         Self { spare: columns.into(), ..self }
     }
@@ -40,7 +41,7 @@ impl Table {
         Self { wide: columns.into(), ..self }
     }
 
-    /// What to say in place of a header without rows.
+    /// Sets the message to print instead of an empty table.
     pub(crate) fn when_empty(self, sentence: &'static str) -> Self {
         Self { when_empty: Some(sentence), ..self }
     }
@@ -82,7 +83,7 @@ impl Table {
         text(table)
     }
 
-    /// The header and the rows, with these columns only.
+    /// Returns the header and the rows, restricted to the columns in `shown`.
     fn cells(&self, shown: &[&str]) -> Vec<Vec<String>> {
         let header = self.header.iter().map(ToString::to_string).collect();
         let is_shown = |index: usize| shown.contains(&self.header[index]);
@@ -94,7 +95,7 @@ impl Table {
     }
 }
 
-/// Each row by itself, one column a line, where not even single words fit beside one another.
+/// Renders each row as a name-value list, for terminals too narrow for even one word per column.
 fn records(header: &[String], rows: &[Vec<String>], room: Room) -> String {
     let record = |row: &Vec<String>| {
         let columns = header.iter().cloned().zip(row.iter().cloned());
@@ -103,8 +104,8 @@ fn records(header: &[String], rows: &[Vec<String>], room: Room) -> String {
     rows.iter().map(record).collect::<Vec<_>>().join("\n\n")
 }
 
-/// Names and values, one pair a line. Long values are wrapped between words. A word stays whole, because
-/// people copy tokens and fingerprints.
+/// Renders name-value pairs, one per line. Long values wrap only between words, so that tokens and
+/// fingerprints can be copied.
 pub(super) fn facts(facts: &[(String, String)], room: Room) -> String {
     let cells: Vec<Vec<String>> = facts
         .iter()
@@ -129,7 +130,7 @@ fn plain() -> comfy_table::Table {
     table
 }
 
-/// Prints without space on the left.
+/// Renders a table without left padding.
 fn text(mut table: comfy_table::Table) -> String {
     for column in table.column_iter_mut() {
         column.set_padding((0, u16::try_from(GAP).expect("it is small")));
@@ -137,7 +138,7 @@ fn text(mut table: comfy_table::Table) -> String {
     table.trim_fmt()
 }
 
-/// The width of a column for text of this width.
+/// Returns the column width for text of the given width, including padding.
 fn fixed(width: usize) -> Width {
     Width::Fixed(u16::try_from(width + GAP).unwrap_or(u16::MAX))
 }

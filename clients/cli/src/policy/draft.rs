@@ -1,4 +1,4 @@
-//! The text of a policy in a file, and where in it the cluster found errors.
+//! Reads a policy's source text, and shows the cluster's errors at their line and column.
 
 use std::fmt::Write;
 use std::path::Path;
@@ -24,7 +24,8 @@ impl Draft {
             if file.as_os_str() == STANDARD { "stdin".into() } else { file.display().to_string() };
         if text.len() > POLICY_TEXT_MAX {
             return Err(Failure::local(format_args!(
-                "{name} has {} bytes, and a policy may have {POLICY_TEXT_MAX}: make several of it",
+                "{name} has {} bytes, but a policy must have at most {POLICY_TEXT_MAX}: split it \
+                 into several policies",
                 text.len()
             )));
         }
@@ -43,7 +44,7 @@ impl Draft {
         }
     }
 
-    /// The same error, which shows each place that it names.
+    /// Adds source excerpts to an error that refers to positions in the policy.
     pub(super) fn locate(&self, mut error: Error) -> Error {
         if let Error::Problem(problem) = &mut error
             && !problem.errors.is_empty()

@@ -1,4 +1,4 @@
-//! `policy test`.
+//! `policy test`: dry-runs a policy change against calls recorded in the audit log.
 
 use std::path::PathBuf;
 
@@ -13,16 +13,16 @@ use crate::{Failure, Global, binding, values};
 
 #[derive(Args, Debug)]
 pub struct Trial {
-    /// A policy to try, under its name; repeat it for each
+    /// Simulate creating or replacing this policy; repeatable
     #[arg(long, value_name = "ID=FILE", value_parser = named_file, required_unless_present = "delete")]
     put: Vec<(String, PathBuf)>,
-    /// A policy to try without; repeat it for each
+    /// Simulate deleting this policy; repeatable
     #[arg(long, value_name = "ID")]
     delete: Vec<String>,
-    /// So many of the newest calls; default: 1000
+    /// The number of most recent calls to replay; default: 1000
     #[arg(long, value_name = "NUMBER")]
     last: Option<u32>,
-    /// No call before this time (RFC 3339), or longer ago than this
+    /// Replay only calls since this time: RFC 3339, or a duration before now
     #[arg(long, value_name = "TIME", value_parser = values::ago)]
     since: Option<Time>,
     #[command(flatten)]
@@ -39,7 +39,7 @@ impl Trial {
             put.map(|((id, _), draft)| DraftPolicy { id, text: draft.text.clone() }).collect();
         let body = TestPolicy { put, delete, last, since };
         let tested = client.test_policies(&scope.place(), &body).await;
-        // An offset does not say of which draft it is.
+        // Error offsets do not identify the policy, so show excerpts only if there is exactly one.
         let located = |error| if let [draft] = &drafts[..] { draft.locate(error) } else { error };
         global.show(&tested.map_err(located)?, page)
     }
@@ -67,6 +67,6 @@ fn page(test: &PolicyTest) -> Page {
 }
 
 fn named_file(text: &str) -> Result<(String, PathBuf), &'static str> {
-    let (id, file) = text.split_once('=').ok_or("it has the form ID=FILE")?;
+    let (id, file) = text.split_once('=').ok_or("must have the form ID=FILE")?;
     Ok((id.to_owned(), file.into()))
 }

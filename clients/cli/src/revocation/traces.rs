@@ -1,4 +1,5 @@
-//! What the caller can see of a revoked principal: what it made, and whether the cluster knows it at all.
+//! After a principal is revoked, lists the tokens and machines that it created, and warns if its
+//! name seems to be unknown.
 
 use std::collections::BTreeSet;
 
@@ -12,17 +13,19 @@ const LISTED_MAX: usize = 20;
 
 #[derive(Debug, Default)]
 struct Traces {
-    /// The commands that revoke what it made.
+    /// Suggested commands that revoke the tokens and machines created by the principal.
     commands: Vec<String>,
     is_known: bool,
-    /// Whether all tokens and bindings of the namespaces that the caller can list were seen.
+    /// Whether the search covered all tokens and bindings in the namespaces that the caller can
+    /// list.
     is_whole: bool,
-    /// The ids of the machines that it made, or made secrets for. Only the audit log says so: `None` without it.
+    /// The ids of machines that the principal created or made secrets for. `None` if the audit log,
+    /// the only source, cannot be read.
     machines: Option<BTreeSet<String>>,
 }
 
 pub(super) async fn tell(client: &Client, principal: &str) {
-    // The log and the owners of tokens have the id of a machine, not its name.
+    // Audit records and token owners refer to a machine by id, so resolve its name.
     let machine = match principal.strip_prefix("machine:") {
         Some(name) => client.with_deadline(survey::PATIENCE).machine(name).await.ok(),
         None => None,
@@ -35,7 +38,8 @@ pub(super) async fn tell(client: &Client, principal: &str) {
 
 impl Traces {
     async fn of(client: &Client, principal: &str) -> Self {
-        // The cluster itself refuses a token or a machine that does not exist.
+        // A token or machine is known to exist, because the cluster would have rejected the
+        // revocation otherwise.
         let is_known = principal.starts_with("token:") || principal.starts_with("machine:");
         let mut traces = Self { is_known, is_whole: true, ..Self::default() };
         let cluster = async {
@@ -90,7 +94,8 @@ impl Traces {
         for token in client.all_tokens().await?.iter().filter(|token| is_it(&token.owner)) {
             self.is_known = true;
             if stays(token) {
-                // Without its name, which the principal chose: the line goes into a shell.
+                // Omit the token's name: the revoked principal chose it, and this line will be
+                // pasted into a shell.
                 self.commands.push(format!("token revoke {} --namespace {namespace}", token.id));
             }
         }
@@ -140,7 +145,8 @@ impl Traces {
     }
 }
 
-/// A child ends with its parent, which is a credential of the principal.
+/// Returns whether a token stays valid after its creator is revoked. Child tokens do not: they end
+/// with their parent.
 fn stays(token: &Token) -> bool {
     token.parent.is_none() && token.expires_at.is_none_or(|end| end > Time::now())
 }

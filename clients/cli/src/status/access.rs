@@ -1,4 +1,4 @@
-//! What needs a person in matters of access, as far as the caller may see it.
+//! Access-control warnings for `status`, limited to what the caller is allowed to see.
 
 use std::time::Duration;
 
@@ -9,18 +9,18 @@ use wire::{Binding, Code, Minting, NamespaceState, Page, Time, TokenRole, Word};
 use crate::output::{count, some_of};
 use crate::{issuer, token};
 
-/// For each question. Nobody asked for them, so one that takes longer stays unanswered.
+/// The time limit for each query. The warnings are optional, so slow queries are abandoned.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 pub(super) async fn warnings(client: &Client) -> Vec<String> {
     let client = &client.without_namespace().with_deadline(PATIENCE);
     let bindings = match client.whoami().await {
         Ok(caller) => Some(caller.bindings),
-        // An older cluster has tokens alone.
+        // An older cluster has only tokens, and no role bindings.
         Err(error) if error.code() == Some(Code::NotFound) => None,
         Err(_) => return Vec::new(),
     };
-    // Each denial would be a record in the audit log, so only what a role permits is asked.
+    // Query only what the caller's roles permit, because each denial would create an audit record.
     let may = |right| match &bindings {
         Some(bindings) => bindings.iter().any(|binding| permits(binding, right)),
         None => right == Right::ListTokens,
@@ -55,7 +55,8 @@ pub(super) async fn warnings(client: &Client) -> Vec<String> {
     lines.extend(issuers.iter().flat_map(issuer::warnings));
     lines.extend(policies.iter().filter(|policy| policy.is_unreadable).map(|policy| {
         let id = &policy.id;
-        format!("the policy {id} of the cluster is unreadable and denies nearly all: put it again, or delete it")
+        format!("the policy {id} of the cluster is unreadable and denies almost every request: \
+             replace or delete it")
     }));
     let frozen = namespaces.into_iter().filter(|it| it.state == NamespaceState::Frozen);
     let frozen = some_of(&frozen.map(|it| it.name).collect::<Vec<_>>());

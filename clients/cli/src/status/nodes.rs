@@ -1,4 +1,4 @@
-//! The nodes as each of them answers for itself, without authentication.
+//! Queries the unauthenticated health endpoint of each node.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use crate::output::{or_dash, rows};
 use crate::page::Table;
 use crate::{Failure, Global};
 
-/// The time limit for each question, so that a node that hangs does not delay the output.
+/// The time limit for each request, so that a hung node does not block the output.
 pub(super) const PATIENCE: Duration = Duration::from_secs(3);
 
 #[derive(Serialize)]
@@ -43,7 +43,7 @@ pub(super) async fn ask_each(client: &Client) -> Result<Vec<Node>, Failure> {
     Ok(nodes)
 }
 
-/// Asks the members that are behind none of the addresses that were given.
+/// Queries the cluster members that were not reached through the `--addr` list.
 pub(super) async fn ask_others(
     asked: &[Node],
     cluster: &ClusterStatus,
@@ -63,7 +63,8 @@ pub(super) async fn ask_others(
     ask_each(&Global { addresses, ..global.clone() }.client()?).await
 }
 
-/// The node that leads, else one that knows who does, else any that answers.
+/// Picks the best node to query: the leader, else one that knows the leader, else any that
+/// responds.
 pub(super) fn first_to_ask(nodes: &[Node]) -> Option<usize> {
     let rank = |health: &Health| match (health.role, health.leader) {
         (Some(Role::Leader | Role::Caretaker), _) => 0,
@@ -75,7 +76,7 @@ pub(super) fn first_to_ask(nodes: &[Node]) -> Option<usize> {
     answering.min().map(|(_, at)| at)
 }
 
-/// The error when none of them answers.
+/// Builds the error to report when no node responds.
 pub(super) fn unreachable(nodes: &[Node]) -> Error {
     let failures = nodes.iter().filter_map(|node| node.failure.as_ref());
     let tried = failures.flat_map(|failure| {

@@ -1,4 +1,4 @@
-//! What could be learned of the cluster as a whole, and whether `--check` is satisfied with it.
+//! Fetches the cluster status, possibly stale, and evaluates it for `status --check`.
 
 use client::{Client, Error};
 use wire::{ClusterStatus, Code};
@@ -7,21 +7,21 @@ use crate::Failure;
 use crate::quorum::Loss;
 
 pub(super) enum Seen {
-    /// From the leader.
+    /// The current status, from the leader.
     Whole(Box<ClusterStatus>),
-    /// What one node knows, and why the leader did not say it.
+    /// One node's possibly stale status, and the error from querying the leader, if that was tried.
     Part(Box<ClusterStatus>, Option<Error>),
     Nothing(Error),
 }
 
 impl Seen {
-    /// From the leader, or from any node when there is none.
+    /// Fetches the status from the leader, or from any node if there is no leader.
     pub(super) async fn by_all(client: &Client) -> Self {
         let error = match client.cluster().await {
             Ok(cluster) => return Self::Whole(Box::new(cluster)),
             Err(error) => error,
         };
-        // A node that waits for a leader may answer after the deadline, which looks like no answer.
+        // Also fall back after a timeout: a node that is waiting for a leader may respond too late.
         if matches!(error.code(), None | Some(Code::NoLeader))
             && let Ok(cluster) = client.stale_cluster().await
         {
@@ -37,7 +37,7 @@ impl Seen {
         }
     }
 
-    /// What is lost, when there is no leader.
+    /// Reports the unreachable voters if the cluster has no leader.
     pub(super) fn loss(&self) -> Option<Loss> {
         match self {
             Self::Part(cluster, _) if cluster.leader.is_none() => Some(Loss::of(cluster)),
@@ -57,7 +57,8 @@ impl Seen {
             Self::Whole(_) => {
                 Err(Failure::Unfit("the cluster would not survive the loss of a node".to_owned()))
             }
-            // It names a leader that does not answer, or that was elected in between.
+            // The node knows a leader, which either is unreachable or was elected between the two
+            // requests.
             Self::Part(cluster, Some(error)) if cluster.leader.is_some() => {
                 Err(error.clone().into())
             }

@@ -1,8 +1,8 @@
-//! Descriptors that the caller opened, and names by their numbers: `/dev/stdout`, and what a shell makes of
+//! Handles paths that refer to inherited file descriptors, such as `/dev/stdout` or a shell's
 //! `>(command)`.
 //!
-//! A descriptor is duplicated, not opened again: a file behind it goes on where it was, and a socket can not
-//! be opened at all.
+//! The descriptor is duplicated instead of reopened. That preserves a file's offset, and works for
+//! sockets, which cannot be reopened.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -14,10 +14,10 @@ use rustix::process::{PidfdFlags, PidfdGetfdFlags, getpid, pidfd_getfd, pidfd_op
 pub(crate) const STDIN: i32 = 0;
 pub(super) const STDOUT: i32 = 1;
 const STDERR: i32 = 2;
-/// `O_CLOEXEC`, as the kernel prints the flags of a descriptor.
+/// The `O_CLOEXEC` bit in the flags of `/proc/self/fdinfo`.
 const CLOSED_ON_EXECUTION: u32 = 0o2_000_000;
 
-/// The descriptor that a path stands for.
+/// Returns the descriptor number if `path` refers to an open file descriptor.
 pub(super) fn number(path: &Path) -> Option<i32> {
     match path.to_str()? {
         "/dev/stdout" => Some(STDOUT),
@@ -49,13 +49,14 @@ fn opened_by_the_caller(number: i32) -> io::Result<File> {
         .and_then(|own| pidfd_getfd(own, number, PidfdGetfdFlags::empty()));
     match duplicate {
         Ok(duplicate) => Ok(duplicate.into()),
-        // Some containers forbid it. A pipe is the same one then, and a file goes on at its end.
+        // Some containers forbid `pidfd_getfd`. Reopening reaches the same pipe, and appends to a
+        // file.
         Err(_) => OpenOptions::new().append(true).open(format!("/proc/self/fd/{number}")),
     }
 }
 
-/// Whether this program opened a descriptor: its own ones close when another program is executed, and so
-/// none that the caller opened can be among them.
+/// Returns whether this process opened the descriptor itself. Our descriptors are close-on-exec,
+/// which an inherited one cannot be.
 fn is_own(about: &str) -> bool {
     let flags = about.lines().find_map(|line| line.strip_prefix("flags:"));
     let flags = flags.and_then(|flags| u32::from_str_radix(flags.trim(), 8).ok());

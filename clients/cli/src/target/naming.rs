@@ -1,4 +1,4 @@
-//! How a complete file gets its name.
+//! Moves a completed temporary file to its final path.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -9,11 +9,11 @@ use rustix::fs::{CWD, RenameFlags, renameat_with};
 
 type Way = fn(&Path, &Path) -> io::Result<()>;
 
-/// The first that the file system knows is taken: network shares have no such rename, memory sticks no
-/// hard links.
+/// Ways to rename without overwriting, tried in order. Network shares lack `RENAME_NOREPLACE`, and
+/// USB drives often lack hard links.
 pub(super) const WAYS: [Way; 3] = [rename_to_free, link, rename_after_a_look];
 
-/// Gives a file a name that no other file has.
+/// Moves `temporary` to `name`, failing if that path exists.
 pub(super) fn name(temporary: &Path, name: &Path) -> io::Result<()> {
     by(&WAYS, temporary, name)
 }
@@ -29,16 +29,17 @@ pub(super) fn by(ways: &[Way], temporary: &Path, name: &Path) -> io::Result<()> 
     outcome
 }
 
-/// Why a file did not get into the place of another one.
+/// An error from replacing an existing file.
 #[derive(Debug)]
 pub(super) enum Unplaced {
-    /// The other one is as it was.
+    /// The existing file is unchanged.
     Before(io::Error),
-    /// The other one may be half written.
+    /// The existing file may be partially overwritten.
     Half(io::Error),
 }
 
-/// Puts a file in the place of another one. One that is mounted singly keeps its place and gets the bytes.
+/// Replaces `name` with `temporary`. A bind-mounted file cannot be renamed over, so it is
+/// overwritten in place.
 pub(super) fn replace(temporary: &Path, name: &Path) -> Result<(), Unplaced> {
     match fs::rename(temporary, name) {
         Err(error) if error.kind() == io::ErrorKind::ResourceBusy => overwrite(temporary, name),
@@ -58,7 +59,8 @@ pub(super) fn overwrite(temporary: &Path, name: &Path) -> Result<(), Unplaced> {
     copied.and_then(|_| to.sync_all()).map_err(Unplaced::Half)
 }
 
-/// Takes a file from those who may not read what is written to it now.
+/// Removes the group and other permissions that `mode` does not grant, before an existing file is
+/// overwritten.
 pub(super) fn narrow(file: &File, mode: u32) -> io::Result<()> {
     const OTHERS: u32 = 0o077;
     let before = file.metadata()?.mode();
@@ -70,12 +72,13 @@ pub(super) fn narrow(file: &File, mode: u32) -> io::Result<()> {
     narrowed.map_err(|error| {
         io::Error::new(
             error.kind(),
-            format!("others may read it, and its permissions stay: {error}"),
+            format!("others may read it, and its permissions cannot be restricted: {error}"),
         )
     })
 }
 
-/// Whether another way may succeed. Where it was a real refusal, the last way is refused too.
+/// Returns whether the error may mean that the file system lacks this rename method. A real
+/// permission error recurs with the last method.
 fn may_be_unknown(error: &io::Error) -> bool {
     use io::ErrorKind::{InvalidInput, PermissionDenied, TooManyLinks, Unsupported};
     [InvalidInput, PermissionDenied, TooManyLinks, Unsupported].contains(&error.kind())
@@ -89,7 +92,8 @@ fn link(temporary: &Path, name: &Path) -> io::Result<()> {
     fs::hard_link(temporary, name)
 }
 
-/// Replaces a file that appears between the two steps: nothing better is left.
+/// The last resort: checks that `name` is free, then renames. A file created between the two steps
+/// is overwritten.
 fn rename_after_a_look(temporary: &Path, name: &Path) -> io::Result<()> {
     if name.symlink_metadata().is_ok() {
         return Err(io::ErrorKind::AlreadyExists.into());

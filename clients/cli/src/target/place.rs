@@ -1,4 +1,4 @@
-//! What a name stands for, with its links followed.
+//! Determines what kind of file an output path refers to, following symlinks.
 
 use std::fs;
 use std::io;
@@ -9,19 +9,19 @@ use rustix::io::Errno;
 
 use super::descriptor;
 
-/// As many as Linux follows.
+/// The maximum number of symlinks to follow, the same as in Linux.
 const LINKS_MAX: usize = 40;
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Place {
-    /// Open already.
+    /// A file descriptor that is already open.
     Descriptor(i32),
-    /// A pipe, a terminal, another device.
+    /// A pipe, terminal or other character device.
     Stream(PathBuf),
     Block(PathBuf),
     /// A regular file.
     File(PathBuf),
-    /// Nothing is there.
+    /// The path does not exist yet.
     Free(PathBuf),
 }
 
@@ -34,7 +34,8 @@ pub(super) fn find(name: &Path) -> io::Result<Place> {
         match fs::read_link(&path) {
             Ok(link) => {
                 let next = path.with_file_name("").join(link);
-                // The links to descriptors of other processes name pipes, which have no path.
+                // A `/proc` link to another process's descriptor may point to a pipe, which has no
+                // real path.
                 if !next.try_exists()? && path.try_exists()? {
                     return Ok(Place::Stream(path));
                 }

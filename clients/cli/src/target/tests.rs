@@ -105,14 +105,14 @@ fn a_pipe_is_written_and_stays() {
     assert_eq!(names(directory.path()), ["pipe"]);
 }
 
-/// Needs the right to make devices, which root has outside of most containers.
+/// Needs permission to create device nodes, which root has outside of most containers.
 #[test]
 fn a_device_is_written_and_stays() {
     let directory = tempfile::tempdir().unwrap();
     let path = |name: &str| directory.path().join(name);
     let null =
         mknodat(CWD, path("null"), FileType::CharacterDevice, Mode::from(0o600), makedev(1, 3));
-    // No driver can have this number, so there is nothing behind it.
+    // No driver can have this major number, so no real device is written.
     let number = makedev(4095, 7);
     let disk = mknodat(CWD, path("disk"), FileType::BlockDevice, Mode::from(0o600), number);
     null.and(disk).expect("this test needs the right to create devices");
@@ -174,7 +174,8 @@ fn the_longest_name_is_taken() {
     assert_eq!(names(directory.path()), [name]);
 }
 
-/// As a file that is mounted singly, and one in a directory of somebody else.
+/// Covers a bind-mounted file and a file in an unwritable directory, which are both overwritten in
+/// place.
 #[test]
 fn a_file_that_can_not_be_replaced_gets_the_bytes() {
     let directory = tempfile::tempdir().unwrap();

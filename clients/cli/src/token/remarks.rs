@@ -1,4 +1,4 @@
-//! What an operator should hear of the tokens of a cluster.
+//! Warnings about risky tokens, such as ones that never expire.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use wire::{Time, Token, TokenRole, Word};
 
 use crate::output::some_of;
 
-/// How long a look at the tokens may take that nobody asked for.
+/// The time limit for token lookups that are only needed for warnings.
 pub(super) const PATIENCE: Duration = Duration::from_secs(2);
 
 pub(crate) fn about(tokens: &[Token], now: Time) -> Vec<String> {
@@ -21,14 +21,14 @@ pub(crate) fn about(tokens: &[Token], now: Time) -> Vec<String> {
             token.id
         ));
     }
-    // A child ends with its parent.
+    // Skip child tokens, which expire with their parent.
     let others = others.iter().filter(|token| token.parent.is_none());
     let names = some_of(&others.map(|token| format!("{:?}", token.name)).collect::<Vec<_>>());
     remarks.extend(names.map(|names| format!("these tokens never expire: {names}")));
     remarks
 }
 
-/// Whether nobody can make tokens any more when this one is revoked.
+/// Returns whether `id` is the only valid token that can create other tokens.
 pub(super) fn is_last_maker(tokens: &[Token], id: &str, now: Time) -> bool {
     let makes = |role: &Word<TokenRole>| *role == TokenRole::Operator || *role == TokenRole::Admin;
     let mut makers = tokens
@@ -38,7 +38,8 @@ pub(super) fn is_last_maker(tokens: &[Token], id: &str, now: Time) -> bool {
     makers.peek().is_some() && makers.all(|token| token.id == id)
 }
 
-/// Each once, in their usual order. An older cluster has no bindings.
+/// Returns a token's roles, sorted and deduplicated. Uses the `roles` field for older clusters,
+/// which have no bindings.
 pub(super) fn roles(token: &Token) -> Vec<Word<TokenRole>> {
     if token.bindings.is_empty() {
         return token.roles.clone();
@@ -55,7 +56,7 @@ pub(super) fn is_alive(token: &Token, now: Time) -> bool {
     token.expires_at.is_none_or(|end| end.0 > now.0)
 }
 
-/// The token that the cluster was founded with.
+/// Returns whether this is the initial token created when the cluster was bootstrapped.
 fn is_first(token: &Token) -> bool {
     token.name == "bootstrap"
         && TokenRole::FIRST_FOUR.iter().all(|role| token.roles.contains(&(*role).into()))
@@ -94,7 +95,7 @@ mod tests {
         let told = about(&endless.chain([operator]).collect::<Vec<_>>(), NOW);
         let names = r#""ci-0", "ci-1", "ci-2", "ci-3", "ci-4" and 2 more"#;
         assert_eq!(told, [format!("these tokens never expire: {names}")]);
-        // Its name alone does not make it the first one.
+        // The name alone does not make a token the bootstrap token.
         let named = about(&[token("n", "bootstrap", &[TokenRole::User], None)], NOW);
         assert_eq!(named, [r#"these tokens never expire: "bootstrap""#]);
     }

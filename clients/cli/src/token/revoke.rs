@@ -1,4 +1,4 @@
-//! `token revoke`.
+//! The `token revoke` command.
 
 use std::io::{self, IsTerminal};
 
@@ -26,7 +26,8 @@ impl Revoke {
         let tokens = if self.which.is_by_name() {
             client.all_tokens().await?
         } else {
-            // An id is enough: the token itself may not see others, and a revocation does not wait.
+            // With an id, the list is optional: the caller may not be allowed to list tokens, and a
+            // revocation must not be delayed.
             hasty.all_tokens().await.unwrap_or_default()
         };
         let id = self.which.id(&tokens, client, global)?;
@@ -46,7 +47,8 @@ impl Revoke {
         Ok(())
     }
 
-    /// A token may revoke itself, so a leaked one needs neither a role nor the right `--namespace`.
+    /// Retries the revocation authenticated as the token itself, so that revoking a leaked token
+    /// needs neither a role nor the right `--namespace`.
     async fn revoke_as_holder(&self, client: &Client, id: &str, error: &client::Error) -> bool {
         let Some(Ok(holder)) = self.which.secret().map(|it| client.with_token(it)) else {
             return false;
@@ -57,7 +59,7 @@ impl Revoke {
 }
 
 async fn what_is_lost(client: &Client, tokens: &[Token], id: &str) -> Option<&'static str> {
-    // The admins of the cluster make tokens for every other namespace.
+    // Other namespaces cannot be locked out, because cluster admins can create tokens for them.
     if client.namespace_name().is_some_and(|name| name != model_types::Namespace::DEFAULT) {
         return None;
     }

@@ -1,10 +1,11 @@
-//! Recognizes a credential in an argument that expects an id. It must reach no URL and no message.
+//! Recognizes a credential pasted where an id is expected, so that its secret never ends up in a
+//! URL or a message.
 
 use model_types::TokenId;
 
 use crate::Failure;
 
-/// A credential, by the kind that its prefix shows.
+/// A credential found in an argument, classified by its prefix.
 pub(crate) enum Secret<'a> {
     Token { id: TokenId, text: &'a str },
     Machine(TokenId),
@@ -31,7 +32,8 @@ impl<'a> Secret<'a> {
         })
     }
 
-    /// For another kind of credential, the error names the command that revokes it.
+    /// Returns the API token's id. For another kind of credential, the error names the command that
+    /// revokes it.
     pub(crate) fn token_id(&self) -> Result<TokenId, Failure> {
         let (kind, command) = match self {
             Self::Token { id, .. } => return Ok(*id),

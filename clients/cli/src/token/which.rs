@@ -1,4 +1,4 @@
-//! Which token a command is about: by id, by name, or the one that the command itself uses.
+//! Selects the token that a command acts on: by id, by name, or the caller's own.
 
 use clap::Args;
 use client::{Client, Error};
@@ -15,18 +15,18 @@ pub struct Which {
     /// The id of the token, its name, or the token itself
     #[arg(value_name = "ID", required_unless_present = "own")]
     id: Option<String>,
-    /// The token that this command uses; to revoke it takes no role
+    /// Select the token that you are calling with; revoking it needs no role
     #[arg(long = "self", conflicts_with = "id")]
     own: bool,
 }
 
 impl Which {
-    /// Whether only the list of tokens says which it is.
+    /// Returns whether the argument is a name, which must be looked up in the token list.
     pub(super) fn is_by_name(&self) -> bool {
         self.id.as_deref().is_some_and(|it| plain_id(it).is_none() && Secret::find(it).is_none())
     }
 
-    /// The token itself, if that was given.
+    /// Returns the full secret token, if the user passed that instead of an id.
     pub(super) fn secret(&self) -> Option<&str> {
         if let Secret::Token { text, .. } = Secret::find(self.id.as_deref()?)? {
             Some(text)
@@ -53,7 +53,7 @@ impl Which {
     }
 }
 
-/// Says where a token or a session is that the client's namespace does not have.
+/// Adds a tip to a "not found" error if the token or session exists in another namespace.
 pub(super) async fn locate(error: Error, asked: &str, client: &Client) -> Failure {
     let mut places = Vec::new();
     if tip::is_absent(&error) {
@@ -67,7 +67,8 @@ pub(super) async fn locate(error: Error, asked: &str, client: &Client) -> Failur
         })
         .await;
     }
-    // One that has expired here is listed, and not found by its name.
+    // Never suggest the current namespace, where an expired token is listed but cannot be found by
+    // name.
     let own = client.namespace_name().unwrap_or(model_types::Namespace::DEFAULT);
     places.retain(|place| *place != format!("--namespace {own}"));
     Failure::from(error).advised(|_| {
@@ -75,7 +76,7 @@ pub(super) async fn locate(error: Error, asked: &str, client: &Client) -> Failur
     })
 }
 
-/// Takes an id, or the principal `token:<id>` as `whoami` and the audit log show it.
+/// Parses a token id, also in the form `token:<id>` that `whoami` and the audit log show.
 fn plain_id(text: &str) -> Option<&str> {
     Some(text.trim().trim_start_matches("token:")).filter(|id| is_id(id))
 }
@@ -84,8 +85,8 @@ fn is_id(text: &str) -> bool {
     text.len() == 32 && text.bytes().all(|digit| digit.is_ascii_hexdigit())
 }
 
-/// An id before a name. What is neither goes to the cluster as it is, which says that there is no such
-/// token.
+/// Resolves an id or a name to an id, preferring ids. An unknown value is passed through for the
+/// cluster to reject.
 fn find(tokens: &[Token], asked: &str, now: Time) -> Result<String, Failure> {
     if tokens.iter().any(|token| token.id == asked) {
         return Ok(asked.to_owned());
@@ -106,7 +107,7 @@ fn find(tokens: &[Token], asked: &str, now: Time) -> Result<String, Failure> {
     }
 }
 
-/// The id stands in the text of a token: `sr.<id>.<secret>`.
+/// Extracts the id from the caller's own token, which has the form `sr.<id>.<secret>`.
 fn own_id(client: &Client, global: &Global) -> Result<String, Failure> {
     let session = || global.session(client).map(|kept| Zeroizing::new(kept.token.clone()));
     let token =
@@ -114,7 +115,7 @@ fn own_id(client: &Client, global: &Global) -> Result<String, Failure> {
     let mut parts = token.trim().split('.');
     match (parts.next(), parts.next(), parts.next(), parts.next()) {
         (Some("sr"), Some(id), Some(_), None) => Ok(id.to_owned()),
-        _ => Err(Failure::local("the credential is no token of Strongroom")),
+        _ => Err(Failure::local("the credential is not a Strongroom token")),
     }
 }
 
@@ -131,7 +132,7 @@ mod tests {
             token("3", "ann", &[], Some(2000)),
             token("4", "bob", &[], Some(999)),
             token("5", "bob", &[], None),
-            // A name that looks like the id of another one.
+            // This token's name equals another token's id.
             token("6", "1", &[], None),
         ];
         let find = |asked: &str| find(&tokens, asked, Time(1000)).map_err(|why| why.to_string());

@@ -8,7 +8,7 @@ use files::ForeignFormat;
 use crate::brought::is_pem;
 use crate::output::notice;
 
-/// `None` for bytes in no known format, which may be a raw key.
+/// Decodes a key file. Returns `None` for an unrecognized format, which may be a raw key.
 pub(super) fn decode(bytes: &[u8]) -> Result<Option<DecodedKey>, Box<dyn Error>> {
     let decoded = files::decode_text(bytes);
     let (text, content) =
