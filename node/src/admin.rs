@@ -1,5 +1,7 @@
-//! The local admin socket: how a node is told to found a cluster or to join one. Whoever may open a
-//! file in the data directory may use it; nothing here is reachable over a network.
+//! The local admin socket, through which commands such as `init` and `join` control a node.
+//!
+//! Access is governed by file permissions in the data directory. Nothing here is reachable over the
+//! network.
 
 pub(crate) mod base64;
 mod client;
@@ -18,46 +20,47 @@ pub(crate) use client::{AdminClient, AskError};
 pub(crate) use refused::Refused;
 pub(crate) use server::{Admin, Ask, BELONGS, Stage, spawn};
 
-/// The phase of a node whose data is that of a member, and whose slot is another one.
+/// The phase of a node that has a member's data, but a different HSM than that member had.
 pub(crate) const REPLACEABLE: &str = "awaiting_replacement";
 
-/// The phase of a node whose slot refused the PIN.
+/// The phase of a node whose HSM rejected the PIN.
 pub(crate) const AWAITING_PIN: &str = "awaiting_pin";
 
-/// Where the server of a data directory listens.
+/// Returns the path of the admin socket in a data directory.
 pub(crate) fn socket(data_dir: &Path) -> PathBuf {
     data_dir.join("admin.sock")
 }
 
-/// A node as it shows itself over the socket.
+/// A node's status, as reported on the admin socket.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct NodeView {
     pub(crate) name: String,
-    /// As in `GET /v1/sys/health`.
+    /// The node's lifecycle phase, as in `GET /v1/sys/health`.
     pub(crate) phase: String,
     pub(crate) node_id: Option<u64>,
-    /// Of the node's two public keys: what an operator compares before signing.
+    /// The fingerprint of the node's two public keys, which an operator checks before approving it.
     pub(crate) fingerprint: String,
-    /// Why a join is not done yet, or failed.
+    /// The reason why a join is still pending, or failed.
     pub(crate) note: Option<String>,
-    /// It founds or joins by itself.
+    /// Whether the node is configured to bootstrap or join a cluster automatically.
     #[serde(default)]
     pub(crate) unattended: bool,
-    /// As `GET /v1/sys/ready` says; nothing where the server is older.
+    /// The readiness reported by `GET /v1/sys/ready`. Older servers omit it.
     #[serde(default)]
     pub(crate) ready: Option<bool>,
-    /// It was a member, and is none any more.
+    /// Whether the node was removed from its cluster.
     #[serde(default)]
     pub(crate) removed: bool,
 }
 
-/// What the operators sign to found a cluster.
+/// The statement that operators must sign to bootstrap a cluster.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct Unsigned {
-    /// Base64 of the bytes.
+    /// The bytes to sign, in base64.
     pub(crate) statement: String,
     pub(crate) fingerprint: String,
-    /// Otherwise the cluster will be `open`. An older server refuses a field that it does not know.
+    /// Whether the server accepts the `minting` field; older ones reject it. If not, the cluster
+    /// starts with `minting = open`.
     #[serde(default)]
     pub(crate) takes_minting: bool,
 }
@@ -65,18 +68,20 @@ pub(crate) struct Unsigned {
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Found {
-    /// Base64 of Ed25519 public keys.
+    /// The operators' Ed25519 public keys, in base64.
     pub(crate) operators: Vec<String>,
-    /// How many of them must sign a statement.
+    /// The number of operators that must sign a statement.
     pub(crate) threshold: u16,
-    /// Base64 of the signatures over the statement.
+    /// The operators' signatures over the bootstrap statement, in base64.
     pub(crate) signatures: Vec<String>,
-    /// `within` where it is left out.
+    /// Whether admins may grant themselves roles that they lack. Defaults to `within`, which
+    /// forbids it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) minting: Option<Minting>,
 }
 
-/// A cluster of one, and the only time that its bootstrap token is seen.
+/// The result of bootstrapping a cluster. This is the only time that its bootstrap token is
+/// revealed.
 #[derive(Clone, Deserialize, Serialize)]
 pub(crate) struct Founding {
     pub(crate) node_id: u64,
@@ -85,19 +90,19 @@ pub(crate) struct Founding {
     pub(crate) token: String,
     /// The cluster's CA certificate in PEM.
     pub(crate) ca: String,
-    /// Where its members answer callers, this node first.
+    /// The API addresses of the members, starting with this node.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) addresses: Vec<String>,
 }
 
-/// What a person asks of a cluster that founded itself, on one of its nodes.
+/// A request from `strongroom init` to take ownership of an automatically bootstrapped cluster.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Claim {
     Look,
-    /// What has to be signed so that these are its operators.
+    /// Requests the statements to sign in order to make these keys the cluster's operators.
     Prepare {
-        /// Base64 of Ed25519 public keys.
+        /// The new operators' Ed25519 public keys, in base64.
         operators: Vec<String>,
         threshold: u16,
         renew_grant: bool,
@@ -110,11 +115,11 @@ pub(crate) enum Claim {
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Claimed {
     Stewardship {
-        /// The operator's key was made on the spot.
+        /// Whether the cluster still uses the temporary operator key generated during bootstrap.
         made: bool,
-        /// Expected members are admitted without a person.
+        /// Whether expected members are admitted without manual approval.
         admits: bool,
-        /// Expected members that are none yet.
+        /// The expected members that have not joined yet.
         #[serde(default)]
         missing: Vec<String>,
     },
@@ -123,7 +128,8 @@ pub(crate) enum Claimed {
     Founding(Founding),
 }
 
-/// Base64 of the bytes; `None` where there is nothing to sign.
+/// The base64 statements that operators must sign. A field is `None` if that statement is not
+/// needed.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct ToSign {
     pub(crate) operators: Option<String>,
@@ -133,12 +139,12 @@ pub(crate) struct ToSign {
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct Takeover {
     pub(crate) to_sign: ToSign,
-    /// Base64 of signatures, one for each operator.
+    /// Signatures over the operator change, in base64, one per operator.
     pub(crate) operators: Vec<String>,
     pub(crate) grant: Vec<String>,
 }
 
-/// What the operators' statement has to name, so that access is recovered once more.
+/// The values that operators must sign to authorize the next `recover-access`.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(crate) struct NextRecovery {
     pub(crate) lineage: Lineage,
@@ -151,23 +157,23 @@ pub(crate) struct NextRecovery {
 #[serde(deny_unknown_fields)]
 pub(crate) struct SignedRecovery {
     pub(crate) statement: Bytes64,
-    /// 64 bytes for each operator who signed.
+    /// The concatenated operator signatures, 64 bytes each.
     pub(crate) signatures: Bytes64,
     pub(crate) ttl: Span,
 }
 
-/// The only time that this token is seen.
+/// The token created by `recover-access`. Its secret is revealed only in this response.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct RecoveredToken {
     pub(crate) id: String,
     pub(crate) token: String,
 }
 
-/// Whether a node that is told to end may do so.
+/// The response to a drain request: whether the node can safely stop.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub(crate) struct Leave {
     pub(crate) may_go: bool,
-    /// Whom or what it waits for, and the way out.
+    /// What the node is waiting for, and how to resolve it.
     pub(crate) why: Option<String>,
 }
 
@@ -177,7 +183,7 @@ pub(crate) struct Join {
     pub(crate) token: String,
     /// Peer addresses of members.
     pub(crate) addresses: Vec<String>,
-    /// Take the place of the member of this name, whose slot is lost.
+    /// Whether to replace the member with the same name, whose HSM is lost.
     #[serde(default)]
     pub(crate) replace: bool,
 }

@@ -1,5 +1,5 @@
-//! What happens on this machine: a server, and commands that speak to one over its admin socket, or work
-//! with its files and its slot. What talks to a cluster is in the crate `cli`.
+//! Local commands: the server itself, and commands that use its admin socket, files or HSM.
+//! Commands that call the cluster's API are in the `cli` crate.
 
 mod archives;
 mod backup;
@@ -33,30 +33,31 @@ pub(crate) enum Command {
     Server(server::Server),
     /// Run a cluster on this machine for evaluation
     Dev(dev::Dev),
-    /// Found a cluster on the local node
+    /// Bootstrap a new cluster on the local node
     Init(init::Init),
     /// Join the local node to a cluster
     Join(join::Join),
-    /// Make a new cluster from the state of the local node, after the quorum is lost permanently
+    /// Rebuild a cluster from the local node's data after a permanent loss of quorum
     Recover(recover::Recover),
-    /// Print a token with every role, by the operators' signatures, when nobody has access any more
+    /// Regain access after a lockout: create a token with every role, using operator signatures
     ///
-    /// No policy forbids this token to manage access. It is made by the local node, which can be any member.
+    /// No policy can prevent this token from managing access. Run the command on any member.
     /// Operators on other machines sign with `--change`.
     RecoverAccess(recover_access::RecoverAccess),
-    /// Make a new cluster from a backup, on a node without data
+    /// Create a new cluster from a backup, on a node without data
     Restore(restore::Restore),
-    /// Wait until the cluster can spare the local node; run it before you stop the node
+    /// Wait until the local node can be stopped safely
     Drain(drain::Drain),
-    /// Print the phase of the local node; exit with 0 if it serves
+    /// Print the phase of the local node; exits with 0 if it is serving
     Health(health::Health),
-    /// Show or set how much the local node logs
+    /// Show or set the log level of the local node
     LogLevel(log_level::LogLevel),
-    /// Let the local node vote again, though one member says that it has lost votes or entries
+    /// Let a fenced node vote again, overriding a member's report that it lost votes or entries
     ///
-    /// A node in doubt ends it by itself when every other voter answers and they have a leader. Bring them back
-    /// first, if you can. Use this command if that is impossible and you know that the data directory was neither
-    /// damaged nor put back from a copy. If the member is right, acknowledged changes can be lost.
+    /// A fenced node ("in doubt") recovers by itself once all other voters respond and have a
+    /// leader, so bring them back first if you can. Use this command only if that is impossible and
+    /// you know that the data directory was neither damaged nor restored from a copy. If the
+    /// member's report is right, acknowledged changes can be lost.
     EndDoubt(end_doubt::EndDoubt),
     /// Check the HSM slot of the local node
     #[command(subcommand)]
@@ -67,10 +68,10 @@ pub(crate) enum Command {
 
 pub(crate) use sysexits::{Ending, Sysexits};
 
-/// The arguments are wrong, or ask for help.
+/// Prints help or a usage error, and returns the exit code.
 pub(crate) fn usage(error: &clap::Error) -> ExitCode {
     let code = cli::usage(error);
-    // They could not be read, so the flag is looked for by its text.
+    // Argument parsing failed, so search the raw arguments for the flag.
     let sysexits = std::env::args_os().any(|argument| argument == "--sysexits");
     if error.use_stderr() && sysexits { Sysexits { sysexits }.code(Ending::Usage) } else { code }
 }

@@ -1,7 +1,7 @@
-//! The configuration file: the only reader of TOML.
+//! Parses the node's TOML configuration file.
 //!
-//! Every reason why a file is wrong is told at once, with its line. There are deliberately no
-//! environment variables that override it: what a node runs with is what the file says.
+//! All errors are reported together, with line numbers. There are deliberately no environment
+//! overrides, so the file alone determines how a node runs.
 
 mod access_control;
 mod audit_log;
@@ -35,58 +35,59 @@ pub(crate) use hsm::{Hsm, Token};
 pub(crate) use log::{Log, LogFormat};
 pub(crate) use proxies::Proxies;
 
-/// Half of it must hold two segments of the log.
+/// The minimum disk reserve. Half of it must fit two log segments.
 const RESERVE_MIN: u64 = 256 << 20;
-/// Below this the scrub would do nothing but read.
+/// The minimum interval between scans for disk corruption. A shorter one would keep the disk
+/// constantly busy.
 const SCRUB_MIN: Duration = Duration::from_mins(1);
 
-/// Unwrapped keys that a leader keeps at most, and for how long.
+/// Upper limits for the size and entry lifetime of the leader's cache of unwrapped keys.
 const CACHED_MAX: usize = 1_000_000;
 const CACHED_FOR_MAX: Duration = Duration::from_hours(24);
 
-/// All that a server is told.
+/// A server's complete configuration.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Config {
-    /// Where this was read from.
+    /// The path of the configuration file.
     pub(crate) file: PathBuf,
     pub(crate) name: String,
     pub(crate) zone: Option<String>,
-    /// Read at the start where `zone` is not given.
+    /// A file with the zone name, read at startup if `zone` is not set.
     pub(crate) zone_file: Option<PathBuf>,
     pub(crate) data_dir: PathBuf,
-    /// The newest format of the state that this node reads and so lets the cluster switch to.
+    /// The newest state format version that this node accepts, which caps cluster upgrades.
     pub(crate) format_max: u16,
     pub(crate) api: Endpoint,
-    /// Under which callers reach this node besides, for the certificate that the cluster issues.
+    /// Additional host names to include in the API certificate that the cluster issues.
     pub(crate) api_names: Vec<String>,
-    /// How long a connection of a known caller may wait for its next request.
+    /// How long an authenticated client's connection may stay idle between requests.
     pub(crate) api_idle_timeout: Duration,
-    /// For how long after the last word of a leader this node answers stale reads.
+    /// How long this node serves stale reads after it last heard from a leader.
     pub(crate) api_stale_max: Duration,
     pub(crate) api_proxies: Proxies,
     pub(crate) access: access_control::Access,
     pub(crate) peers: Endpoint,
-    /// Where members are, by name, that all got new addresses at once.
+    /// Peer address overrides by member name, for when all members' addresses changed at once.
     pub(crate) moved: BTreeMap<String, String>,
     pub(crate) admin_listen: SocketAddr,
-    /// Without it the cluster's own CA issues and renews the certificate.
+    /// User-supplied TLS files. If absent, the cluster's own CA issues and renews the certificate.
     pub(crate) tls: Option<TlsFiles>,
     pub(crate) hsm: Hsm,
-    /// Of unwrapped keys, while this node leads.
+    /// Limits for the cache of unwrapped keys, which is used while this node is leader.
     pub(crate) cache: CacheOptions,
     pub(crate) raft: RaftTimes,
-    /// Bytes of the disk that are held back: with less free, changes are refused.
+    /// The disk space to keep free, in bytes. Changes are rejected below it.
     pub(crate) reserve: u64,
     pub(crate) audit: audit_log::Audit,
-    /// How long it takes to read everything that is kept again, in search of damage.
+    /// The duration of one full pass of the background scan for disk corruption.
     pub(crate) scrub_interval: Duration,
     pub(crate) backup: Option<Backup>,
-    /// Without it a cluster is founded and joined by commands.
+    /// Automatic bootstrap settings. If absent, the operator runs `init` or `join`.
     pub(crate) bootstrap: Option<Bootstrap>,
     pub(crate) log: Log,
 }
 
-/// Nobody means such a span in a configuration of a server.
+/// Configured durations above this are probably typos, and cause a warning.
 const LONG: Duration = Duration::from_hours(28 * 24);
 
 #[derive(Clone, Debug, PartialEq)]
@@ -102,11 +103,11 @@ pub(crate) struct RaftTimes {
     pub(crate) election_max: Duration,
 }
 
-/// Every reason why a file is not a configuration.
+/// All errors found in a configuration file.
 #[derive(Debug, PartialEq)]
 pub(crate) struct Wrong {
     file: PathBuf,
-    /// In the order of their lines; line 0 is about the file itself.
+    /// Line numbers and messages, sorted by line. Line 0 refers to the file as a whole.
     reasons: Vec<(usize, String)>,
 }
 
@@ -126,7 +127,7 @@ impl fmt::Display for Wrong {
     }
 }
 
-/// For commands, whose errors are read by people.
+/// Lets commands, whose errors are plain messages, use `?` on configuration errors.
 impl From<Wrong> for String {
     fn from(wrong: Wrong) -> Self {
         wrong.to_string()
@@ -137,7 +138,7 @@ impl Config {
     pub(crate) fn read(file: &Path) -> Result<Self, Wrong> {
         let wrong = |reasons| Wrong { file: file.to_path_buf(), reasons };
         let text = files::read_text(file)
-            .map_err(|unread| wrong(vec![(0, format!("can not be read: {}", unread.why))]))?;
+            .map_err(|unread| wrong(vec![(0, format!("cannot be read: {}", unread.why))]))?;
         let mut config = Self::parse(&text, file).map_err(wrong)?;
         if let (None, Some(zone_file)) = (&config.zone, &config.zone_file) {
             config.zone = zone(zone_file).map_err(|why| wrong(vec![(0, why.to_string())]))?;
@@ -145,7 +146,7 @@ impl Config {
         Ok(config)
     }
 
-    /// Logs what is strange about a configuration and no reason to refuse it.
+    /// Logs warnings about settings that are valid but suspicious.
     pub(crate) fn warn(&self) {
         for (key, read_as) in self.long_spans() {
             tracing::warn!(
@@ -176,7 +177,7 @@ impl Config {
         }
     }
 
-    /// The durations that are suspiciously long, with what they were read as.
+    /// Returns the keys of suspiciously long durations, with their parsed values.
     fn long_spans(&self) -> Vec<(&'static str, String)> {
         let interval = self.backup.as_ref().map(|backup| ("backup.interval", backup.interval));
         let spans = [
@@ -269,11 +270,11 @@ impl Config {
         let mut section = reader.section(&mut root, "storage", false);
         let reserve = reader.defaulted(&mut section, "reserve", "512MiB", |text| {
             let enough = |bytes: &u64| *bytes >= RESERVE_MIN;
-            bytes(text).filter(enough).ok_or("must be a size from 256MiB, such as \"1GiB\"".into())
+            bytes(text).filter(enough).ok_or("must be a size of at least 256MiB, such as \"1GiB\"".into())
         });
         let scrub_interval = reader.defaulted(&mut section, "scrub_interval", "24h", |text| {
             let slow = |interval: &Duration| *interval >= SCRUB_MIN;
-            let reason = "must be a duration from \"1m\", such as \"24h\"";
+            let reason = "must be a duration of at least \"1m\", such as \"24h\"";
             duration(text).ok().filter(slow).ok_or_else(|| reason.into())
         });
         reader.finish(section);
@@ -333,11 +334,11 @@ impl Config {
                 log,
             })
         };
-        Ok(whole().expect("what is missing was told as a reason"))
+        Ok(whole().expect("every missing value was reported as an error"))
     }
 }
 
-/// An orchestrator writes it where it knows the zone; elsewhere it is missing or empty.
+/// Reads the zone from a file that an orchestrator writes. A missing or empty file means no zone.
 fn zone(file: &Path) -> Result<Option<String>, Reason> {
     let wrong = |why: &dyn fmt::Display| format!("node.zone_file {}: {why}", file.display()).into();
     match files::read_text(file).map_err(|unread| unread.why) {

@@ -1,4 +1,5 @@
-//! The data directory of a node: its lock, `node.json`, the replica, and what the node was before.
+//! Manages a node's data directory: its lock, `node.json`, the Raft replica, and data from earlier
+//! memberships.
 
 mod error;
 mod node_file;
@@ -15,14 +16,16 @@ use node_file::FILE;
 pub(crate) use error::DataDirError;
 pub(crate) use node_file::{Local, REPLICA};
 
-/// There while a node founds or joins without a person: what a crash leaves half-done is begun anew.
+/// A marker file that exists during an automatic bootstrap or join. After a crash, it causes the
+/// partial data to be discarded.
 const UNFINISHED: &str = "unfinished";
-/// What a node was that was removed and joins anew; one copy, for a person to look at.
+/// The directory that keeps one copy of a removed node's data for inspection while the node
+/// rejoins.
 const FORMER: &str = "former";
-/// The state, the log, the socket: only for the user that the server runs as.
+/// The data directory's mode: only the server's user may access the state, log and admin socket.
 const PRIVATE: u32 = 0o700;
 
-/// The data directory, held by this process.
+/// A data directory that this process has locked.
 #[derive(Debug)]
 pub(crate) struct DataDir {
     path: PathBuf,
@@ -30,7 +33,7 @@ pub(crate) struct DataDir {
 }
 
 impl DataDir {
-    /// Makes the directory if there is none, and holds it against a second server.
+    /// Creates the directory if needed, and locks it against other processes.
     pub(crate) fn hold(path: &Path) -> Result<Self, DataDirError> {
         let io = |path: &Path| {
             let path = path.to_path_buf();
@@ -71,22 +74,23 @@ impl DataDir {
         self.path.join(&local.replica)
     }
 
-    /// Whether a replica is here, whatever `node.json` says.
+    /// Returns whether the default replica directory exists, regardless of `node.json`.
     pub(crate) fn has_replica(&self) -> bool {
         self.path.join(REPLICA).exists()
     }
 
-    /// Whether it ever belonged to a cluster, by what is left of that.
+    /// Returns whether the directory shows any trace of a current or earlier cluster membership.
     pub(crate) fn belonged(&self) -> bool {
         let former = |entry: fs::DirEntry| {
             let name = entry.file_name();
             name == FORMER || name == FILE || name.to_string_lossy().contains(".before-")
         };
-        // Where it can not be read nothing may be concluded from it.
+        // An unreadable directory must not be mistaken for a fresh one.
         fs::read_dir(&self.path).map_or(true, |entries| entries.flatten().any(former))
     }
 
-    /// What follows is begun anew after a crash, until [`DataDir::finish`].
+    /// Marks the start of a bootstrap or join. If the node crashes before [`DataDir::finish`], its
+    /// partial data is discarded.
     pub(crate) fn begin(&self) -> Result<(), DataDirError> {
         let path = self.path.join(UNFINISHED);
         let write = || {
@@ -96,7 +100,8 @@ impl DataDir {
         write().map_err(|source| DataDirError::Io { path: path.clone(), source })
     }
 
-    /// Removes the replica that a founding or a join left behind before the node was a member.
+    /// Removes the replica left by a bootstrap or join that crashed before the node became a
+    /// member.
     pub(crate) fn clear_unfinished(&self) -> Result<(), DataDirError> {
         if !self.path.join(UNFINISHED).exists() || self.path.join(FILE).exists() {
             return self.finish();
@@ -116,7 +121,8 @@ impl DataDir {
         remove(&self.path.join(UNFINISHED))
     }
 
-    /// The node is no member any more, and joins anew. One copy of what it was is kept.
+    /// Moves a removed node's data aside, replacing any earlier copy, so that the node can join
+    /// again.
     pub(crate) fn leave(&self, local: &Local) -> Result<(), DataDirError> {
         let former = self.path.join(FORMER);
         let io = |path: &Path| {
@@ -127,7 +133,8 @@ impl DataDir {
             fs::remove_dir_all(&former).map_err(io(&former))?;
         }
         DirBuilder::new().mode(PRIVATE).create(&former).map_err(io(&former))?;
-        // First, since a replica without it is refused.
+        // Write the `unfinished` marker first: without it, a replica with no `node.json` prevents
+        // startup.
         let file = self.path.join(FILE);
         self.begin()?;
         fs::rename(&file, former.join(FILE)).map_err(io(&file))?;
@@ -138,15 +145,16 @@ impl DataDir {
         File::open(&self.path).and_then(|dir| dir.sync_all()).map_err(io(&self.path))
     }
 
-    /// The cluster came to nothing: the directory is what it was before.
+    /// Discards a failed bootstrap, returning the directory to its initial state.
     pub(crate) fn give_up(&self) -> Result<(), DataDirError> {
-        // In this order, so that a crash leaves a member, or what the next start clears.
+        // In this order, a crash leaves either an intact member or partial data that the next start
+        // removes.
         self.begin()?;
         remove(&self.path.join(FILE))?;
         self.clear_unfinished()
     }
 
-    /// The node votes again: what it was is of no use.
+    /// Deletes the data of the node's previous membership, once it has rejoined.
     pub(crate) fn forget_former(&self) -> Result<(), DataDirError> {
         let path = self.path.join(FORMER);
         match fs::remove_dir_all(&path) {
@@ -157,7 +165,7 @@ impl DataDir {
         }
     }
 
-    /// Keeps a copy of what the node was, for a person.
+    /// Saves a copy of the current `node.json` for inspection.
     pub(crate) fn keep_node_file(&self, local: &Local) -> Result<(), DataDirError> {
         self.keep_node_file_as(&local.cluster.to_string())
     }
@@ -168,7 +176,7 @@ impl DataDir {
         copied.map_err(|source| DataDirError::Io { path: kept, source })
     }
 
-    /// Puts a replica out of the way that `node.json` does not name any more; nothing is deleted.
+    /// Renames a replica directory that `node.json` no longer refers to. Nothing is deleted.
     pub(crate) fn retire_replica(&self, local: &Local) -> Result<PathBuf, DataDirError> {
         self.put_aside(local, &local.cluster.to_string())
     }
@@ -181,14 +189,14 @@ impl DataDir {
         }
     }
 
-    /// The node is another one from here on, in the place of `before`, whose data is put aside; nothing
-    /// is deleted. The step from one to the other is the rename of `node.json`.
+    /// Switches the node from member `before` to member `now`, and moves the old data aside without
+    /// deleting it. The rename of `node.json` is the atomic step.
     pub(crate) fn succeed(&self, before: &Local, now: &Local) -> Result<PathBuf, DataDirError> {
         let was = format!("node-{}", before.node);
         self.keep_node_file_as(&was)?;
         self.write(now)?;
         match self.put_aside(before, &was) {
-            // It may be what was lost.
+            // The old replica may itself have been lost.
             Err(DataDirError::Io { path, source })
                 if source.kind() == std::io::ErrorKind::NotFound =>
             {
@@ -198,31 +206,31 @@ impl DataDir {
         }
     }
 
-    /// The name of a replica that is to be made beside those that are here.
+    /// Returns an unused name for a new replica directory.
     pub(crate) fn free_replica(&self, node: NodeId) -> String {
         let numbered = (2..).map(|again| format!("{REPLICA}-{node}-{again}"));
         let mut names = [REPLICA.into(), format!("{REPLICA}-{node}")].into_iter().chain(numbered);
         names.find(|name| !self.path.join(name).exists()).expect("the numbers do not end")
     }
 
-    /// Where a certificate that the cluster issued is kept, with its key.
+    /// Returns the paths where the cluster-issued certificate and its key are stored.
     pub(crate) fn certificate(&self) -> TlsFiles {
         TlsFiles { certificate: self.path.join("tls.crt"), key: self.path.join("tls.key") }
     }
 
-    /// What was written at init or join; `None` before.
+    /// Reads `node.json`. Returns `None` if the node has not joined or bootstrapped a cluster.
     pub(crate) fn read(&self, name: &str) -> Result<Option<Local>, DataDirError> {
         Local::read(&self.path, name)
     }
 
-    /// Written durably: from here on the node is a member.
+    /// Durably writes `node.json`, which makes the node a member.
     pub(crate) fn write(&self, local: &Local) -> Result<(), DataDirError> {
         local.write(&self.path)
     }
 }
 
-/// Closes this user's folders in a shared directory to everyone outside its group. Secret files beside them, and
-/// new folders of the replica, are private from their creation.
+/// In a shared directory, removes world access from this user's subdirectories. Secret files and
+/// new replica directories are already created private.
 fn protect_subfolders(path: &Path) -> std::io::Result<()> {
     for entry in fs::read_dir(path)? {
         let entry = entry?;
@@ -237,7 +245,7 @@ fn protect_subfolders(path: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-/// A file that may not be there.
+/// Removes a file if it exists.
 fn remove(path: &Path) -> Result<(), DataDirError> {
     match fs::remove_file(path) {
         Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
@@ -247,7 +255,8 @@ fn remove(path: &Path) -> Result<(), DataDirError> {
     }
 }
 
-/// What may be in a directory before the first start: the token, its PIN, a configuration.
+/// Returns whether a file is expected in a new data directory, such as an HSM token, its PIN or a
+/// configuration.
 fn is_harmless(name: &std::ffi::OsStr) -> bool {
     let name = name.to_string_lossy();
     name == "lost+found"

@@ -6,12 +6,13 @@ use std::io;
 use std::os::unix::process::CommandExt;
 use std::process::Command;
 
-/// Executes this program again as it was called, with what it set before. Returns only with the error.
+/// Restarts this process with the same arguments and environment. Returns only on failure.
 pub(crate) fn again() -> io::Error {
     execute(&BTreeMap::new())
 }
 
-/// Returns when the variables are set already; otherwise it does not return, but for an error.
+/// Re-executes this process with the variables set. Returns only if they are already set, or on
+/// failure.
 pub(crate) fn apply(wanted: &BTreeMap<String, String>) -> io::Result<()> {
     let set = wanted.iter().all(|(name, value)| {
         std::env::var_os(name).is_some_and(|present| present == std::ffi::OsStr::new(value))
@@ -27,7 +28,8 @@ fn execute(variables: &BTreeMap<String, String>) -> io::Error {
     let name = typed.next().unwrap_or_else(|| "strongroom".into());
     let program = match std::env::current_exe() {
         Ok(program) if program.exists() => program,
-        // It was replaced on the disk: what runs goes on, and nothing is upgraded unasked.
+        // The executable was replaced on disk. Re-execute the running version, to avoid an
+        // unintended upgrade.
         Ok(_) => "/proc/self/exe".into(),
         Err(error) => return error,
     };
@@ -40,7 +42,7 @@ mod tests {
 
     use super::*;
 
-    /// Named to a copy of these tests, which removes itself, and then starts itself again.
+    /// Tells a copy of the test binary to replace itself on disk and then re-execute.
     const REPLACED: &str = "STRONGROOM_TEST_REPLACED";
     const AGAIN: &str = "STRONGROOM_TEST_AGAIN";
 

@@ -1,22 +1,23 @@
-//! All metrics of a node. What each crate counts and measures is described in its own `metrics.rs`.
+//! Collects the node's Prometheus metrics. Each crate defines its own in its `metrics.rs`.
 
 mod process;
 
 use telemetry::{Counter, Described, Each, Gauge, Open};
 
 telemetry::label! {
-    /// Whether somebody handles it.
+    /// Whether the panic was caught.
     Handled in "handled" { Yes = "true", No = "false" }
 }
 
 telemetry::metrics! {
-    /// Panics of the program. One that is not handled (`false`) ends the node in order.
+    /// Panics in the process. An unhandled one (`false`) shuts the node down gracefully.
     PANICS: Each<Handled, Counter> = "strongroom_panics_total";
-    /// 1, with the version of the program.
+    /// Always 1; the label holds the program's version.
     BUILD_INFO: Open<Gauge> = "strongroom_build_info" by ["version"];
-    /// When the certificate that callers see ends, in Unix time; of a chain, the first that ends.
+    /// Expiry of the API certificate, in Unix time; for a chain, the earliest expiry.
     CERTIFICATE_EXPIRY: Gauge = "strongroom_certificate_expiry_timestamp_seconds";
-    /// The whole validity period of the certificate whose end `strongroom_certificate_expiry_timestamp_seconds` gives.
+    /// Total validity period of the certificate reported by
+    /// `strongroom_certificate_expiry_timestamp_seconds`.
     CERTIFICATE_LIFETIME: Gauge = "strongroom_certificate_lifetime_seconds";
 }
 
@@ -35,13 +36,13 @@ fn all() -> impl Iterator<Item = &'static dyn Described> {
     crates.into_iter().chain([METRICS, process::METRICS]).flatten().copied()
 }
 
-/// Called once, before anything is counted.
+/// Initializes all metrics. Must be called once, before any is updated.
 pub(crate) fn begin() {
     all().for_each(Described::begin);
     BUILD_INFO.of(&[env!("CARGO_PKG_VERSION")]).set(true);
 }
 
-/// The page that Prometheus reads.
+/// Renders all metrics in the Prometheus text format.
 pub(crate) fn text() -> String {
     process::measure();
     telemetry::text()

@@ -1,4 +1,4 @@
-//! The HSM slot that a configuration names.
+//! Opens the HSM slot specified in the configuration.
 
 mod pin;
 mod pin_file;
@@ -23,7 +23,7 @@ pub(crate) enum SlotError {
 }
 
 impl SlotError {
-    /// Whether another PIN, or an operator, has to help.
+    /// Returns whether the error requires a different PIN or operator intervention.
     pub(crate) fn is_about_pin(&self) -> bool {
         matches!(self, Self::Open(error) if error.is_about_pin())
     }
@@ -33,7 +33,8 @@ impl SlotError {
     }
 }
 
-/// Opens the slot with one login try, and finds the node's keys in it, which are made if they are missing.
+/// Opens the HSM slot with a single login attempt, and loads the node's keys, generating them if
+/// missing.
 pub(crate) async fn open(config: &Config) -> Result<(Slot, NodeKeys), SlotError> {
     open_with(config, RefusedPin::Withhold).await
 }
@@ -52,8 +53,8 @@ pub(crate) async fn open_with(
     }
 }
 
-/// Opens the slot for the work of one command, and ends it however the work ends: a process that exits while a
-/// thread is inside a PKCS#11 module may crash.
+/// Runs `work` with the HSM slot open, and always closes it: exiting while a thread is inside a
+/// PKCS#11 module can crash the process.
 pub(crate) async fn with<T, E: From<SlotError>>(
     config: &Config,
     work: impl AsyncFnOnce(&Slot, &NodeKeys) -> Result<T, E>,
@@ -64,7 +65,7 @@ pub(crate) async fn with<T, E: From<SlotError>>(
     Ok((keys, done?))
 }
 
-/// Opens the slot with one login try, and makes nothing in it.
+/// Opens the HSM slot with a single login attempt, without creating any keys.
 pub(crate) async fn log_in(config: &Config, refused_pin: RefusedPin) -> Result<Slot, SlotError> {
     let (token, remark) = token(config, refused_pin)?;
     let options = hsm::Options {
@@ -86,7 +87,7 @@ pub(crate) fn kind(config: &Config) -> HsmKind {
     }
 }
 
-/// The token that a configuration names, and what `status` has to say of it besides.
+/// Returns the configured token's settings, and an optional warning to show in `status`.
 pub(crate) fn token(
     config: &Config,
     refused_pin: RefusedPin,

@@ -1,5 +1,5 @@
-//! The certificate that callers see: from files, or issued by the cluster's own CA. It can be
-//! exchanged while connections are open; new handshakes take the new one.
+//! The API's TLS certificate, from files or from the cluster's own CA. It can be replaced at
+//! runtime; new handshakes use the new one.
 
 mod possession;
 
@@ -19,7 +19,7 @@ use thiserror::Error;
 use self::possession::Possession;
 use crate::metrics::{CERTIFICATE_EXPIRY, CERTIFICATE_LIFETIME};
 
-/// Why a certificate can not be shown to callers.
+/// An error from loading or generating the API's TLS certificate.
 #[derive(Debug, Error)]
 pub(crate) enum CertificateError {
     #[error(transparent)]
@@ -36,7 +36,7 @@ pub(crate) enum CertificateError {
     Made(#[from] rcgen::Error),
 }
 
-/// The certificate in use.
+/// A shared, replaceable handle to the API's current TLS certificate.
 #[derive(Clone)]
 pub(crate) struct Certificate(Arc<RwLock<Arc<CertifiedKey>>>);
 
@@ -47,7 +47,8 @@ impl fmt::Debug for Certificate {
 }
 
 impl Certificate {
-    /// Before there is a cluster: a certificate that proves nothing, for the health checks.
+    /// Generates a self-signed certificate, used for health checks until the node belongs to a
+    /// cluster.
     pub(crate) fn provisional(name: &str) -> Result<Self, CertificateError> {
         let made = rcgen::generate_simple_self_signed([name.to_owned()])?;
         let key = certified(&made.cert.pem(), &made.signing_key.serialize_pem())?;
@@ -60,7 +61,7 @@ impl Certificate {
         Ok(Self(Arc::new(RwLock::new(Arc::new(key)))))
     }
 
-    /// Takes another certificate, unless it and its key do not fit.
+    /// Replaces the certificate. Fails if it does not match the key.
     pub(crate) fn replace(
         &self,
         certificate_pem: &str,
@@ -79,8 +80,9 @@ impl Certificate {
         Ok(())
     }
 
-    /// TLS 1.3, and 1.2 for those who need it. A client is asked for a certificate only while
-    /// `wants_certificates`, because a browser then asks its user.
+    /// Returns a factory for TLS 1.3 and 1.2 server configurations. Client certificates are
+    /// requested only while `wants_certificates` is true, because the request makes browsers prompt
+    /// the user.
     pub(crate) fn server_config<W: Fn() -> bool>(
         &self,
         wants_certificates: W,
@@ -89,7 +91,8 @@ impl Certificate {
         let possession = Possession(provider.signature_verification_algorithms);
         let builder =
             ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
-        // Each has its own sessions: who resumed one from before would never be asked.
+        // Use separate session caches: a client that resumed an older session would never be asked
+        // for its certificate.
         let [plain, asking] = [
             builder.clone().with_no_client_auth(),
             builder.with_client_cert_verifier(Arc::new(possession)),
@@ -98,7 +101,7 @@ impl Certificate {
         Ok(move || if wants_certificates() { asking.clone() } else { plain.clone() })
     }
 
-    /// The certificate itself, as it is shown now.
+    /// Returns the current leaf certificate in DER.
     #[cfg(test)]
     pub(crate) fn der(&self) -> Vec<u8> {
         let key = Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner));
@@ -124,7 +127,8 @@ fn publish(key: &CertifiedKey) {
     }
 }
 
-/// When the first certificate of a chain ends, in seconds since the epoch, and its lifetime in seconds.
+/// Returns the expiry (Unix time) and lifetime (seconds) of the chain's earliest-expiring
+/// certificate.
 fn expiry(chain: &[CertificateDer<'_>]) -> Option<(u64, u64)> {
     let ends = |der: &CertificateDer<'_>| {
         let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;

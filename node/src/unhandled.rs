@@ -1,4 +1,4 @@
-//! Panics are counted and logged. One that nobody handles ends the node in order.
+//! The panic hook. It counts and logs every panic; an unhandled one triggers a graceful shutdown.
 
 use std::panic::PanicHookInfo;
 use std::thread;
@@ -8,10 +8,11 @@ use tracing::error;
 
 use crate::metrics::{Handled, PANICS};
 
-/// Threads that are replaced, or whose panic is told to whoever waits for them.
+/// Name prefixes of threads whose panics count as handled, because the thread is replaced or its
+/// caller gets an error.
 const REPLACED: [&str; 2] = ["hsm-worker", "sled-io-"];
 
-/// Watches this process. Tells of the first panic that nobody handles.
+/// Installs the panic hook, and returns a receiver for the first unhandled panic's message.
 pub(crate) fn watch() -> watch::Receiver<Option<String>> {
     let (unhandled, seen) = watch::channel(None);
     std::panic::set_hook(Box::new(move |panic| {
@@ -41,7 +42,7 @@ fn described(panic: &PanicHookInfo<'_>) -> String {
 mod tests {
     use super::*;
 
-    /// The hook belongs to the whole process: one test has all of its stories.
+    /// The panic hook is global to the process, so all cases must be in one test.
     #[test]
     fn the_first_panic_that_nobody_handles_is_told() {
         let before = std::panic::take_hook();

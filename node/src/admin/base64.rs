@@ -1,4 +1,4 @@
-//! What the messages of the socket carry as base64.
+//! Encodes and decodes the base64 fields of admin socket messages.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -16,13 +16,13 @@ pub(crate) fn decoded(text: &str) -> Result<Vec<u8>, Refused> {
 
 pub(crate) fn operators(keys: &[String], threshold: u16) -> Result<Operators, Refused> {
     let key = |text: &String| {
-        let wrong = |_| Refused::new("an operator key has 32 bytes");
+        let wrong = |_| Refused::new("an operator key must be 32 bytes");
         decoded(text)?.try_into().map_err(wrong)
     };
     Ok(Operators { keys: keys.iter().map(key).collect::<Result<_, _>>()?, threshold })
 }
 
-/// Signatures, one after another.
+/// Decodes base64 signatures and concatenates them.
 pub(crate) fn signatures(texts: &[String]) -> Result<Vec<u8>, Refused> {
     Ok(texts.iter().map(|text| decoded(text)).collect::<Result<Vec<_>, _>>()?.concat())
 }

@@ -1,4 +1,4 @@
-//! The command line's end of the socket.
+//! The admin socket client, used by local commands.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -22,12 +22,13 @@ use super::{
 };
 use crate::logging::say;
 
-/// For a server to open its socket. At its first start it makes RSA keys, which takes seconds on a busy machine.
+/// How long to wait for a server to open its socket. On first start it generates RSA keys, which
+/// takes seconds on a busy machine.
 const START: Duration = Duration::from_secs(15);
 const READY: Duration = Duration::from_secs(10);
 const LOOK_AGAIN: Duration = Duration::from_millis(100);
 
-/// Why a server did not do what it was asked.
+/// An error from a request on the admin socket.
 #[derive(Debug, Error)]
 pub(crate) enum AskError {
     #[error("no server answers on {}: {source}", socket.display())]
@@ -36,13 +37,13 @@ pub(crate) enum AskError {
     Denied { socket: PathBuf, source: io::Error },
     #[error("{}: {source}", socket.display())]
     Broken { socket: PathBuf, source: Box<dyn std::error::Error + Send + Sync> },
-    #[error("the server runs an older program, which does not know this command")]
+    #[error("the server runs an older version, which does not know this command")]
     Older,
     #[error("{0}")]
     Refused(String),
 }
 
-/// For commands, whose errors are read by people.
+/// Lets commands, whose errors are plain messages, use `?` on admin requests.
 impl From<AskError> for String {
     fn from(error: AskError) -> Self {
         error.to_string()
@@ -55,12 +56,12 @@ pub(crate) struct AdminClient {
 }
 
 impl AdminClient {
-    /// Of the server that holds this data directory.
+    /// Creates a client for the server that uses this data directory.
     pub(crate) fn of(data_dir: &Path) -> Self {
         Self { socket: socket(data_dir) }
     }
 
-    /// Whether there is one, and this user may not use it.
+    /// Fails if the current user is denied access to the socket. A missing socket is not an error.
     pub(crate) fn check(&self) -> Result<(), AskError> {
         match SocketPath::new(&self.socket)
             .and_then(|path| std::os::unix::net::UnixStream::connect(path.as_ref()))
@@ -72,7 +73,7 @@ impl AdminClient {
         }
     }
 
-    /// The process that serves the socket. `None`: there is none.
+    /// Returns the id of the process listening on the socket, or `None` if no server is running.
     pub(crate) async fn process(&self) -> Result<Option<Pid>, AskError> {
         self.check()?;
         let Ok(stream) = self.connect().await else { return Ok(None) };
@@ -84,8 +85,8 @@ impl AdminClient {
         self.call(Method::GET, "/v1/node", &()).await
     }
 
-    /// Like [`AdminClient::node`], of a server that may have been started a moment ago: it first makes its
-    /// keys in its slot.
+    /// Like [`AdminClient::node`], but waits for a server that is still starting and generating its
+    /// HSM keys.
     pub(crate) async fn node_that_starts(&self) -> Result<NodeView, AskError> {
         let give_up = Instant::now() + START;
         let mut is_told = false;
@@ -102,8 +103,9 @@ impl AdminClient {
         }
     }
 
-    /// The next line of a script calls the node, and a new member has its certificate a moment after it serves.
-    /// It is a member in any case, so this gives up in silence.
+    /// Waits until the node is ready, so that a script can call it right away: a new member gets
+    /// its certificate shortly after it starts serving. Times out silently, because the node is a
+    /// member either way.
     pub(crate) async fn await_ready(&self) {
         let give_up = Instant::now() + READY;
         let is_ready = |node: NodeView| node.phase == "serving" && node.ready != Some(false);
@@ -120,7 +122,7 @@ impl AdminClient {
         self.call(Method::POST, "/v1/init", found).await
     }
 
-    /// Returns when the node has begun to ask; [`AdminClient::node`] tells how it goes.
+    /// Starts a join and returns immediately. Poll [`AdminClient::node`] for progress.
     pub(crate) async fn join(&self, join: &Join) -> Result<(), AskError> {
         self.call(Method::POST, "/v1/join", join).await
     }
@@ -129,17 +131,18 @@ impl AdminClient {
         self.call(Method::POST, "/v1/claim", claim).await
     }
 
-    /// Says that the node is told to end, and asks whether it may.
+    /// Announces that the node is about to stop, and returns whether that is safe yet.
     pub(crate) async fn leave(&self) -> Result<Leave, AskError> {
         self.call(Method::POST, "/v1/leave", &()).await
     }
 
-    /// Returns when the token has taken the PIN.
+    /// Makes the server retry the HSM login, and returns once the PIN is accepted.
     pub(crate) async fn retry_pin(&self) -> Result<(), AskError> {
         self.call(Method::POST, "/v1/retry-pin", &()).await
     }
 
-    /// Returns the member whose word was overruled, if the node was in doubt.
+    /// Lets a fenced node vote again. Returns the member whose report of lost data was overridden,
+    /// or `None` if the node was not fenced.
     pub(crate) async fn end_doubt(&self) -> Result<Option<u64>, AskError> {
         self.call(Method::POST, "/v1/end-doubt", &()).await
     }
@@ -155,7 +158,7 @@ impl AdminClient {
         self.call(Method::POST, "/v1/recover-access", signed).await
     }
 
-    /// Sets the level of the log where one is given. Returns the level in force.
+    /// Sets the log level if one is given, and returns the current level.
     pub(crate) async fn log_level(&self, level: Option<String>) -> Result<String, AskError> {
         self.call(Method::POST, "/v1/log-level", &level).await
     }

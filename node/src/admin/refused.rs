@@ -1,4 +1,4 @@
-//! Why a server does not do what it is asked over its admin socket: a sentence for the person who asks.
+//! The error that the server returns on the admin socket: a message for the user.
 
 use std::error::Error;
 use std::fmt;

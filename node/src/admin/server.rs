@@ -1,4 +1,4 @@
-//! The server's end of the socket.
+//! The admin socket server.
 
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
@@ -21,47 +21,49 @@ use super::{
 };
 use crate::logging;
 
-/// What a member says to whoever asks it to found or to join.
+/// The error for an `init` or `join` request to a node that is already a member.
 pub(crate) const BELONGS: &str = "this node belongs to a cluster already";
 
-/// How far the node is, for those who look.
+/// The node's lifecycle state, published for the admin socket and health probes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Stage {
     pub(crate) phase: &'static str,
     pub(crate) node_id: Option<u64>,
     pub(crate) note: Option<String>,
-    /// Before the node is a member: a rollout may go on past it.
+    /// For a node that is not a member yet: whether a rolling deployment may proceed to the next
+    /// node.
     pub(crate) settled: bool,
-    /// Callers may be sent here.
+    /// Whether the node is ready to receive API requests.
     pub(crate) ready: bool,
     pub(crate) removed: bool,
 }
 
-/// What a node without a cluster is asked to do; the answer is a reason when it is not done.
+/// A request from the admin socket to the node, with the channel for its reply.
 pub(crate) enum Ask {
     Prepare(oneshot::Sender<Result<Unsigned, Refused>>),
     Found(Found, oneshot::Sender<Result<Founding, Refused>>),
     Join(Join, oneshot::Sender<Result<(), Refused>>),
-    /// Of a member whose cluster founded itself.
+    /// A step in taking ownership of an automatically bootstrapped cluster.
     Claim(Claim, oneshot::Sender<Result<Claimed, Refused>>),
-    /// It is told to end: may it? Asked again until it may.
+    /// Asks whether the node can safely stop. `drain` repeats this until it can.
     Leave(oneshot::Sender<Result<Leave, Refused>>),
-    /// Present the PIN once more that the token refused.
+    /// Retries the HSM login with a PIN that was rejected before.
     RetryPin(oneshot::Sender<Result<(), Refused>>),
-    /// Overrule the member that says that this node has lost promises. The answer names it.
+    /// Overrides the member that reports that this node lost Raft votes or entries. The reply is
+    /// that member's id.
     EndDoubt(oneshot::Sender<Result<Option<u64>, Refused>>),
     NextRecovery(oneshot::Sender<Result<NextRecovery, Refused>>),
-    /// Make a token with every role, as the operators have signed.
+    /// Creates a token with every role, authorized by operator signatures.
     RecoverAccess(SignedRecovery, oneshot::Sender<Result<RecoveredToken, Refused>>),
 }
 
 impl Ask {
-    /// Whether it is to join in the place of the member that the node is, or was.
+    /// Returns whether this is a `join --replace` request.
     pub(crate) fn replaces(&self) -> bool {
         matches!(self, Self::Join(join, _) if join.replace)
     }
 
-    /// Answers with the reason why it is not done. Whoever asked may be gone.
+    /// Replies with an error. It is dropped if the requester has disconnected.
     pub(crate) fn refuse(self, why: impl Into<String>) {
         let why = Refused::new(why);
         match self {
@@ -96,7 +98,8 @@ pub(crate) fn spawn(path: PathBuf, admin: Admin) -> JoinHandle<()> {
 }
 
 async fn serve(path: &Path, admin: Admin) -> std::io::Result<()> {
-    // The data directory is held by this process: a socket in it is a left-over, and is replaced.
+    // This process has locked the data directory, so any existing socket is stale and can be
+    // replaced.
     let listener = bind_private(path)?;
     let router = Router::new()
         .route("/v1/node", get(node))
@@ -113,8 +116,8 @@ async fn serve(path: &Path, admin: Admin) -> std::io::Result<()> {
     axum::serve(listener, router).await
 }
 
-/// Bound where nobody else gets to, and moved when it is closed to them: between `bind` and `chmod`
-/// a socket is as open as the umask says.
+/// Binds the socket in a private directory, restricts its mode, then moves it into place. Otherwise
+/// it would be as open as the umask allows between `bind` and `chmod`.
 fn bind_private(path: &Path) -> std::io::Result<UnixListener> {
     let aside = path.with_extension("new");
     if aside.exists() {
@@ -190,7 +193,7 @@ async fn ask<T: serde::Serialize>(
     let (answer, answered) = oneshot::channel();
     let sent = admin.asks.send(ask(answer)).await;
     let outcome = match sent {
-        Ok(()) => answered.await.unwrap_or_else(|_| Err(Refused::new("it was not done"))),
+        Ok(()) => answered.await.unwrap_or_else(|_| Err(Refused::new("the server dropped the request without completing it"))),
         Err(_) => Err(Refused::new(BELONGS)),
     };
     match outcome {

@@ -1,7 +1,8 @@
-//! `restore --audit`: the archives of the audit log that belong to a backup.
+//! `restore --audit`: loads the audit log archives that belong to a backup.
 //!
-//! A backup has the hash of each segment as it was then. An archive that ends earlier cannot be verified
-//! against that hash, so its records are saved to a file and stay out of the restored log.
+//! A backup records the hash of each audit log segment at that time. An archive that ends earlier
+//! cannot be verified against that hash, so its records are saved to a separate file instead of the
+//! restored log.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,18 +23,19 @@ use crate::logging::say;
 const UNVERIFIED_FILE: &str = "audit-unverified.jsonl";
 
 pub(super) struct Archives {
-    /// The first leaf in any of them.
+    /// The lowest audit leaf index in any verified archive.
     pub(super) oldest: u64,
-    /// By the first leaves of their segments.
+    /// The archive files, keyed by the first leaf index of their segment.
     files: BTreeMap<u64, PathBuf>,
-    /// Archives that end before the backup does, by the first leaves of their segments.
+    /// The keys in `files` of the archives that end before the backup does.
     outdated: Vec<u64>,
     identities: Identities,
     head: AuditHead,
 }
 
 impl Archives {
-    /// Reads all of them once, before anything is written. `None` if there is nothing to take in.
+    /// Verifies all audit archives before the restore writes anything. Returns `None` if there is
+    /// nothing to import.
     pub(super) fn verify(
         folder: Option<&Path>,
         identities: Identities,
@@ -60,7 +62,7 @@ impl Archives {
             names.flatten().filter_map(|it| Archive::parse(it.file_name().to_str()?)).collect();
         let is_right_folder = folder != given || !found.is_empty();
         found.retain(|it| (log.minimum >> level << level..size).contains(&it.first));
-        // A complete one takes the place of a part.
+        // Sort so that a segment's complete archive overrides a partial one in the map.
         found.sort();
         let files = found.iter().map(|it| (it.first, folder.join(it.name()))).collect();
         let mut all = Self { oldest: size, files, outdated: Vec::new(), identities, head };
@@ -131,7 +133,8 @@ impl Archives {
         file.sync_all().map_err(unwritten)
     }
 
-    /// What does not read this time stays a hole, which is told.
+    /// Reads the archived audit records. Any that have become unreadable since verification are
+    /// skipped, leaving a gap that is reported.
     pub(super) fn stretches(&self, records: &impl Records) -> impl Iterator<Item = Stretch> {
         self.files
             .keys()

@@ -1,7 +1,7 @@
-//! `backup verify`: restores a backup aside, as a restore would, and says what is in it.
+//! `backup verify`: restores a backup into a temporary directory and reports its contents.
 //!
-//! Nothing is asked of a cluster. What is compared is what the backup says of itself: that it came to
-//! be at a cluster is not proved, as anybody can encrypt for a public key.
+//! It works offline and checks only internal consistency. It does not prove that a cluster made the
+//! backup, because anyone can encrypt to a public key.
 
 use std::fs::File;
 use std::io::Read;
@@ -18,7 +18,7 @@ use serde::Serialize;
 
 use super::census::Census;
 
-/// What a backup holds.
+/// A summary of a verified backup's contents.
 #[derive(Serialize)]
 struct Verified {
     cluster_id: String,
@@ -88,7 +88,7 @@ fn verified(Verify { file, identity, scratch }: &Verify) -> Result<Verified, Fai
     })
 }
 
-/// A backup as it was before it was encrypted, for whoever has the identity.
+/// Opens a backup file as a decrypting reader.
 pub(crate) fn open(file: &Path, identities: &Identities) -> Result<impl Read + use<>, String> {
     let wrong = |error: &dyn std::fmt::Display| format!("{}: {error}", file.display());
     let source = File::open(file).map_err(|error| wrong(&error))?;
@@ -100,7 +100,7 @@ pub(crate) fn open(file: &Path, identities: &Identities) -> Result<impl Read + u
 pub(crate) fn identities(identity: &Path) -> Result<Identities, String> {
     let wrong = |path: &Path, error: &dyn std::fmt::Display| format!("{}: {error}", path.display());
     let secret = files::read(identity).map_err(|unread| unread.to_string())?;
-    // An encrypted one is no text.
+    // Check for an encrypted identity file first, because it would not decode as text.
     if secret.starts_with(b"age-encryption.org/") {
         Err(wrong(identity, &IdentityError::Encrypted))
     } else {
@@ -109,18 +109,18 @@ pub(crate) fn identities(identity: &Path) -> Result<Identities, String> {
     }
 }
 
-/// What a backup that was read to its end has to hold: the cluster of its header, in a format that this
-/// program reads.
+/// Checks that a backup's records belong to the cluster in its header, and use a state format that
+/// this version can read.
 pub(crate) fn must_fit(cluster: Option<Cluster>, summary: &Summary) -> Result<Cluster, String> {
     let cluster = cluster.ok_or("it holds no cluster")?;
     if (cluster.id, cluster.lineage) != (summary.cluster, summary.lineage) {
-        return Err("its records are of another cluster than its header".into());
+        return Err("its records belong to another cluster than its header".into());
     }
     model::readable(cluster.format, model::FORMAT).map_err(|newer| newer.to_string())?;
     Ok(cluster)
 }
 
-/// The cluster, and how many keys callers made.
+/// Reads the cluster record and counts the user-created keys.
 fn look(records: &View<'_>) -> Result<(Option<Cluster>, Census), model::Broken> {
     Ok((view::cluster(records)?, Census::of(records)?))
 }

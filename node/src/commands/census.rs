@@ -1,4 +1,4 @@
-//! How many keys callers have made, in all namespaces. The cluster's own are not counted.
+//! Counts the user-created keys in all namespaces, excluding the cluster's internal keys.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ const PAGE: usize = 1000;
 #[derive(Default, Serialize)]
 pub(super) struct Census {
     pub(super) keys: u64,
-    /// Namespaces without a key are left out.
+    /// The number of keys in each namespace that has any.
     pub(super) keys_by_namespace: BTreeMap<String, u64>,
 }
 

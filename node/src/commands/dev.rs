@@ -1,4 +1,4 @@
-//! `strongroom dev`: a whole cluster on loopback, for a first look and for the tests.
+//! `strongroom dev`: runs a whole cluster on loopback, for evaluation and tests.
 
 mod cluster;
 mod files;
@@ -24,9 +24,9 @@ pub(crate) struct Dev {
 
 #[derive(clap::Subcommand, Debug)]
 enum Command {
-    /// End a node at once, as a power failure would
+    /// Kill a node immediately, simulating a crash
     Kill(members::Member),
-    /// Start a node again; one that runs is stopped first
+    /// Restart a node, stopping it first if it is running
     Restart(members::Member),
 }
 

@@ -1,7 +1,8 @@
-//! `strongroom drain`: what an orchestrator runs before it ends a node, such as a pod's `preStop`.
+//! `strongroom drain`, which an orchestrator runs before stopping a node, for example as a pod's
+//! `preStop` hook.
 //!
-//! It tells the server that runs here that it is about to end, and returns when the cluster can spare
-//! it. It ends nothing itself, and a server that does not answer keeps no node from ending.
+//! It notifies the local server and returns when the cluster can do without that node. It does not
+//! stop the server. If the server does not respond, the command succeeds.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -15,26 +16,27 @@ use crate::admin::{AdminClient, Leave};
 use crate::config::Config;
 use crate::logging::say;
 
-/// A server that is not told again for some seconds goes on as if nothing had been.
+/// How often to repeat the drain request. The server cancels the drain after a few seconds without
+/// one.
 const AGAIN: Duration = Duration::from_secs(1);
-/// The server may hand the leadership over before it answers.
+/// The time limit for a response, which allows for the server to transfer leadership first.
 const ANSWER: Duration = Duration::from_secs(15);
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Drain {
-    /// The configuration of the server that runs here
+    /// The configuration file of the local node
     #[arg(long, value_name = "F", env = CONFIG)]
     config: PathBuf,
-    /// How long to wait until the cluster can spare the node; it is needed after that, and the command fails
+    /// How long to wait; the command fails if the cluster still needs the node after this time
     #[arg(long, value_name = "TIME", default_value = "24h")]
     timeout: Span,
 }
 
-/// Why the node may end.
+/// The outcome of waiting for a drain.
 #[derive(Debug, PartialEq)]
 enum End {
     Spared,
-    /// Its server does not answer, or knows no such question.
+    /// The server does not respond, or is too old to support draining.
     Gone(String),
     TimeIsOver,
 }
@@ -48,20 +50,20 @@ pub(crate) async fn run(Drain { config, timeout }: Drain) -> ExitCode {
     if let Err(why) = admin.check() {
         return done(Err(why.into()));
     }
-    // A time without an end is a year.
+    // Cap the timeout at one year, so that the deadline cannot overflow.
     let patience = Duration::from(timeout).min(Duration::from_hours(365 * 24));
     match wait(&admin, Instant::now() + patience, |why| say(format_args!("waiting: {why}"))).await {
         End::Spared => say(format_args!("{} may end", config.name)),
         End::Gone(why) => say(format_args!("{} may end: {why}", config.name)),
         End::TimeIsOver => {
             let name = config.name;
-            return done(Err(format!("{timeout} are over, and {name} is still needed")));
+            return done(Err(format!("timed out after {timeout}: {name} is still needed")));
         }
     }
     ExitCode::SUCCESS
 }
 
-/// Asks until the node may end, and says what it waits for whenever that is another thing.
+/// Polls until the node can safely stop, reporting the reason for waiting whenever it changes.
 async fn wait(admin: &AdminClient, give_up: Instant, mut say: impl FnMut(&str)) -> End {
     let mut said = None;
     loop {
@@ -70,7 +72,7 @@ async fn wait(admin: &AdminClient, give_up: Instant, mut say: impl FnMut(&str)) 
             Ok(Ok(Leave { may_go: true, .. })) => return End::Spared,
             Ok(Ok(Leave { why, .. })) => why.unwrap_or_default(),
             Ok(Err(error)) => return End::Gone(error.to_string()),
-            Err(_) => return End::Gone(format!("its server gives no answer in {ANSWER:?}")),
+            Err(_) => return End::Gone(format!("its server did not respond within {ANSWER:?}")),
         };
         if said.as_ref() != Some(&why) {
             say(&why);
@@ -96,7 +98,7 @@ mod tests {
 
     use super::*;
 
-    /// A server that gives these answers.
+    /// Starts a mock admin socket that returns these responses in order.
     fn server(dir: &Path, answers: impl Into<VecDeque<Leave>>) -> AdminClient {
         let listener = UnixListener::bind(crate::admin::socket(dir)).unwrap();
         let answers = Arc::new(Mutex::new(answers.into()));

@@ -1,7 +1,8 @@
-//! `recovery-kit drill --backup`: whether a kit opens all that a restore of a backup needs.
+//! `recovery-kit drill --backup`: checks that a recovery kit can decrypt every KEK needed to
+//! restore a backup.
 //!
-//! Nothing is asked of a cluster, no slot is touched, nothing is written: what is opened is checked
-//! against its canary and forgotten.
+//! It uses no cluster or HSM and writes nothing. Each KEK is compared with its stored check value
+//! and discarded.
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -1,4 +1,5 @@
-//! `strongroom end-doubt`: an operator decides between the local node and the member that contradicts it.
+//! `strongroom end-doubt`: lets a fenced node vote again, overriding the member that reports that
+//! it lost Raft state.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -16,7 +17,8 @@ pub(crate) async fn run(EndDoubt { config }: EndDoubt) -> ExitCode {
     let ended = async {
         let said = match admin_at(&config)?.end_doubt().await? {
             Some(node) => format!(
-                "this node votes again; until its next start it ignores what node {node} says of its promises"
+                "this node votes again; until its next start it ignores reports from node {node} \
+                 that it lost votes or entries"
             ),
             None => "this node is not in doubt: nothing was changed".to_owned(),
         };

@@ -1,4 +1,5 @@
-//! `strongroom health`: for health checks of containers, which have no shell: 0 when the node serves.
+//! `strongroom health`: a health check for containers without a shell. Exits with 0 if the node is
+//! serving.
 
 use std::path::PathBuf;
 use std::process::ExitCode;

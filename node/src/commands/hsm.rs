@@ -1,4 +1,4 @@
-//! `strongroom hsm`: looks at the slot of the local node.
+//! The `strongroom hsm` commands, which inspect the local node's HSM.
 
 use std::fmt::Write as _;
 use std::path::PathBuf;
@@ -16,13 +16,12 @@ use crate::slot;
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Hsm {
-    /// Check whether Strongroom can use the token, and with which weaknesses
+    /// Check whether Strongroom can use the HSM token, and list its weaknesses
     Probe(Probe),
     /// Print the public enrolment key of the token, for a recovery kit in a spare HSM; the key is created
     /// if it is missing
     EnrolmentKey(Probe),
-    /// Present the PIN in the PIN file once more, after the token refused it: run this when the PIN of the
-    /// token was changed or unlocked
+    /// Retry a rejected PIN from the PIN file; run this after you change or unlock the token's PIN
     RetryPin(Probe),
 }
 
@@ -41,7 +40,8 @@ pub(crate) fn run(command: &Hsm, global: &Global) -> ExitCode {
     }
 }
 
-/// Whether a token will serve, by words and by the exit code. Opening it logs in once.
+/// Tests whether the HSM token is usable, and reports that in the output and the exit code. Logs in
+/// once.
 fn probe(Probe { config }: &Probe, global: &Global) -> ExitCode {
     let probed = offline(config).map_err(String::from).and_then(|config| {
         slot::token(&config, RefusedPin::Withhold)
@@ -81,7 +81,7 @@ fn table(report: &Report, words: &str) -> String {
     text + "\n" + words
 }
 
-/// Has the server present the PIN; without a server, this process does.
+/// Retries the HSM login through the running server, or in this process if there is none.
 async fn retry_pin(Probe { config }: &Probe) -> Result<(), String> {
     let admin = admin_at(config)?;
     if admin.process().await?.is_some() {
@@ -93,7 +93,7 @@ async fn retry_pin(Probe { config }: &Probe) -> Result<(), String> {
     cli::print("the token took the PIN").map_err(text)
 }
 
-/// What every epoch can be wrapped to: the slot of a spare HSM as a recovery kit.
+/// Prints the HSM's public wrapping key, so that a spare HSM can be registered as a recovery kit.
 async fn enrolment_key(Probe { config }: &Probe) -> Result<(), String> {
     let (slot, keys) = slot::open(&offline(config)?).await.map_err(|error| error.to_string())?;
     slot.close().await;

@@ -1,5 +1,5 @@
-//! `init`: founds a cluster on the node that runs here. Where the nodes founded it by themselves, it
-//! hands over what its founder would have been given: the first token, and the operators' place.
+//! `init`: bootstraps a cluster on the local node. If the nodes already did so automatically, it
+//! fetches the bootstrap token and installs the user's operator keys instead.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -22,24 +22,24 @@ use crate::config::Config;
 use crate::logging::say;
 use crate::secret_file;
 
-/// For the expected members to start, find one another and found.
+/// How long to wait for the expected members to start, find each other and bootstrap the cluster.
 const FOUNDING: Duration = Duration::from_mins(10);
-/// For the server to be there at all.
+/// How long to wait for the local server to start.
 const START: Duration = Duration::from_secs(30);
-/// For the other expected members to serve, once this node does. A DNS cache can hide a new pod for 30 s, first
-/// from the founder and then from the others.
+/// How long to wait for the other expected members once this node is serving. A DNS cache can hide
+/// a new pod for 30 s, first from the bootstrapping node and then from the others.
 const GATHERING: LongWait = LongWait::from_secs(90);
-/// For a takeover while others join.
+/// How long to retry installing the operator keys while other nodes are joining.
 const TAKEOVER: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(200);
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Init {
-    /// The configuration of the server that runs here
+    /// The configuration file of the local node
     #[arg(long, value_name = "F", env = CONFIG)]
     config: PathBuf,
-    /// An operator's private key (PKCS#8 PEM, Ed25519); once for each operator. Made where there is
-    /// no such file; `-` makes one that is printed with the answer, and written nowhere
+    /// An operator's private key (PKCS#8 PEM, Ed25519), created if the file is missing; repeat for
+    /// each operator. `-` generates a key that is only printed, not saved
     #[arg(
         long = "operator-key",
         env = "STRONGROOM_OPERATOR_KEY",
@@ -49,34 +49,34 @@ pub(crate) struct Init {
         required = true
     )]
     operator_keys: Vec<PathBuf>,
-    /// How many operators have to sign for a new member
+    /// How many operators must sign to admit a new member
     #[arg(long, default_value_t = 1)]
     threshold: u16,
-    /// `within` (the default): nobody can give himself a role that he lacks. `open`: admins and
-    /// operators can
+    /// With `within` (the default), you cannot grant yourself a role that you lack. With `open`,
+    /// admins and operators can
     #[arg(long, value_name = "within|open")]
     minting: Option<Minting>,
-    /// Make a recovery kit as well, and write its shares into this directory
+    /// Also create a recovery kit, and write its shares into this directory
     #[arg(long, value_name = "DIR")]
     recovery_kit: Option<PathBuf>,
-    /// Into how many shares the recovery kit is split
+    /// The number of shares to split the recovery kit into
     #[arg(long, value_name = "N", default_value_t = 5, requires = "recovery_kit")]
     kit_shares: u8,
-    /// How many of them bring it back
+    /// The number of shares needed to restore the recovery kit
     #[arg(long, value_name = "M", default_value_t = 3, requires = "recovery_kit")]
     kit_threshold: u8,
-    /// Print lines for a shell to source, in place of JSON
+    /// Print shell `export` lines instead of JSON
     #[arg(long)]
     shell: bool,
-    /// On a cluster that founded itself: let the expected members in without a person again, those too
-    /// whom a person removed
+    /// On an automatically bootstrapped cluster, admit the expected members without approval again,
+    /// including removed ones
     #[arg(long)]
     renew_grant: bool,
     #[command(flatten)]
     sysexits: Sysexits,
 }
 
-/// What is printed.
+/// The JSON output of `init`.
 #[derive(Serialize)]
 struct Answer {
     #[serde(flatten)]
@@ -87,7 +87,8 @@ struct Answer {
 
 pub(crate) async fn run(init: Init) -> ExitCode {
     let sysexits = init.sysexits;
-    // Looked at first: a configuration that is refused is no trouble that passes.
+    // Read the configuration first, so that an invalid one gets the exit code for a permanent
+    // error.
     let outcome = match Config::read(&init.config) {
         Ok(config) => found(init, &config).await.map_err(Failed::from),
         Err(wrong) => Err(wrong.into()),
@@ -106,8 +107,8 @@ async fn found(init: Init, config: &Config) -> Result<(), String> {
         && let Some(missing) = init.operator_keys.iter().find(is_missing)
     {
         return Err(format!(
-            "there is no operator key {}, and none is made: this cluster has operators, and one of \
-             their keys is needed",
+            "there is no operator key {}: this cluster already has operators, so you must use \
+             one of their keys",
             missing.display()
         ));
     }
@@ -115,28 +116,29 @@ async fn found(init: Init, config: &Config) -> Result<(), String> {
     let founding = if founded_itself.is_some() {
         if init.minting.is_some() {
             say(format_args!(
-                "--minting changes nothing: this cluster founded itself with `minting` of [bootstrap]. \
-                 `strongroom cluster settings` shows and changes it"
+                "--minting changes nothing: this cluster was bootstrapped with `minting` from \
+                 [bootstrap]. Use `strongroom cluster settings` to show or change it"
             ));
         }
-        // A key that is only printed must be in somebody's hands before it is in force.
+        // A generated key that is not saved to a file is installed later, only after it has been
+        // printed.
         if printed.is_none() {
             take_over(&admin, &keys, &init).await?;
         }
         if init.renew_grant {
-            say(format_args!("the expected members are let in without a person again"));
+            say(format_args!("the expected members can join without approval again"));
             return Ok(());
         }
         let Claimed::Founding(founding) = admin.claim(&Claim::FirstToken).await? else {
-            return Err("the server answered something else".into());
+            return Err("unexpected response from the server".into());
         };
         founding
     } else {
         let founding = membership::initialise(&admin, &keys, init.threshold, init.minting).await?;
-        say(format_args!("the cluster {} stands, on one node", founding.cluster_id));
+        say(format_args!("created the cluster {} with one node", founding.cluster_id));
         founding
     };
-    say(format_args!("its bootstrap token has every role: make others, then revoke it"));
+    say(format_args!("the bootstrap token has every role: create other tokens, then revoke it"));
     let is_printed = printed.is_some();
     let address = format!("https://{}", config.api.advertise);
     let operator_key = printed.map(|pem| pem.to_string());
@@ -148,7 +150,7 @@ async fn found(init: Init, config: &Config) -> Result<(), String> {
     }
     if founded_itself.is_some() && is_printed {
         take_over(&admin, &keys, &init).await.map_err(|why| {
-            format!("the operator key that was printed is not in force, run this again: {why}")
+            format!("the printed operator key was not installed; run this command again: {why}")
         })?;
     }
     admin.await_ready().await;
@@ -160,7 +162,7 @@ async fn found(init: Init, config: &Config) -> Result<(), String> {
             out,
         };
         let made = membership::recovery_kit(&address, &answer.founding, &keys, &new).await?;
-        say(format_args!("made the recovery kit {}: give each share to another person", made.id));
+        say(format_args!("made the recovery kit {}: give each share to a different person", made.id));
         made.files.iter().for_each(|file| say(format_args!("  {}", file.display())));
     }
     Ok(())
@@ -171,17 +173,20 @@ impl Init {
         let Self { operator_keys, threshold, kit_shares, kit_threshold, .. } = self;
         if !(1..=*kit_shares).contains(kit_threshold) {
             return Err(format!(
-                "--kit-threshold {kit_threshold} does not fit {kit_shares} shares"
+                "--kit-threshold {kit_threshold} must be between 1 and the number of shares \
+                 ({kit_shares})"
             ));
         }
         if !(1..=operator_keys.len()).contains(&usize::from(*threshold)) {
             let keys = operator_keys.len();
-            return Err(format!("--threshold {threshold} does not fit {keys} operator keys"));
+            return Err(format!("--threshold {threshold} must be between 1 and the number of operator keys \
+                 ({keys})"));
         }
         Ok(())
     }
 
-    /// The operators' keys, and the text of the one that is to be printed.
+    /// Loads or generates the operator keys. Also returns the PEM of the key generated for
+    /// `--operator-key -`.
     fn keys(&self) -> Result<(Vec<OperatorKey>, Option<Zeroizing<String>>), String> {
         let mut printed = None;
         let mut keys = Vec::new();
@@ -189,7 +194,7 @@ impl Init {
             if path.as_os_str() == "-" {
                 let key = OperatorKey::generate().map_err(|error| error.to_string())?;
                 if printed.replace(key.to_pem()).is_some() {
-                    return Err("--operator-key - makes one key: name files for more".into());
+                    return Err("`--operator-key -` can be given only once: use files for the other keys".into());
                 }
                 keys.push(key);
                 continue;
@@ -209,7 +214,8 @@ impl Init {
     }
 }
 
-/// Waits for a founding that is under way. `None` where that is left to a person.
+/// Waits for an automatic bootstrap to finish. Returns `None` if the node is not configured for
+/// one.
 async fn founded_itself(
     admin: &AdminClient,
     expects: bool,
@@ -220,7 +226,7 @@ async fn founded_itself(
     let mut told = None;
     loop {
         let node = match admin.node().await {
-            // The server may be starting beside this command.
+            // The server may still be starting.
             Err(_) if expects && Instant::now() < starts => {
                 tokio::time::sleep(POLL).await;
                 continue;
@@ -241,7 +247,8 @@ async fn founded_itself(
                     | Claimed::Done
                     | Claimed::Founding(_) => String::new(),
                 };
-                // The next command may go through a balancer to any member.
+                // Wait for all members, because a load balancer may send the user's next command to
+                // any of them.
                 if missing.is_empty() {
                     return Ok(Some(found));
                 }
@@ -257,7 +264,7 @@ async fn founded_itself(
             phase => node.note.unwrap_or_else(|| format!("{} is {phase}", node.name)),
         };
         if Instant::now() >= give_up {
-            return Err(format!("no cluster was founded in {FOUNDING:?}: {why}"));
+            return Err(format!("no cluster was bootstrapped within {FOUNDING:?}: {why}"));
         }
         if told.as_ref() != Some(&why) {
             say(format_args!("waiting: {why}"));
@@ -267,13 +274,13 @@ async fn founded_itself(
     }
 }
 
-/// Puts the operators in the place of the key that was made on the spot.
+/// Replaces the temporary operator key from an automatic bootstrap with the user's keys.
 async fn take_over(admin: &AdminClient, keys: &[OperatorKey], init: &Init) -> Result<(), String> {
     let operators: Vec<String> = keys.iter().map(|key| STANDARD.encode(key.public().0)).collect();
     let (threshold, renew_grant) = (init.threshold, init.renew_grant);
     let prepare = Claim::Prepare { operators, threshold, renew_grant };
     let give_up = Instant::now() + TAKEOVER;
-    // While members come, what was to be signed a moment ago is not enough any more.
+    // Retry, because a member that joins in between invalidates the prepared statement.
     while let Err(why) = sign(admin, keys, &prepare).await {
         if !why.contains("prepare") || Instant::now() >= give_up {
             return Err(why);
@@ -285,7 +292,7 @@ async fn take_over(admin: &AdminClient, keys: &[OperatorKey], init: &Init) -> Re
 
 async fn sign(admin: &AdminClient, keys: &[OperatorKey], prepare: &Claim) -> Result<(), String> {
     let Claimed::ToSign(to_sign) = admin.claim(prepare).await? else {
-        return Err("the server answered something else".into());
+        return Err("unexpected response from the server".into());
     };
     let ToSign { operators, grant } = &to_sign;
     if operators.is_none() && grant.is_none() {
@@ -302,15 +309,17 @@ async fn sign(admin: &AdminClient, keys: &[OperatorKey], prepare: &Claim) -> Res
     admin.claim(&Claim::TakeOver(takeover)).await?;
     if changes {
         say(format_args!(
-            "the operators are those whose keys you gave; the key made on the spot is worthless"
+            "your keys are now the operator keys; the temporary key from the bootstrap is no \
+             longer valid"
         ));
     }
     Ok(())
 }
 
-/// For a shell to source. The command line takes PEM in the place of a path in these variables.
+/// Formats the output as shell `export` lines. The CLI accepts PEM text instead of a path in these
+/// variables.
 fn lines(answer: &Answer) -> Zeroizing<String> {
-    // None of these has a quote in it.
+    // No escaping is needed, because none of the values can contain a quote.
     let line = |name: &str, value: &str| format!("export {name}='{}'\n", value.trim_end());
     let Answer { founding, operator_key } = answer;
     let mut text = Zeroizing::new(String::with_capacity(4096));

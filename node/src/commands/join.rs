@@ -1,4 +1,4 @@
-//! `strongroom join`: tells the server that runs here to join a cluster, and how it goes.
+//! `strongroom join`: makes the local server join a cluster, and reports its progress.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -13,7 +13,7 @@ use super::sysexits::{Ending, Failed, Sysexits};
 use crate::admin::{self, AdminClient, REPLACEABLE};
 use crate::logging::say;
 
-/// For a member that has caught up to become a voter.
+/// How long to wait for a caught-up learner to be promoted to voter.
 const PROMOTION: LongWait = LongWait::from_secs(30);
 
 #[derive(clap::Args, Debug)]
@@ -34,7 +34,7 @@ pub(crate) struct Join {
     sysexits: Sysexits,
 }
 
-/// Names the join token where no option does.
+/// The environment variable that supplies the join token if no option does.
 const JOIN_TOKEN: &str = "STRONGROOM_JOIN_TOKEN";
 
 #[derive(clap::Args, Debug)]
@@ -42,7 +42,8 @@ struct JoinToken {
     /// The file with the join token, or `-` to read it from stdin; or set `STRONGROOM_JOIN_TOKEN`
     #[arg(long = "join-token-file", value_name = "FILE")]
     file: Option<PathBuf>,
-    /// The join token, which every user of this machine can see then, or `-` to read it from stdin
+    /// The join token, or `-` to read it from stdin. A token given here is visible to every user of
+    /// this machine
     #[arg(long = "token", value_name = "TOKEN", conflicts_with = "file")]
     text: Option<String>,
 }
@@ -64,7 +65,7 @@ impl JoinToken {
             Self { .. } => PathBuf::from("/dev/stdin"),
         };
         let read = files::read_text(&file).map_err(text)?;
-        // The whole answer of `cluster join-token` may be in it.
+        // Extract the token, because the input may be the whole output of `cluster join-token`.
         let words = read.split(|it: char| it.is_whitespace() || it == '"' || it == ',');
         let token = words.into_iter().find(|word| word.starts_with("sj."));
         Ok(Zeroizing::new(token.unwrap_or(&read).to_owned()))
@@ -100,12 +101,13 @@ async fn ask_to_join(join: Join) -> Result<(), Failed> {
     Ok(follow(&admin, false).await?)
 }
 
-/// Tells how a join goes, until the node serves. One that joins by itself tries again for ever.
+/// Reports a join's progress until the node is serving. With `for_ever`, failures are not fatal,
+/// because an automatic join keeps retrying.
 async fn follow(admin: &AdminClient, for_ever: bool) -> Result<(), String> {
     let (mut told, mut caught_up) = (None, None);
     loop {
         let node = admin.node().await?;
-        // It votes a moment after it has caught up, or never where the others are enough.
+        // A learner is promoted shortly after it catches up, or never if there are enough voters.
         let learns = node.phase == "joining" && node.node_id.is_some() && node.ready == Some(true);
         caught_up = learns.then(|| caught_up.unwrap_or_else(Instant::now));
         if caught_up.is_some_and(|since| since.elapsed() > PROMOTION.duration()) {
@@ -140,8 +142,8 @@ async fn follow(admin: &AdminClient, for_ever: bool) -> Result<(), String> {
     }
 }
 
-/// Has a server that still runs as the member step down from that: it starts again, finds the new
-/// slot, and waits to be told what to do.
+/// Makes a running server give up its old membership: it restarts, detects the new HSM, and waits
+/// for a join request.
 async fn make_room(admin: &AdminClient, join: &admin::Join) -> Result<(), String> {
     const RESTART: Duration = Duration::from_mins(2);
     let node = admin.node().await?;
@@ -153,7 +155,7 @@ async fn make_room(admin: &AdminClient, join: &admin::Join) -> Result<(), String
     let give_up = Instant::now() + RESTART;
     loop {
         tokio::time::sleep(Duration::from_millis(200)).await;
-        // While it starts again nobody answers.
+        // The socket is unavailable while the server restarts.
         let why = match admin.node().await {
             Ok(node) if node.phase == REPLACEABLE => return Ok(()),
             Ok(node) => format!("it is {}", node.phase),

@@ -1,4 +1,5 @@
-//! `strongroom log-level`: shows or sets how much the local server logs, until it starts again.
+//! `strongroom log-level`: shows or sets the local server's log level. A change lasts until the
+//! next restart.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -7,8 +8,8 @@ use super::shared::{CONFIG, admin_at, done, text};
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct LogLevel {
-    /// `error`, `warn`, `info`, `debug`, `trace`, or a filter such as `info,raft_store=debug`. Without it, the
-    /// command shows the level in force
+    /// `error`, `warn`, `info`, `debug`, `trace`, or a filter such as `info,raft_store=debug`. Omit
+    /// it to show the current level
     level: Option<String>,
     /// The configuration file of the local node
     #[arg(long, value_name = "F", env = CONFIG)]

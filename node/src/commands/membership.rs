@@ -1,5 +1,5 @@
-//! The operator's steps at init and join, for `init`, `join` and `dev` alike: what is signed here is
-//! signed with a key that no node ever sees.
+//! The operator's side of bootstrapping and joining, shared by the local commands. Signing happens
+//! here, so that servers never see an operator key.
 
 use std::path::Path;
 use std::time::Duration;
@@ -18,10 +18,12 @@ use crate::admin::{AdminClient, Found, Founding};
 use crate::logging::say;
 
 const POLL: Duration = Duration::from_millis(100);
-/// For a first node to serve, and for a recovery kit to be taken up.
+/// The time limit for the first node to start serving, and for each call that registers a recovery
+/// kit.
 const KIT: Duration = Duration::from_mins(1);
 
-/// Founds a cluster on the node behind the socket. `threshold` of the operators admit later members.
+/// Bootstraps a cluster on the local node. Admitting later members will require `threshold` of
+/// `keys`.
 pub(crate) async fn initialise(
     admin: &AdminClient,
     keys: &[OperatorKey],
@@ -50,7 +52,7 @@ pub(crate) async fn initialise(
     Ok(admin.found(&found).await?)
 }
 
-/// Makes a recovery kit for a cluster that was just founded, as soon as its first node answers.
+/// Creates a recovery kit for a newly bootstrapped cluster, as soon as its first node responds.
 pub(crate) async fn recovery_kit(
     address: &str,
     founded: &Founding,
@@ -63,7 +65,7 @@ pub(crate) async fn recovery_kit(
         .deadline(KIT)
         .build()
         .map_err(|error| error.to_string())?;
-    // Its certificate of the new CA comes a moment after it serves.
+    // Retry, because the node gets its certificate from the new CA shortly after it starts serving.
     let deadline = Instant::now() + KIT;
     while let Err(error) = client.cluster().await {
         if Instant::now() >= deadline {
@@ -74,7 +76,7 @@ pub(crate) async fn recovery_kit(
     kit::make(&client, operators, new).await.map_err(|error| error.to_string())
 }
 
-/// A join token for one node of this name.
+/// Creates a single-use join token for the named node.
 pub(crate) async fn join_token(client: &Client, name: &str) -> Result<String, String> {
     let wanted = CreateJoinToken {
         name: Some(name.into()),
@@ -89,7 +91,7 @@ pub(crate) async fn join_token(client: &Client, name: &str) -> Result<String, St
     Ok(token.token)
 }
 
-/// Waits until a node of this name asks to join, and signs for it.
+/// Waits for the named node's join request, and approves it with the operator key.
 pub(crate) async fn approve(
     client: &Client,
     name: &str,
@@ -116,7 +118,8 @@ pub(crate) async fn approve(
     Err(format!("{name} did not ask to join in {limit:?}"))
 }
 
-/// Waits until so many nodes vote, with healthy slots and everything re-wrapped.
+/// Waits until `count` nodes are serving with healthy HSMs and the cluster has its full fault
+/// tolerance.
 pub(crate) async fn wait_for_voters(
     client: &Client,
     count: usize,
@@ -143,5 +146,5 @@ pub(crate) async fn wait_for_voters(
         }
         tokio::time::sleep(POLL).await;
     }
-    Err(format!("the cluster is not whole after {limit:?}: {last}"))
+    Err(format!("the cluster is not complete after {limit:?}: {last}"))
 }

@@ -1,7 +1,8 @@
-//! `strongroom recover`: a new cluster from the state of one node, after the others are lost for good.
+//! `strongroom recover`: builds a new cluster from one node's state after the others are
+//! permanently lost.
 //!
-//! That they are lost can not be known from here. What can be seen is asked for first: whoever of the
-//! old voters answers forbids it. For those that do not, the operator answers, by name.
+//! The command cannot prove that they are lost. It contacts each former voter and aborts if any
+//! responds. The operator must confirm the rest by name.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -27,26 +28,27 @@ use crate::data_dir::{DataDir, Local};
 use crate::logging::say;
 use crate::slot;
 
-/// How long an old voter has to prove that it is there.
+/// How long to wait for each former voter to respond.
 const ANSWER: Duration = Duration::from_secs(3);
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Recover {
-    /// The configuration of the node that survived; its server must not run
+    /// The configuration file of the surviving node; its server must be stopped
     #[arg(long, value_name = "F", env = CONFIG)]
     config: PathBuf,
-    /// An operator's private key (PKCS#8 PEM, Ed25519); as many as the cluster's threshold
+    /// An operator's private key (PKCS#8 PEM, Ed25519); repeat until the cluster's threshold is
+    /// reached
     #[arg(long = "operator-key", value_name = "FILE", required = true)]
     operator_keys: Vec<PathBuf>,
-    /// The names of all other voters: you know that they are gone, and will not be started again
+    /// The names of all other voters, to confirm that they are gone and will never be started again
     #[arg(long = "i-know-that-these-nodes-are-gone", value_name = "NAMES", value_delimiter = ',')]
     gone: Vec<String>,
-    /// Why, for the record that is kept
+    /// The reason for the recovery, which the new cluster records
     #[arg(long, default_value = "")]
     reason: String,
     #[command(flatten)]
     sysexits: Sysexits,
-    /// Drop all tokens, sessions, secrets of machines and issuers, and make a bootstrap token anew
+    /// Delete all tokens, sessions, machine secrets and issuers, and create a new bootstrap token
     #[arg(long)]
     drop_tokens: bool,
 }
@@ -74,8 +76,8 @@ async fn succeed(config: Config, recover: Recover) -> Result<(), Failed> {
         let opened = tokio::task::spawn_blocking(move || Survivor::open(&replica)).await;
         let survivor = opened.map_err(text)??;
         say(format_args!(
-            "this node's log ends at {}; up to {} it knows to be committed. What was acknowledged after \
-             its end is lost",
+            "this node's log ends at {} and is known to be committed up to {}. Any changes \
+             acknowledged after its end are lost",
             survivor.last_index(),
             survivor.committed_index()
         ));
@@ -110,7 +112,7 @@ async fn succeed(config: Config, recover: Recover) -> Result<(), Failed> {
         };
         survivor.close();
         let kept = dir.retire_replica(&local).map_err(text)?;
-        say(format_args!("what this node was before is kept in {}", kept.display()));
+        say(format_args!("this node's previous data is kept in {}", kept.display()));
         Ok::<_, String>(made)
     });
     Ok(made.await.map_err(text)??.tell()?)
@@ -125,14 +127,15 @@ struct Voter {
 }
 
 enum Heard {
-    /// It proved its identity key.
+    /// The voter responded and authenticated with its identity key.
     Answers,
-    /// Something takes connections there, and does not prove to be it.
+    /// Something accepts connections at the voter's address, but did not authenticate as that
+    /// voter.
     Unclear,
     Silent,
 }
 
-/// Refuses as long as it can be seen that a quorum may exist, or anybody is left who was not named.
+/// Fails if any other voter responds, or is missing from the operator's `gone` list.
 async fn must_be_lost(
     survivor: &Survivor,
     local: &Local,
@@ -142,7 +145,7 @@ async fn must_be_lost(
     let halves = survivor.voters();
     let others = others(survivor, local.node)?;
     if others.is_empty() {
-        return Err("this node is the only voter: it is a quorum. Start it".into());
+        return Err("this node is the only voter, so it is a quorum: start it instead of recovering".into());
     }
     let roster = Arc::new(Roster::new(local.node, local.pinned.clone(), Vec::new()));
     let identity = SlotIdentity::new(slot.clone(), keys.identity_spki.clone());
@@ -153,8 +156,8 @@ async fn must_be_lost(
         match ask(&peers, voter).await {
             Heard::Answers => drop(answering.insert(voter.node)),
             Heard::Unclear => say(format_args!(
-                "at {} something takes connections, and does not prove to be {}: look before you \
-                 go on",
+                "something at {} accepts connections but did not authenticate as {}: check it \
+                 before you continue",
                 voter.address, voter.name
             )),
             Heard::Silent => {}
@@ -170,26 +173,26 @@ async fn must_be_lost(
     let here = names(&|voter| answering.contains(&voter.node));
     if quorum {
         return Err(format!(
-            "an answer came from {here}: with this node that is a quorum. Start this node instead"
+            "{here} responded: with this node that is a quorum. Start this node instead"
         ));
     }
     if !here.is_empty() {
         return Err(format!(
-            "an answer came from {here}: stop that first. Of all that are left only one may go on, best \
-             the one whose log ends last; the others are emptied and join it"
+            "{here} responded and must be stopped first. Recover only one surviving node, \
+             preferably the one with the longest log; then empty the others and join them to it"
         ));
     }
     if let Some(unknown) = gone.iter().find(|name| others.iter().all(|v| v.name != **name)) {
-        return Err(format!("{unknown} is no other voter of this cluster: {}", names(&|_| true)));
+        return Err(format!("{unknown} is not one of this cluster's other voters: {}", names(&|_| true)));
     }
     let unnamed = names(&|voter| !gone.contains(&voter.name));
     if unnamed.is_empty() {
         return Ok(());
     }
     Err(format!(
-        "no answer came from {unnamed}, which does not say that nothing is left there. A node that comes \
-         back goes on with the old cluster, and the two then differ for ever. If you know that they \
-         will not come back: --i-know-that-these-nodes-are-gone {}",
+        "{unnamed} did not respond, but may still be running. A node that comes back would \
+         continue the old cluster, and the two clusters would diverge permanently. If you are \
+         sure that they will not come back, add --i-know-that-these-nodes-are-gone {}",
         names(&|_| true)
     ))
 }

@@ -1,7 +1,9 @@
-//! `strongroom recover-access`: the operators' way back in, when no credential may manage access any more.
+//! `strongroom recover-access`: lets the operators regain control when no credential can manage
+//! access.
 //!
-//! It takes a member's admin socket and the signatures of enough operators. Their keys need not come near a
-//! node: the statement can travel in a file, which is begun and ended at a member.
+//! It needs a member's admin socket and enough operator signatures. The keys can stay off the
+//! nodes: the statement is created on a member, passed around in a file for signing, and submitted
+//! on a member.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -21,10 +23,11 @@ const SIGNATURE_BYTES: usize = 64;
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct RecoverAccess {
-    /// The configuration of the server that runs here; without it, `--change` is only signed
+    /// The configuration file of the local node; without it, the command only signs the `--change`
+    /// file
     #[arg(long, value_name = "F", env = CONFIG, required_unless_present = "change")]
     config: Option<PathBuf>,
-    /// An operator's private key (PKCS#8 PEM, Ed25519); once for each operator who signs here
+    /// An operator's private key (PKCS#8 PEM, Ed25519); repeat for each signer on this machine
     #[arg(
         long = "operator-key",
         env = "STRONGROOM_OPERATOR_KEY",
@@ -34,10 +37,11 @@ pub(crate) struct RecoverAccess {
         required_unless_present = "change"
     )]
     operator_keys: Vec<PathBuf>,
-    /// Collect signatures in this file, for operators on several machines; they have 23 hours
+    /// Collect signatures in this file, to pass between operators on different machines; valid for
+    /// 23 hours
     #[arg(long, value_name = "FILE")]
     change: Option<PathBuf>,
-    /// How long the token lives, at most 24h
+    /// The lifetime of the token, at most 24h
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = ttl)]
     ttl: Span,
 }
@@ -56,8 +60,8 @@ pub(crate) async fn run(wanted: RecoverAccess) -> ExitCode {
             (Some(config), file) => recover(&admin_at(&config)?, &keys, file, ttl).await,
             (None, Some(file)) if file.exists() && !keys.is_empty() => sign(file, &keys),
             (None, Some(_) | None) => {
-                Err("without --config this only signs: it takes --operator-key, and a \
-                 --change file that was begun on a member"
+                Err("without --config this only signs: you must give --operator-key, and a \
+                     --change file that was created on a member"
                     .to_owned())
             }
         }
@@ -83,8 +87,8 @@ async fn recover(
         && matches!(found.allows[..], [Loosening::RecoverAccess { number: signed }] if signed < number)
     {
         return Err(format!(
-            "{}: it may have been used already: access was recovered since it was begun, and a file is good \
-             for one token: begin with a new file",
+            "{}: it may have been used already: access was recovered after it was created, and \
+             each file is valid for one token; begin with a new file",
             file.display()
         ));
     }
@@ -99,8 +103,8 @@ async fn recover(
     if count < usize::from(threshold) {
         let advice = match file {
             Some(file) => format!(
-                "further operators run `strongroom recover-access --change {} --operator-key FILE` on any \
-                 machine; then run this command again",
+                "the other operators must run `strongroom recover-access --change {} \
+                 --operator-key FILE` on any machine; then run this command again",
                 file.display()
             ),
             None => "operators on other machines can add theirs: see `--change`".to_owned(),
@@ -117,7 +121,8 @@ async fn recover(
     hand_out(&(token + "\n"))
 }
 
-/// No cluster is at hand to compare the statement with, so the operator is told what it says.
+/// Signs the file offline. There is no cluster to check the statement against, so its content is
+/// printed for the operator.
 fn sign(file: &Path, keys: &[OperatorKey]) -> Result<(), String> {
     let statement = collected(file).map_err(text)?;
     let [Loosening::RecoverAccess { .. }] = statement.allows[..] else {

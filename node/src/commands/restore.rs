@@ -1,8 +1,8 @@
-//! `strongroom restore`: a new cluster from a backup, on an empty node.
+//! `strongroom restore`: creates a new cluster from a backup, on an empty node.
 //!
-//! Everything is read and verified before anything is written: the backup to its end, the operators'
-//! signatures, and that this slot opens every KEK that something is wrapped under. Three ways lead to
-//! those: the slot holds the KEK already, the slot is a member's of the old cluster, or the recovery kit.
+//! Before writing anything, it verifies the whole backup, the operator signatures, and that the HSM
+//! can obtain every KEK in use. The HSM may already hold a KEK, may have belonged to a member of
+//! the old cluster, or may receive the KEK from a recovery kit.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -34,29 +34,30 @@ use crate::slot;
 
 #[derive(clap::Args, Debug)]
 pub(crate) struct Restore {
-    /// The configuration of the node that becomes the first; its data directory must be empty
+    /// The configuration file of the new cluster's first node; its data directory must be empty
     #[arg(long, value_name = "F", env = CONFIG)]
     config: PathBuf,
-    /// The backup
+    /// The backup file
     #[arg(long, value_name = "BACKUP")]
     from: PathBuf,
-    /// The private key that opens it (an age identity file)
+    /// The private key that decrypts the backup (an age identity file)
     #[arg(long, value_name = "F")]
     identity: PathBuf,
-    /// A share of the recovery kit, as many as its threshold. Not needed where this slot has the KEK, or
-    /// is that of a member of the old cluster
+    /// A recovery kit share; repeat until the kit's threshold is reached. Not needed if this node's
+    /// HSM has the KEK or belonged to a member of the old cluster
     #[arg(long = "kit-share", value_name = "F")]
     kit_shares: Vec<PathBuf>,
-    /// The list of what was destroyed or revoked after the backup (`strongroom backup tombstones`)
+    /// The list of keys destroyed or revoked since the backup, from `strongroom backup tombstones`
     #[arg(long, value_name = "F")]
     tombstones: Option<PathBuf>,
-    /// The folder of the scheduled backups, for the archives of the audit log in it
+    /// The folder of the scheduled backups, from which to restore the archived audit log
     #[arg(long, value_name = "DIR")]
     audit: Option<PathBuf>,
-    /// An operator's private key (PKCS#8 PEM, Ed25519); as many as the cluster's threshold
+    /// An operator's private key (PKCS#8 PEM, Ed25519); repeat until the cluster's threshold is
+    /// reached
     #[arg(long = "operator-key", value_name = "FILE", required = true)]
     operator_keys: Vec<PathBuf>,
-    /// Why, for the record that is kept
+    /// The reason for the restore, which the new cluster records
     #[arg(long, default_value = "")]
     reason: String,
     #[command(flatten)]
@@ -68,7 +69,7 @@ pub(crate) fn run(restore: Restore) -> ExitCode {
     run_offline(&file, restore.sysexits, |config| succeed(config, restore))
 }
 
-/// A backup that was read to its end.
+/// A backup that was fully read into memory and verified.
 pub(crate) struct Restored {
     pub(crate) records: BTreeMap<Vec<u8>, Vec<u8>>,
     pub(crate) summary: Summary,
@@ -86,16 +87,18 @@ async fn succeed(config: Config, restore: Restore) -> Result<(), Failed> {
     });
     let (backup, archives) = read.await.map_err(text)??;
     say(format_args!(
-        "the backup is whole: cluster {} at index {}, {} records",
+        "the backup is intact: cluster {} at index {}, {} records",
         backup.summary.cluster, backup.summary.index, backup.summary.records
     ));
     let tombstones = tombstones.map(|file| read_tombstones(&file, &backup.cluster)).transpose()?;
     match &tombstones {
         None => say(format_args!(
-            "without --tombstones, what was compromised, destroyed or revoked after the backup is as the backup has it"
+            "without --tombstones, keys that were compromised, destroyed or revoked after the \
+             backup return to their state in the backup"
         )),
         Some(list) if list.index < backup.summary.index => say(format_args!(
-            "the list of tombstones (index {}) is older than the backup: it forbids, and allows nothing",
+            "the list of tombstones (index {}) is older than the backup: it can only add \
+             restrictions, not lift them",
             list.index
         )),
         Some(_) => {}
@@ -114,7 +117,7 @@ async fn succeed(config: Config, restore: Restore) -> Result<(), Failed> {
     };
     let (keys, shares) = slot::with(&config, take).await?;
     drop(kit);
-    say(format_args!("this slot opens every key of it; building the state"));
+    say(format_args!("the HSM can unwrap every key in the backup; building the state"));
     let audit_from = archives.as_ref().map_or(u64::MAX, |it| it.oldest);
     let wanted = Wanted { operator_keys, reason, drop_tokens: true, tombstones, audit_from };
     let made = tokio::task::spawn_blocking(move || {
@@ -139,7 +142,7 @@ pub(crate) fn read_backup(file: &Path, identities: &Identities) -> Result<Restor
     while let Some(chunk) = reader.next_chunk().map_err(|error| wrong(&error))? {
         records.extend(chunk);
     }
-    let summary = reader.summary().ok_or_else(|| wrong(&"it does not come to its end"))?;
+    let summary = reader.summary().ok_or_else(|| wrong(&"the backup is truncated"))?;
     let cluster = view::cluster(&records).map_err(|error| wrong(&error))?;
     let cluster = backup::must_fit(cluster, &summary).map_err(|error| wrong(&error))?;
     Ok(Restored { records, summary, cluster })
@@ -159,7 +162,7 @@ fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombstones, String>
         return Err(wrong("it is about another lineage".into()));
     }
     check_tombstone_version(&list, cluster).map_err(wrong)?;
-    let malformed = || wrong("it does not say what is forbidden".into());
+    let malformed = || wrong("it contains a malformed tombstone".into());
     let stones = list.tombstones.iter().map(|stone| {
         let forbidden = match (stone.state, stone.destroy_at) {
             (TombstoneState::Disabled, _) => Forbidden::Disabled,
@@ -189,7 +192,8 @@ fn read_tombstones(file: &Path, cluster: &Cluster) -> Result<Tombstones, String>
     })
 }
 
-/// Rejects a list that is too new, and warns if a compromise would come back as merely disabled.
+/// Rejects a tombstone list whose version is too new, and warns if compromised keys would be
+/// restored as merely disabled.
 fn check_tombstone_version(list: &wire::Tombstones, cluster: &Cluster) -> Result<(), String> {
     let (version, newest) = (list.version.unwrap_or(1), wire::Tombstones::VERSION);
     if version > newest {
@@ -218,7 +222,8 @@ fn combine(shares: &[PathBuf]) -> Result<Option<KitPrivate>, String> {
     cli::kit::combine(shares).map(Some).map_err(|failure| format!("the recovery kit: {failure}"))
 }
 
-/// This slot's share of an epoch: that of the member whose slot it was, else what the kit makes of its.
+/// Finds a copy of a KEK that this HSM can unwrap: the one made for the member that had this HSM,
+/// or else the recovery kit's copy, rewrapped.
 fn find_share(
     records: &impl Records,
     keys: &NodeKeys,

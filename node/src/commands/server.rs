@@ -1,4 +1,4 @@
-//! `strongroom server`: what has to be right in the process before a node runs in it.
+//! `strongroom server`: sets up the process (environment, logging, core dumps) and runs the node.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -30,7 +30,7 @@ pub(crate) fn run(Server { config: file, sysexits }: &Server) -> ExitCode {
         Err(wrong) => return refused(wrong.to_string(), Ending::Configuration),
     };
     if let Err(error) = environment::apply(&config.hsm.environment) {
-        let why = format!("strongroom server: [hsm.environment] can not be applied: {error}");
+        let why = format!("strongroom server: [hsm.environment] cannot be applied: {error}");
         return refused(why, Ending::Configuration);
     }
     if let Err(error) = logging::start(&config.log) {
@@ -45,7 +45,7 @@ pub(crate) fn run(Server { config: file, sysexits }: &Server) -> ExitCode {
     let behavior =
         if is_inspected { DumpableBehavior::Dumpable } else { DumpableBehavior::NotDumpable };
     if let Err(error) = set_dumpable_behavior(behavior) {
-        tracing::warn!(%error, "core dumps can not be turned off");
+        tracing::warn!(%error, "core dumps cannot be turned off");
     }
     let code = block_on(server::run(config, *sysexits, panicked));
     logging::end();

@@ -1,4 +1,4 @@
-//! What the commands of this machine have in common.
+//! Helpers shared by the local commands.
 
 use std::path::Path;
 use std::process::ExitCode;
@@ -12,13 +12,14 @@ use crate::config::{Config, Log, Wrong};
 use crate::environment;
 use crate::logging::{self, say};
 
-/// For threads that wait for a disk or a device when a program ends.
+/// How long to wait at exit for threads that are blocked on a disk or device.
 const LAST_THREADS: Duration = Duration::from_secs(5);
 
-/// Names the configuration where `--config` does not: hooks of containers know no shell that could.
+/// The environment variable that replaces `--config`, for container hooks, which have no shell to
+/// build arguments.
 pub(super) const CONFIG: &str = "STRONGROOM_CONFIG";
 
-/// Runs a command that works with the files and the slot of a node, while no server runs.
+/// Runs a command that uses a node's files and HSM directly, while its server is stopped.
 pub(super) fn run_offline<F: Future<Output = Result<(), Failed>>>(
     file: &Path,
     sysexits: Sysexits,
@@ -50,13 +51,13 @@ pub(super) fn run_offline<F: Future<Output = Result<(), Failed>>>(
 pub(super) fn offline(file: &Path) -> Result<Config, Failed> {
     let config = Config::read(file)?;
     environment::apply(&config.hsm.environment).map_err(|error| Failed {
-        why: format!("[hsm.environment] can not be applied: {error}"),
+        why: format!("[hsm.environment] cannot be applied: {error}"),
         ending: Ending::Configuration,
     })?;
     Ok(config)
 }
 
-/// For a command that asks the server of this configuration.
+/// Returns an admin socket client for the server with this configuration file.
 pub(super) fn admin_at(config: &Path) -> Result<AdminClient, Wrong> {
     Ok(AdminClient::of(&Config::read(config)?.data_dir))
 }
@@ -65,7 +66,7 @@ pub(super) fn done(outcome: Result<(), String>) -> ExitCode {
     ended(Sysexits::default(), outcome.map_err(Failed::from))
 }
 
-/// For a command that a unit may run.
+/// Prints a command's error, if any, and returns its exit code, honoring `--sysexits`.
 pub(super) fn ended(sysexits: Sysexits, outcome: Result<(), Failed>) -> ExitCode {
     match outcome {
         Ok(()) => ExitCode::SUCCESS,
@@ -80,20 +81,20 @@ pub(super) fn block_on(future: impl Future<Output = ExitCode>) -> ExitCode {
     match tokio::runtime::Builder::new_multi_thread().enable_all().build() {
         Ok(runtime) => {
             let code = runtime.block_on(future);
-            // Dropped, it would wait for them for ever.
+            // Dropping the runtime would wait forever for blocked threads.
             runtime.shutdown_timeout(LAST_THREADS);
             code
         }
-        Err(error) => done(Err(format!("the runtime does not start: {error}"))),
+        Err(error) => done(Err(format!("cannot start the async runtime: {error}"))),
     }
 }
 
-/// Prints what is shown once. Unlike other answers it must find a reader.
+/// Prints a secret that is shown only once. Unlike for other output, a closed pipe is an error.
 pub(super) fn hand_out(answer: &str) -> Result<(), String> {
     use std::io::Write as _;
     let mut stdout = std::io::stdout().lock();
     let written = stdout.write_all(answer.as_bytes()).and_then(|()| stdout.flush());
-    written.map_err(|error| format!("nobody has read the answer, which is given once: {error}"))
+    written.map_err(|error| format!("cannot write the output, which is shown only once: {error}"))
 }
 
 pub(super) fn text(error: impl std::fmt::Display) -> String {

@@ -1,6 +1,6 @@
-//! `status --stale` on a node: what its own server says, over the admin socket.
+//! Adds the local server's own status, from its admin socket, to `status --stale`.
 //!
-//! It answers when nothing else does: before the node belongs to a cluster, and without a quorum.
+//! The socket works even before the node belongs to a cluster, and without a quorum.
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -1,7 +1,7 @@
-//! What `restore` and `recover` share: a new cluster of one, created beside the old replica.
+//! Creates the single-node successor cluster for `restore` and `recover`, next to any old replica.
 //!
-//! Both run while no server does, and hold the data directory. Nothing of the node changes before
-//! everything was verified; the new `node.json` is the one step that makes the new cluster this node's.
+//! Both commands run with the server stopped and the data directory locked. Everything is verified
+//! first; replacing `node.json` then switches the node to the new cluster atomically.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -25,28 +25,28 @@ use crate::config::Config;
 use crate::data_dir::{DataDir, Local};
 use crate::logging::say;
 
-/// What a new cluster is made from.
+/// The state of the old cluster, from which its successor is built.
 pub(crate) struct Predecessor<'a, R> {
     pub(crate) records: &'a R,
     pub(crate) cause: Cause,
-    /// The last entry of its log.
+    /// The term of the old cluster's last log entry.
     pub(crate) term: u64,
     pub(crate) index: u64,
-    /// No term of it is above this one.
+    /// The highest Raft term that the old cluster is known to have reached.
     pub(crate) last_term: u64,
 }
 
-/// What the operator asks for.
+/// The operator's options for a restore or recovery.
 pub(crate) struct Wanted {
     pub(crate) operator_keys: Vec<PathBuf>,
     pub(crate) reason: String,
     pub(crate) drop_tokens: bool,
     pub(crate) tombstones: Option<Tombstones>,
-    /// The oldest leaf of the audit log that there is.
+    /// The index of the oldest audit record that is available.
     pub(crate) audit_from: u64,
 }
 
-/// A new cluster, decided and not yet made.
+/// A successor cluster that is fully planned but not yet written to disk.
 pub(crate) struct Heir {
     plan: Plan,
     changes: model::Changes,
@@ -58,7 +58,7 @@ pub(crate) struct Heir {
     census: Census,
 }
 
-/// Told when it stands.
+/// The JSON output of a successful `restore` or `recover`.
 #[derive(Serialize)]
 pub(crate) struct Succeeded {
     node_id: u64,
@@ -75,7 +75,8 @@ pub(crate) struct Succeeded {
     ca: Option<String>,
 }
 
-/// Epochs that something is wrapped under, or will be until there is a new one.
+/// Returns the KEK epochs that a successor cluster needs: the active one, and any that still wrap
+/// keys.
 pub(crate) fn needed(records: &impl Records) -> Result<Vec<KekEpoch>, String> {
     let cluster = view::cluster(records).map_err(text)?.ok_or("there is no cluster in it")?;
     let mut needed = Vec::new();
@@ -89,8 +90,8 @@ pub(crate) fn needed(records: &impl Records) -> Result<Vec<KekEpoch>, String> {
     Ok(needed)
 }
 
-/// Takes each needed KEK into the slot, if it is not there, by the share that `share` finds. A share
-/// that does not open the epoch's canary is refused by the slot.
+/// Imports each needed KEK that the HSM lacks, from the wrapped copy that `share` finds. The HSM
+/// rejects a copy that fails the KEK's check value.
 pub(crate) async fn take_shares(
     slot: &Slot,
     needed: &[KekEpoch],
@@ -109,8 +110,8 @@ pub(crate) async fn take_shares(
                 .map_err(|error| format!("the share of epoch {number}: {error}"))?,
             None if !held => {
                 return Err(format!(
-                    "keys are wrapped under epoch {number}, and neither this slot nor what was \
-                     given has a share of it"
+                    "keys are wrapped under epoch {number} of the KEK, but neither this slot nor \
+                     a supplied recovery kit has a share of it"
                 ));
             }
             Some(_) | None => {}
@@ -120,7 +121,7 @@ pub(crate) async fn take_shares(
     Ok(shares)
 }
 
-/// Decides all of it, and changes nothing.
+/// Plans the successor cluster without writing anything.
 pub(crate) fn decide<R: Records>(
     config: &Config,
     keys: &NodeKeys,
@@ -130,7 +131,8 @@ pub(crate) fn decide<R: Records>(
 ) -> Result<Heir, String> {
     let cluster =
         view::cluster(before.records).map_err(text)?.ok_or("there is no cluster in it")?;
-    // The node would create a replica that it may not start.
+    // Do not create a replica in a state format that this node's `format_max` would prevent it from
+    // opening.
     let (format, most) = (cluster.format.max(SUCCESSION_FORMAT), config.format_max);
     if format > most {
         return Err(format!(
@@ -148,7 +150,8 @@ pub(crate) fn decide<R: Records>(
     } else {
         (Callers::Kept, None)
     };
-    // Who keeps the callers' tokens keeps what the installation's members come back with.
+    // If API tokens are kept, also keep the auto-bootstrap join token, so that the expected members
+    // can rejoin.
     let admits = matches!(callers, Callers::Kept).then(|| installation_token(cluster.lineage));
     let plan = Plan {
         cause: before.cause,
@@ -179,7 +182,8 @@ pub(crate) fn decide<R: Records>(
     })
 }
 
-/// This node, as the operators sign for it. Their keys are here for as long as this takes.
+/// Builds this node's member record, signed by the operators. Their keys are loaded only for this
+/// call.
 fn first_member(
     config: &Config,
     keys: &NodeKeys,
@@ -218,7 +222,8 @@ fn first_member(
     Ok(member)
 }
 
-/// Makes the new cluster this node's. Until `node.json` is replaced, the node is what it was.
+/// Writes the successor cluster's replica, then switches to it by replacing `node.json`. Until then
+/// the node is unchanged.
 pub(crate) fn seed_replica(
     dir: &DataDir,
     config: &Config,
@@ -237,7 +242,7 @@ pub(crate) fn seed_replica(
         replica: format!("replica-{node}"),
     };
     let path = dir.replica(&local);
-    // Of an attempt that did not come to its end: node.json does not name it.
+    // Remove the leftovers of an interrupted attempt, which `node.json` does not refer to.
     match std::fs::remove_dir_all(&path) {
         Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
             return Err(format!("{}: {error}", path.display()));
@@ -257,7 +262,8 @@ pub(crate) fn seed_replica(
         for lacking in raft_store::seed_leaves(&replica, records, leaves).map_err(text)? {
             let (first, last) = (lacking.start, lacking.end - 1);
             say(format_args!(
-                "leaves {first} to {last} are not copied: they are not there, are damaged, or have no room"
+                "leaves {first} to {last} are not copied: they are missing or damaged, or do not \
+                 fit on the disk"
             ));
         }
     }
@@ -280,10 +286,11 @@ pub(crate) fn seed_replica(
 }
 
 impl Succeeded {
-    /// On standard output, for the next command; advice on the other.
+    /// Prints the result as JSON to stdout, and the next steps to stderr.
     pub(crate) fn tell(&self) -> Result<(), String> {
         say(format_args!(
-            "the cluster {} stands, on one node: start `strongroom server`, then let others join",
+            "created the cluster {} with one node: start `strongroom server`, then join the \
+             other nodes",
             self.cluster_id
         ));
         say(format_args!(
@@ -292,10 +299,10 @@ impl Succeeded {
         ));
         if self.token.is_some() {
             say(format_args!(
-                "tokens, sessions, machines' secrets and issuers are dropped; policies, machines and the \
-                 bindings of identities from outside are kept"
+                "tokens, sessions, machines' secrets and issuers are dropped; policies, machines \
+                 and the bindings of external identities are kept"
             ));
-            say(format_args!("its bootstrap token has every role: make others, then revoke it"));
+            say(format_args!("the bootstrap token has every role: create other tokens, then revoke it"));
         }
         hand_out(&(serde_json::to_string_pretty(self).map_err(text)? + "\n"))
     }

@@ -1,4 +1,4 @@
-//! Exit codes that tell an init system what a restart can not mend, as in sysexits(3).
+//! Exit codes from sysexits(3) that tell an init system when a restart will not help.
 
 use std::process::ExitCode;
 
@@ -9,25 +9,26 @@ use crate::config::Wrong;
 use crate::data_dir::DataDirError;
 use crate::slot::SlotError;
 
-/// For commands that a unit runs. Without the flag every failure ends with 1, as it always did.
+/// The `--sysexits` option, for commands run by systemd. Without it, every failure exits with 1.
 #[derive(clap::Args, Clone, Copy, Debug, Default)]
 pub(crate) struct Sysexits {
-    /// End with 64 (usage), 65 (data), 69 (removed), 77 (slot) or 78 (configuration) where a restart can not help
+    /// Exit with 64 (usage), 65 (data), 69 (removed), 77 (HSM PIN) or 78 (configuration) if a
+    /// restart cannot help
     #[arg(long)]
     pub(crate) sysexits: bool,
 }
 
-/// What kind of failure it was.
+/// The category of a failure. The value is its exit code under `--sysexits`.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Ending {
-    /// A restart may mend it.
+    /// A possibly transient failure, which a restart may fix.
     Trouble = 1,
     Usage = 64,
-    /// The data directory is foreign or damaged.
+    /// The data directory is corrupt or does not belong to this node.
     Data = 65,
     /// The node was removed from its cluster.
     Removed = 69,
-    /// The slot refused the PIN.
+    /// The HSM rejected the PIN.
     Slot = 77,
     Configuration = 78,
 }
@@ -38,7 +39,7 @@ impl Sysexits {
     }
 }
 
-/// Why a command failed, and as what.
+/// A command's error message and exit code category.
 #[derive(Debug)]
 pub(crate) struct Failed {
     pub(crate) why: String,

@@ -1,4 +1,5 @@
-//! `[access]`: whom this node may ask about callers, and how often an address may fail to authenticate.
+//! The `[access]` section: which identity providers this node may contact, and the limit on failed
+//! authentications.
 
 use access_service::{Kubernetes, Options};
 use http::Uri;
@@ -12,7 +13,7 @@ const FAILURES_MAX: u32 = 1_000_000;
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Access {
     pub(crate) options: Options,
-    /// Of one address in a row; 0 for no limit.
+    /// The limit on consecutive failed authentications from one address; 0 for no limit.
     pub(crate) failures_max: u32,
 }
 
@@ -51,7 +52,8 @@ fn kubernetes<'a>(reader: &mut Reader<'a>, access: &mut Section<'a>) -> Option<K
     Some(Kubernetes { url: url?, token_file: token_file?, ca_file })
 }
 
-/// Tokens are sent there. `Url` would load the system's authorities for https, and there may be none.
+/// Checks that a URL is safe to send tokens to. HTTPS URLs bypass `Url::parse`, which would load
+/// the system trust store, and that may be missing.
 fn private_url(text: &str) -> Result<String, Reason> {
     let fits = text.parse::<Uri>().is_ok_and(|uri| match uri.scheme_str() {
         Some("https") => uri.authority().and_then(|it| Hosts::entry(it.as_str())).is_some(),

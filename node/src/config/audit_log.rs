@@ -1,4 +1,5 @@
-//! `[audit]`: where this node keeps and sends the audit log, and what the log is like if this node begins it.
+//! The `[audit]` section: where this node stores and may send the audit log, and the parameters of
+//! a newly created log.
 
 use std::path::{Path, PathBuf};
 
@@ -8,7 +9,7 @@ use pipeline::AuditShape;
 use super::reader::{Reader, Section};
 use super::values::{allowed_host, bytes, host_and_port, path};
 
-/// Uses follow a barrier and leave no record.
+/// For benchmarks only: cryptographic operations use a read barrier and write no audit record.
 pub(super) const UNAUDITED: bool = cfg!(feature = "bench-unaudited");
 const _: () = assert!(
     !UNAUDITED || option_env!("STRONGROOM_NOT_FOR_RELEASE").is_some(),
@@ -18,7 +19,7 @@ const _: () = assert!(
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Audit {
     pub(crate) shape: Option<AuditShape>,
-    /// On a disk of its own.
+    /// The audit log's directory, if it is on a separate disk.
     pub(crate) dir: Option<PathBuf>,
     size_max: Option<u64>,
     files: Option<PathBuf>,
@@ -40,13 +41,15 @@ impl Audit {
             client_certificate,
             ..
         } = self.clone();
-        // `/` allows every absolute path, and is no place for the others.
+        // `files = "/"` allows any absolute sink path, but is not a sensible base for relative
+        // ones.
         let home = files
             .clone()
             .filter(|it| it.parent().is_some())
             .unwrap_or_else(|| data_dir.join("audit-files"));
         let guarded = dir.into_iter().chain([data_dir.to_owned()]).collect();
-        // Between where the log makes room and where changes are refused.
+        // Set the file sinks' free-space limit between the level at which the audit log frees space
+        // and the one at which changes are rejected.
         let folder = Folder {
             bound: files.unwrap_or_else(|| home.clone()),
             home,

@@ -1,4 +1,4 @@
-//! `[backup]`: the backups that the cluster makes by itself.
+//! The `[backup]` section, which configures scheduled backups.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -8,16 +8,16 @@ use crypto::backup::Recipient;
 use super::reader::{Reader, Section};
 use super::values::{duration, path};
 
-/// Backups that this node makes when it is its turn.
+/// Settings for the scheduled backups that are assigned to this node.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Backup {
     pub(crate) interval: Duration,
-    /// Must exist.
+    /// The destination directory, which must already exist.
     pub(crate) folder: PathBuf,
-    /// How many stay in the folder.
+    /// The number of backups to keep.
     pub(crate) keep: usize,
     pub(crate) recipients: Vec<Recipient>,
-    /// Whether the audit log is archived beside them.
+    /// Whether to archive the audit log alongside the backups.
     pub(crate) audit: bool,
 }
 

@@ -1,4 +1,4 @@
-//! `[bootstrap]`: who founds the cluster without a person at hand, and who may join it so.
+//! The `[bootstrap]` section, which lets a set of nodes create and join a cluster automatically.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -12,24 +12,26 @@ use super::values::{host_and_port, path, word};
 pub(crate) struct Bootstrap {
     /// The peer address of each expected member, by its name.
     pub(crate) expect: BTreeMap<String, String>,
-    /// What the expected members share, and nobody else has.
+    /// The file with the secret that only the expected members share.
     pub(crate) secret_file: PathBuf,
-    /// Without it the founder makes an operator key on the spot.
+    /// Files prepared by the operators. If absent, the bootstrapping node generates a temporary
+    /// operator key.
     pub(crate) operators: Option<Authorized>,
-    /// Where the founder writes the first token.
+    /// The file to which the bootstrapping node writes the first API token.
     pub(crate) token_file: Option<PathBuf>,
-    /// Of the cluster, if this node founds it.
+    /// The cluster's initial `minting` setting (whether admins may grant themselves roles), if this
+    /// node bootstraps it.
     pub(crate) minting: Minting,
 }
 
-/// What the operators made beforehand, with `strongroom operator grant`.
+/// The files that operators prepared with `strongroom operator grant`.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Authorized {
     pub(crate) operators_file: PathBuf,
     pub(crate) grant_file: PathBuf,
 }
 
-/// `own` are the node's name and the address under which it tells others to find it.
+/// Parses `[bootstrap]`. `own` is this node's name and advertised peer address.
 pub(super) fn read<'a>(
     reader: &mut Reader<'a>,
     root: &mut Section<'a>,
@@ -62,14 +64,15 @@ pub(super) fn read<'a>(
     if names.len() != addresses.len() {
         let (names, addresses) = (names.len(), addresses.len());
         let why =
-            format!("[bootstrap]: {names} names in `expect`, {addresses} addresses in `peers`");
+            format!("[bootstrap]: {names} names in `expect`, {addresses} addresses in `peers`: the \
+                 lists must have the same length");
         reader.wrong(line, why);
         return None;
     }
     let count = names.len();
     let expect: BTreeMap<_, _> = names.into_iter().zip(addresses).collect();
     if expect.len() != count {
-        reader.wrong(line, "[bootstrap]: a name stands twice in `expect`");
+        reader.wrong(line, "[bootstrap]: a name appears twice in `expect`");
     }
     if let Some((name, advertise)) = own
         && let Some((other, _)) = expect.iter().find(|(_, address)| *address == advertise)

@@ -1,4 +1,4 @@
-//! `[api]` and `[peers]`: where a node listens, and where others reach it.
+//! The listen and advertised addresses in the `[api]` and `[peers]` sections.
 
 use std::net::SocketAddr;
 
@@ -8,7 +8,7 @@ use super::values::{address, host_and_port};
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Endpoint {
     pub(crate) listen: SocketAddr,
-    /// `host:port` under which others reach it.
+    /// The `host:port` at which others reach this node.
     pub(crate) advertise: String,
 }
 
@@ -19,7 +19,7 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, mut section: Section<'a>) -> Opt
     reader.finish(section);
     let listen = listen?;
     if advertise.is_none() && listen.ip().is_unspecified() {
-        reader.wrong(line, "`advertise` is needed where `listen` is not one address");
+        reader.wrong(line, "`advertise` is needed when `listen` is a wildcard address");
         return None;
     }
     Some(Endpoint { listen, advertise: advertise.unwrap_or_else(|| listen.to_string()) })

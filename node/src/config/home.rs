@@ -1,7 +1,7 @@
-//! `~` and `$HOME` at the start of a configured path.
+//! Expands `~` and `$HOME` at the start of a configured path.
 //!
-//! Version 0.1 did not know them, and made folders of that name in the working directory. One that holds data
-//! is used on: a node must not begin anew because it was upgraded.
+//! Version 0.1 did not expand them, and created directories with those literal names. If such a
+//! path holds data, it stays in use, so that an upgraded node does not start empty.
 
 use std::ffi::OsString;
 use std::fs;
@@ -11,7 +11,7 @@ use thiserror::Error;
 
 const HOME: [&str; 3] = ["~", "$HOME", "${HOME}"];
 
-/// Follows the name of the key.
+/// An error from expanding a path. The message is printed after the configuration key.
 #[derive(Debug, Error, PartialEq)]
 pub(super) enum NoHome {
     #[error("begins with `{0}`, and HOME is not set: write the whole path")]
@@ -20,7 +20,7 @@ pub(super) enum NoHome {
     Another(String),
 }
 
-/// `home` is that of whoever runs the program.
+/// Expands a leading `~` or `$HOME` to `home`, the current user's home directory.
 pub(super) fn expand(text: &str, home: Option<OsString>) -> Result<PathBuf, NoHome> {
     let literal = PathBuf::from(text);
     let (first, rest) = text.split_once('/').unwrap_or((text, ""));
@@ -37,7 +37,7 @@ pub(super) fn expand(text: &str, home: Option<OsString>) -> Result<PathBuf, NoHo
     Ok(home.join(rest.trim_start_matches('/')))
 }
 
-/// Whether a path has kept its `~`, because there is data.
+/// Returns whether a path was left unexpanded because data exists under its literal name.
 pub(super) fn is_literal(path: &Path) -> bool {
     HOME.iter().any(|home| path.starts_with(home))
 }

@@ -1,4 +1,4 @@
-//! `[hsm]`: the node's slot.
+//! The `[hsm]` section, which selects the node's HSM.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -14,7 +14,7 @@ pub(crate) struct Hsm {
     pub(crate) token: Token,
     pub(crate) workers: usize,
     pub(crate) deadline: Duration,
-    /// What the PKCS#11 module reads; applied by re-executing the process.
+    /// Environment variables for the PKCS#11 module, applied by re-executing the process.
     pub(crate) environment: BTreeMap<String, String>,
 }
 
@@ -23,7 +23,7 @@ pub(crate) enum Token {
     Embedded {
         path: PathBuf,
         pin_file: PathBuf,
-        /// Where the node keeps a PIN of its own making while `pin_file` is missing.
+        /// The file in which the node keeps a generated PIN for as long as `pin_file` is missing.
         own_pin_file: Option<PathBuf>,
     },
     Pkcs11 {
@@ -31,7 +31,7 @@ pub(crate) enum Token {
         token_label: String,
         serial: Option<String>,
         pin: PinSource,
-        /// The weaknesses of the token that are accepted.
+        /// The HSM weaknesses that the operator has explicitly accepted.
         accept: BTreeSet<Accept>,
     },
 }
@@ -54,7 +54,7 @@ pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Optio
             })
         }
         Some("pkcs11") => pkcs11(reader, &mut section),
-        // The other keys depend on the kind: nothing more can be said of them.
+        // The other keys depend on `kind`, so they cannot be checked without a valid one.
         _ => {
             section.skip_rest();
             None
@@ -83,7 +83,8 @@ fn pkcs11<'a>(reader: &mut Reader<'a>, section: &mut Section<'a>) -> Option<Toke
     let pin = match (protected, pin_file) {
         (true, Some(_)) => {
             let why =
-                "hsm.pin_file: with `protected_authentication` the PIN is typed at the device";
+                "hsm.pin_file must not be set: with `protected_authentication` the PIN is typed \
+                 at the device";
             reader.wrong(section.line(), why);
             None
         }

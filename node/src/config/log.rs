@@ -1,4 +1,4 @@
-//! `[log]`: what a node logs, where, and how.
+//! The `[log]` section: the log level, format and destination.
 
 use std::path::PathBuf;
 
@@ -10,7 +10,7 @@ pub(crate) struct Log {
     pub(crate) format: LogFormat,
     /// A level, or a `tracing` filter such as `info,raft_store=debug`.
     pub(crate) level: String,
-    /// In place of stderr.
+    /// A file to log to instead of stderr.
     pub(crate) file: Option<PathBuf>,
 }
 

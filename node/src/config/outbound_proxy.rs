@@ -5,7 +5,8 @@ use outbound::{Hosts, NoProxy, Proxy};
 use super::reader::{Reader, Section};
 use super::values::{Reason, path};
 
-/// Secrets may be sent to loopback without TLS, so that traffic must never leave the machine.
+/// Hosts that always bypass the proxy. Secrets may be sent to loopback without TLS, so that traffic
+/// must not leave the machine.
 const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.0/8", "::1"];
 
 pub(super) fn read<'a>(reader: &mut Reader<'a>, root: &mut Section<'a>) -> Option<Proxy> {

@@ -1,4 +1,4 @@
-//! Of `[api]`: the proxies that may say from which address a caller comes.
+//! The `[api]` settings for reverse proxies that are trusted to report a client's address.
 
 use api::ServeOptions;
 use model_types::Network;
@@ -12,7 +12,7 @@ pub(crate) struct Proxies {
 }
 
 impl Proxies {
-    /// The usual ones, with these proxies.
+    /// Returns the default listener options with these proxy settings applied.
     pub(crate) fn serve_options(&self) -> ServeOptions {
         ServeOptions {
             trusted_proxies: self.trusted.clone(),

@@ -1,8 +1,8 @@
-//! Takes a TOML document apart key by key and collects what is wrong with it.
+//! Reads a TOML document key by key, collecting all errors.
 
 #![expect(
     clippy::wildcard_enum_match_arm,
-    reason = "a value of any other type is told by its name"
+    reason = "any other value type is reported by name"
 )]
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +19,7 @@ pub(super) struct Reader<'a> {
     reasons: Vec<(usize, String)>,
 }
 
-/// A table of the document, and which of its keys were asked for.
+/// A TOML table, with a record of the keys looked up so far, so that unknown keys can be reported.
 pub(super) struct Section<'a> {
     name: &'static str,
     line: usize,
@@ -33,7 +33,7 @@ impl Section<'_> {
         self.line
     }
 
-    /// Asks for a key by whether it is there.
+    /// Returns whether the key is present, and marks it as known.
     pub(super) fn has(&mut self, key: &'static str) -> bool {
         self.asked.insert(key);
         self.table.as_ref().is_some_and(|table| table.get(key).is_some())
@@ -45,7 +45,7 @@ impl Section<'_> {
             .is_some_and(|it| matches!(it.get_ref(), DeValue::Array(entries) if entries.is_empty()))
     }
 
-    /// Keys that were not asked for are no mistake.
+    /// Suppresses "unknown key" errors for this section.
     pub(super) fn skip_rest(&mut self) {
         self.skip_rest = true;
     }
@@ -71,7 +71,8 @@ impl<'a> Reader<'a> {
         Section { name: "", line: 1, table, asked: BTreeSet::new(), skip_rest: false }
     }
 
-    /// A name with a dot is that of a table within `root`: `access.kubernetes`.
+    /// Opens a table inside `root`. For a nested table, `name` is the full dotted name, such as
+    /// `access.kubernetes`.
     pub(super) fn section(
         &mut self,
         root: &mut Section<'a>,
@@ -153,7 +154,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// `true` or `false`, the latter where it is left out.
+    /// Reads a boolean that defaults to `false`.
     pub(super) fn flag(&mut self, section: &mut Section<'a>, key: &'static str) -> bool {
         section.asked.insert(key);
         let Some(value) = section.table.as_ref().and_then(|table| table.get(key)) else {
@@ -167,7 +168,7 @@ impl<'a> Reader<'a> {
         false
     }
 
-    /// Strings, at least one of them.
+    /// Reads a required, non-empty list of strings.
     pub(super) fn list<T>(
         &mut self,
         section: &mut Section<'a>,
@@ -205,7 +206,7 @@ impl<'a> Reader<'a> {
         all.then_some(list)
     }
 
-    /// Like [`Reader::list`], and it may be empty. `None` where it is left out.
+    /// Like [`Reader::list`], but allows an empty list, and returns `None` if the key is absent.
     pub(super) fn optional_list<T>(
         &mut self,
         section: &mut Section<'a>,
@@ -219,7 +220,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// A table of strings.
+    /// Reads an optional table of environment variable names and values.
     pub(super) fn strings(
         &mut self,
         section: &mut Section<'a>,
@@ -240,7 +241,8 @@ impl<'a> Reader<'a> {
         };
         for (name, value) in entries {
             match value.get_ref() {
-                // The process could not be executed with it, or would do so for ever.
+                // Reject invalid variables: re-executing the process with one would fail or loop
+                // forever.
                 DeValue::String(text)
                     if name.get_ref().is_empty()
                         || name.get_ref().contains(['=', '\0'])
@@ -263,7 +265,7 @@ impl<'a> Reader<'a> {
         strings
     }
 
-    /// Says which keys of a section nobody asked for.
+    /// Reports every key in the section that was never looked up as unknown.
     pub(super) fn finish(&mut self, section: Section<'a>) {
         let Some(table) = section.table else { return };
         if section.skip_rest {
@@ -280,7 +282,7 @@ impl<'a> Reader<'a> {
                     format!("{}.", section.name)
                 };
                 let known = known.join(", ");
-                self.wrong(line, format!("{place}{key} is unknown; known are {known}"));
+                self.wrong(line, format!("{place}{key} is unknown; the known keys are {known}"));
             }
         }
     }

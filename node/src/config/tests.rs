@@ -75,12 +75,13 @@ fn sizes_have_units() {
     let with = |interval: &str| format!("{GOOD}[storage]\nscrub_interval = \"{interval}\"\n");
     let hour = Config::parse(&with("1h"), Path::new("f")).unwrap();
     assert_eq!(hour.scrub_interval, Duration::from_hours(1));
-    let why = "storage.scrub_interval must be a duration from \"1m\", such as \"24h\"";
+    let why = "storage.scrub_interval must be a duration of at least \"1m\", such as \"24h\"";
     assert!(reasons(&with("59s"))[0].1.contains(why), "{:?}", reasons(&with("59s")));
     assert_eq!(reasons(&with("daily")).len(), 1);
 }
 
-/// humantime reads `M` as months, and so did every release.
+/// `humantime` parses `M` as months. Earlier releases accepted that, so it is a warning and not an
+/// error.
 #[test]
 fn minutes_that_are_months_are_read_and_warned_of() {
     let months = [

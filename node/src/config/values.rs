@@ -1,4 +1,4 @@
-//! What a value of the configuration may be, and the reason that is told where it is not.
+//! Parsers for individual configuration values.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::home;
 
-/// Follows the name of the key: `must be ...`.
+/// The reason why a value is invalid, such as `must be ...`. It is printed after the key's name.
 #[derive(Debug, PartialEq)]
 pub(super) struct Reason(String);
 
@@ -51,19 +51,19 @@ pub(super) fn host_and_port(text: &str) -> Result<String, Reason> {
     }
 }
 
-/// To which a node may connect.
+/// Parses an entry in the allowlist of hosts that the node may connect to.
 pub(super) fn allowed_host(text: &str) -> Result<(String, Option<u16>), Reason> {
     outbound::Hosts::entry(text).ok_or("must be a host, with a port or without".into())
 }
 
-/// A member and where it is now: `kms-2=10.0.0.2:8444`.
+/// Parses a member's name and new address, such as `kms-2=10.0.0.2:8444`.
 pub(super) fn name_and_address(text: &str) -> Result<(String, String), Reason> {
     let (name, address) =
         text.split_once('=').ok_or("must be a name and an address, such as kms-2=10.0.0.2:8444")?;
     Ok((word(name)?, host_and_port(address)?))
 }
 
-/// A name or an address in a certificate.
+/// Parses a DNS name or IP address for use in a certificate.
 pub(super) fn host_name(text: &str) -> Result<String, Reason> {
     model_types::host::canonical(text)
         .map_err(|_| "must be a DNS name or an IP address, such as kms.example".into())
@@ -71,13 +71,13 @@ pub(super) fn host_name(text: &str) -> Result<String, Reason> {
 
 pub(super) fn duration(text: &str) -> Result<Duration, Reason> {
     match humantime::parse_duration(text) {
-        Ok(Duration::ZERO) => Err("must be longer than nothing".into()),
+        Ok(Duration::ZERO) => Err("must be greater than zero".into()),
         Ok(duration) => Ok(duration),
         Err(_) => Err("must be a duration such as \"60ms\" or \"5s\"".into()),
     }
 }
 
-/// `KiB`, `MiB`, `GiB` or `TiB` after a whole number; bytes without.
+/// Parses a size: an integer with an optional `KiB`, `MiB`, `GiB` or `TiB` suffix.
 pub(super) fn bytes(text: &str) -> Option<u64> {
     let digits = text.trim_end_matches(|c: char| !c.is_ascii_digit());
     let shift = match text[digits.len()..].trim() {

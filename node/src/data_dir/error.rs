@@ -1,4 +1,4 @@
-//! Why a data directory can not be used.
+//! Errors from opening or using a data directory.
 
 use std::io;
 use std::path::PathBuf;
@@ -14,8 +14,8 @@ pub(crate) enum DataDirError {
     #[error("{}: {why}", path.display())]
     Unreadable { path: PathBuf, why: String },
     #[error(
-        "{} belongs to the node {found:?}, this configuration names {expected:?}: give it the \
-         data directory of its own node", path.display()
+        "{} belongs to the node {found:?}, but this configuration names {expected:?}: correct \
+         `node.name` or `node.data_dir`", path.display()
     )]
     Foreign { path: PathBuf, found: String, expected: String },
     #[error(

@@ -1,5 +1,5 @@
-//! `node.json`: which cluster the node belongs to, under which id, and the operators it believes, written
-//! at init or join; and who the members are, written again when they change.
+//! `node.json`, which records the node's id, its cluster, the operator keys that it trusts, and the
+//! known members. It is written at `init` or `join`, and updated when they change.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -17,21 +17,21 @@ use trust::{Operators, Pinned, Statement};
 use super::error::DataDirError;
 
 pub(super) const FILE: &str = "node.json";
-/// The replica's directory where none was restored or recovered.
+/// The default name of the replica directory. Restores and recoveries use other names.
 pub(crate) const REPLICA: &str = "replica";
 const FORMAT: u32 = 1;
 
-/// A node that belongs to a cluster.
+/// This node's cluster membership, as stored in `node.json`.
 #[derive(Clone, Debug)]
 pub(crate) struct Local {
     pub(crate) node: NodeId,
     pub(crate) name: String,
     pub(crate) cluster: ClusterId,
     pub(crate) pinned: Pinned,
-    /// Whom this node knows while its own state tells nothing: those that admitted it, and later all
-    /// members.
+    /// The members to contact when the replicated state is unavailable: initially those that
+    /// admitted this node, later all members.
     pub(crate) seeds: Vec<Member>,
-    /// The replica's directory, in the data directory.
+    /// The name of the replica directory, relative to the data directory.
     pub(crate) replica: String,
 }
 
@@ -45,14 +45,15 @@ struct Document {
     lineage_id: String,
     operators: Vec<String>,
     threshold: u16,
-    /// How often the operators changed, and what the ones before signed that they stand by.
+    /// The number of operator changes so far. `vouched` lists the earlier signed statements that
+    /// the current operators endorse.
     #[serde(default, skip_serializing_if = "never")]
     operators_number: u32,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     vouched: Vec<String>,
     seeds: Vec<String>,
-    /// Named by those that were restored or recovered. Naming it here makes the step from one replica
-    /// to another one rename.
+    /// The replica directory, if not the default. Storing it here lets one rename of `node.json`
+    /// switch replicas atomically.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     replica: Option<String>,
 }
@@ -67,22 +68,22 @@ fn never(number: &u32) -> bool {
     *number == 0
 }
 
-/// One directory in the data directory.
+/// Validates the replica directory's name, which must be a single path component.
 fn replica_name(name: Option<String>) -> Option<String> {
     let name = name.unwrap_or_else(|| REPLICA.into());
     (name.starts_with(REPLICA) && !name.contains(['/', '\0'])).then_some(name)
 }
 
 impl Local {
-    /// Whether the slot that signs with this key is the one that the operators signed for. A node
-    /// whose own statement is not at hand finds out from the others.
+    /// Returns whether `identity` is the HSM key that the operators approved for this node. If its
+    /// approval is not stored locally, returns `true` and leaves the check to the peers.
     pub(crate) fn is_of(&self, identity: &[u8]) -> bool {
         let own = self.seeds.iter().find(|seed| seed.node == self.node);
         own.and_then(|own| trust::decode::<Statement>(&own.statement).ok())
             .is_none_or(|statement| statement.identity == identity)
     }
 
-    /// What was written at init or join; `None` before.
+    /// Reads `node.json`. Returns `None` if the node has not joined or bootstrapped a cluster.
     pub(super) fn read(dir: &Path, name: &str) -> Result<Option<Self>, DataDirError> {
         let path = dir.join(FILE);
         let text = match fs::read(&path) {
@@ -90,7 +91,7 @@ impl Local {
             Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
             Err(source) => return Err(DataDirError::Io { path, source }),
         };
-        // First, since a newer format may have other fields.
+        // Check the format version first, because a newer format may have other fields.
         if let Ok(Versioned { format }) = serde_json::from_slice(&text)
             && format > FORMAT
         {
@@ -112,7 +113,7 @@ impl Local {
         }
     }
 
-    /// Written durably: from here on the node is a member.
+    /// Durably writes `node.json`, which makes the node a member.
     pub(super) fn write(&self, dir: &Path) -> Result<(), DataDirError> {
         let path = dir.join(FILE);
         let text = serde_json::to_vec_pretty(&self.to_document()).expect("a plain document");

@@ -1,6 +1,6 @@
-//! What the operating system says of this process, by the names that all Prometheus clients use.
+//! The standard Prometheus `process_*` metrics, read from `/proc`.
 //!
-//! The collector of the `prometheus` crate would do it as well, but needs a second version of rustix.
+//! The `prometheus` crate has its own collector, but it would add a second version of rustix.
 
 use std::fs;
 use std::sync::{Mutex, PoisonError};
@@ -26,7 +26,7 @@ telemetry::metrics! {
     MAX_FDS: Gauge = "process_max_fds";
 }
 
-/// The fields of `/proc/self/stat` (proc(5)) that are shown.
+/// The fields of `/proc/self/stat` (proc(5)) that are exported.
 #[derive(Debug, PartialEq)]
 struct Stat {
     cpu_ticks: u64,
@@ -36,9 +36,9 @@ struct Stat {
     resident_pages: u64,
 }
 
-/// Measures when somebody asks. What can not be read is not shown.
+/// Updates the process metrics on each scrape, skipping any that cannot be read.
 pub(super) fn measure() {
-    // The processor time is counted up from what it was.
+    // Serialize updates, because the CPU counter is advanced relative to its previous value.
     static TURN: Mutex<()> = Mutex::new(());
     let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
     #[expect(clippy::cast_precision_loss, reason = "hundredths of seconds")]
@@ -53,7 +53,7 @@ pub(super) fn measure() {
         }
     }
     if let Ok(open) = fs::read_dir("/proc/self/fd") {
-        // One of them is this folder.
+        // Exclude the descriptor used to list this directory.
         OPEN_FDS.set(open.count().saturating_sub(1));
     }
     if let Some(most) = getrlimit(Resource::Nofile).current {
@@ -66,7 +66,7 @@ fn read(path: &str) -> Option<String> {
 }
 
 fn parse(stat: &str) -> Option<Stat> {
-    // The second field is the program's name, which may have anything in it.
+    // The second field is the process name, which may contain spaces and parentheses.
     let (_, fields) = stat.rsplit_once(") ")?;
     let fields: Vec<&str> = fields.split_whitespace().collect();
     let field = |number: usize| fields.get(number - 3)?.parse::<u64>().ok();

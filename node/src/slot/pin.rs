@@ -1,9 +1,9 @@
-//! The PIN of the embedded token, and what takes its place while an installation has none: one that the
-//! node makes and keeps beside the token.
+//! Finds the PIN of the embedded (file-based) token. Until one is configured, the node can generate
+//! a PIN and store it next to the token.
 //!
-//! Whoever has such a volume, or a snapshot of it, has every key. It is shown in `status`, and ends when
-//! the configured file is there: the token is sealed anew, and the node's own PIN is deleted. A token that
-//! exists is never replaced for want of its PIN.
+//! Anyone with that volume or a snapshot of it then has every key, so `status` warns about it. Once
+//! the configured PIN file appears, the token is re-encrypted and the generated PIN is deleted. An
+//! existing token is never replaced because its PIN is missing.
 
 use std::fs;
 use std::path::Path;
@@ -16,7 +16,7 @@ use crate::secret_file;
 
 pub(crate) struct Pin {
     pub(crate) pin: SecretString,
-    /// It is the node's own.
+    /// Whether the node generated this PIN itself.
     pub(crate) own: bool,
 }
 
@@ -35,7 +35,7 @@ pub(crate) fn of_token(
     }
     if !own.exists() {
         if token.exists() {
-            let reason = "it is not there, and the token exists: it opens with its own PIN only";
+            let reason = "it is missing, but the token exists and opens only with its original PIN";
             return Err(OpenError::PinFile { path: configured.into(), reason: reason.into() });
         }
         make(own)?;
@@ -43,8 +43,8 @@ pub(crate) fn of_token(
     Ok(Pin { pin: read_pin(own)?, own: true })
 }
 
-/// The configured PIN. Version 0.1 took a byte-order mark for a part of it: a token that was encrypted with
-/// that goes on opening with it.
+/// Reads the configured PIN. Version 0.1 treated a byte-order mark as part of the PIN, so that form
+/// is still used if the token needs it.
 fn read(token: &Path, configured: &Path) -> Result<SecretString, OpenError> {
     let PinFile { pin, older } = PinFile::read(configured)?;
     let Some(older) = older.filter(|_| token.exists()) else { return pin };
@@ -55,18 +55,19 @@ fn read(token: &Path, configured: &Path) -> Result<SecretString, OpenError> {
     }
     tracing::warn!(
         file = %configured.display(),
-        "the token opens only with all bytes of its PIN file, which begins or ends with what editors leave \
-         there: do not change the file"
+        "the token opens only with all bytes of its PIN file, including invisible characters \
+         that an editor added: do not change the file"
     );
     Ok(older)
 }
 
-/// The configured PIN is in force from here on, whenever a crash comes between.
+/// Re-encrypts the token under the configured PIN and deletes the generated one. Safe to repeat
+/// after a crash.
 fn take_over(token: &Path, own: &Path, pin: &SecretString) -> Result<(), OpenError> {
     if token.exists() {
         match change_pin(token.into(), &read_pin(own)?, pin) {
             Ok(()) => tracing::info!("the token is sealed under the configured PIN"),
-            // It was, before the file of the old one could be deleted.
+            // An earlier run changed the PIN, but crashed before deleting the old PIN file.
             Err(OpenError::WrongPin) => {}
             Err(error) => return Err(error),
         }
@@ -79,7 +80,7 @@ fn make(own: &Path) -> Result<(), OpenError> {
     let failed = |reason: String| OpenError::PinFile { path: own.into(), reason };
     let pin = SecretBytes::random(24).map_err(|error| failed(error.to_string()))?;
     let text = pin.expose(|bytes| zeroize::Zeroizing::new(hex::encode(bytes)));
-    // Whole or not at all: a token that is sealed under half of it opens with nothing.
+    // Write atomically: a truncated PIN file would make the token impossible to open.
     let fresh = own.with_extension("new");
     let written = secret_file::write(&fresh, text.as_bytes())
         .and_then(|()| fs::File::open(&fresh)?.sync_all())
@@ -87,7 +88,8 @@ fn make(own: &Path) -> Result<(), OpenError> {
     written.map_err(|error| failed(error.to_string()))?;
     tracing::warn!(
         file = %own.display(),
-        "no PIN is configured: the node made one beside its token. Whoever has this volume has every key"
+        "no PIN is configured: the node generated one and stored it next to its token. Anyone \
+         with access to this volume has every key"
     );
     Ok(())
 }
@@ -99,7 +101,7 @@ mod tests {
 
     use super::*;
 
-    /// That of the token which this PIN opens.
+    /// Opens the token with `pin` and returns its serial number.
     async fn serial(token: &Path, pin: SecretString) -> String {
         let config = TokenConfig::Embedded { path: token.into(), pin };
         let slot = Slot::open(config, Options::default()).unwrap();
@@ -119,7 +121,8 @@ mod tests {
             assert_eq!(serial(&token, pin).await, first, "{text:?}");
             fs::remove_file(&token).unwrap();
         }
-        // A new token gets the PIN that was meant, and a wrong PIN is still one.
+        // The byte-order mark is stripped for a new token, and also when neither form opens an
+        // existing one.
         fs::write(&configured, "\u{feff}1234\r\n").unwrap();
         let pin = || of_token(&token, &configured, None).unwrap().pin;
         assert_eq!(pin().expose_secret(), "1234");
@@ -149,7 +152,7 @@ mod tests {
         assert_eq!((now.pin.expose_secret(), now.own), ("1234", false));
         assert_eq!(serial(&token, now.pin).await, first, "the token is sealed anew, not made anew");
         assert!(!own.exists());
-        // A crash came before it was deleted.
+        // Simulate a crash before the generated PIN file was deleted.
         fs::write(&own, kept).unwrap();
         assert_eq!(serial(&token, pin().unwrap().pin).await, first);
         assert!(!own.exists());

@@ -1,4 +1,4 @@
-//! Notices when the configured PIN file has other contents.
+//! Detects changes to the configured PIN file.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,14 +12,14 @@ use crate::config::{Config, Token};
 const LOOK: Duration = Duration::from_secs(1);
 
 pub(crate) struct PinFileWatch {
-    /// `None` where the PIN is typed at the device.
+    /// The PIN file, or `None` if the PIN is entered on the device.
     path: Option<PathBuf>,
-    /// The digest of what was in it; `None` if it could not be read.
+    /// The digest of the file's last known content, or `None` if it was unreadable.
     seen: Option<[u8; 32]>,
 }
 
 impl PinFileWatch {
-    /// From here on: create it before the file is read.
+    /// Starts watching. Call this before reading the PIN file, so that no change is missed.
     pub(crate) fn new(config: &Config) -> Self {
         let path = match &config.hsm.token {
             Token::Embedded { pin_file: path, .. }
@@ -31,7 +31,7 @@ impl PinFileWatch {
         watch
     }
 
-    /// Waits until its contents are others than when this was last true.
+    /// Waits until the PIN file's content changes.
     pub(crate) async fn changed(&mut self) {
         loop {
             sleep(LOOK).await;

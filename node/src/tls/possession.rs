@@ -1,7 +1,7 @@
-//! What the handshake checks of a client's certificate: that the client has its key.
+//! A TLS client verifier that checks only possession of the certificate's private key.
 //!
-//! Whether the chain leads to an issuer is decided for each request, by the leader and on its state. So
-//! every chain is taken here, and a client with a foreign certificate can still use a token.
+//! The leader validates the chain against the configured issuers on each request. The handshake
+//! therefore accepts any chain, and a client with an unrelated certificate can still use a token.
 
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::crypto::{
@@ -22,7 +22,7 @@ impl ClientCertVerifier for Possession {
         false
     }
 
-    /// The issuers' names are not for strangers.
+    /// Sends no CA hints, to hide the issuers' names from unauthenticated clients.
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -74,8 +74,8 @@ impl ClientCertVerifier for Possession {
     }
 }
 
-/// The key of a certificate that rustls does not read: one of version 1, or with an unknown critical
-/// extension.
+/// Extracts the public key from a certificate that rustls cannot parse: X.509 version 1, or one
+/// with an unknown critical extension.
 fn key_of_unusual<'a>(certificate: &'a CertificateDer<'a>) -> Option<SubjectPublicKeyInfo<'a>> {
     ParsedCertificate::try_from(certificate).err()?;
     let (_, parsed) = x509_parser::parse_x509_certificate(certificate).ok()?;

@@ -21,7 +21,7 @@ fn a_chain_ends_with_the_first_of_its_certificates() {
     assert_eq!(expiry(&[]), None);
 }
 
-/// A certificate for the key of `owner`, shown by somebody who has `signer`.
+/// Pairs a certificate for `owner`'s key with `signer`'s private key, which may not match.
 fn shown(owner: &KeyPair, signer: &KeyPair, is_unusual: bool) -> CertifiedKey {
     let mut params = CertificateParams::new(["client".to_owned()]).unwrap();
     let mut extension = CustomExtension::from_oid_content(&[2, 999, 1], vec![5, 0]);
@@ -47,7 +47,8 @@ fn client(
     }))
 }
 
-/// How many certificates the server got; `None` if the handshake failed.
+/// Runs a handshake and returns how many client certificates the server received, or `None` if it
+/// failed.
 async fn received(server: ServerConfig, client: &TlsConnector) -> Option<usize> {
     let (near, far) = tokio::io::duplex(1 << 16);
     let serving = async {
@@ -56,7 +57,7 @@ async fn received(server: ServerConfig, client: &TlsConnector) -> Option<usize> 
         stream.flush().await.ok()?;
         Some(stream.get_ref().1.peer_certificates().unwrap_or_default().len())
     };
-    // By reading, the client gets the tickets with which it resumes.
+    // The client must read in order to receive the session tickets for resumption.
     let calling =
         async { client.connect("n1".try_into().unwrap(), near).await.ok()?.read_u8().await.ok() };
     tokio::join!(serving, calling).0

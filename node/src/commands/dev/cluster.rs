@@ -1,6 +1,7 @@
-//! Starts the whole cluster and stops it: one `strongroom server` process a node. It initialises the first,
-//! joins the others, writes `env` and `cluster.json`, and waits. A node that dies stays dead: whoever wants
-//! to see what happens then is not to be helped behind their back.
+//! Runs a development cluster, with one `strongroom server` process per node.
+//!
+//! It bootstraps the first node, joins the others, writes `env` and `cluster.json`, and waits. Dead
+//! nodes are deliberately not restarted, so that users can observe failures.
 
 use std::fmt::Write as _;
 use std::io::{IsTerminal, Write as _};
@@ -24,31 +25,36 @@ use crate::commands::membership;
 
 #[derive(clap::Args, Debug)]
 pub(super) struct Cluster {
-    /// How many nodes
+    /// The number of nodes
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..=9))]
     nodes: u16,
-    /// Where everything is kept; a second start on the same directory resumes the cluster
+    /// The directory for all cluster data; starting again with the same directory resumes the
+    /// cluster
     #[arg(long, value_name = "D", default_value = members::DATA_DIR)]
     data_dir: PathBuf,
-    /// Node i listens on this + 10 i (API), + 1 (peers), + 2 (admin)
+    /// The API port of node n1. Each further node adds 10 (by default 8443, 8453, 8463). A node's
+    /// peer port is its API port + 1, and its admin port is its API port + 2
     #[arg(long, default_value_t = 8443)]
     base_port: u16,
-    /// What the slots are
+    /// The type of HSM that each node uses
     #[arg(long, value_enum, default_value_t = SlotKind::Embedded)]
     hsm: SlotKind,
     /// The nodes' zones, such as a,a,b,b,c
     #[arg(long, value_delimiter = ',')]
     zones: Vec<String>,
-    /// Node i says that its peers' wire is at this + 10 i + 1: where a proxy listens for it
+    /// Advertise other peer ports, to route traffic between nodes through a proxy: PORT + 1 for n1,
+    /// PORT + 11 for n2, and so on
     #[arg(long, value_name = "PORT")]
     peer_advertise_base_port: Option<u16>,
-    /// Leaves in a segment of the audit log of a new cluster. With few, pruning can be tried
+    /// The number of records per audit log segment in a new cluster; use a small value to try
+    /// pruning
     #[arg(long, value_name = "NUMBER", default_value = "65536", value_parser = ["256", "4096", "65536"])]
     audit_segment_leaves: String,
-    /// Of a new cluster. With `within` nobody can give himself a role that he lacks, as after `init`
+    /// The `minting` setting of a new cluster. With `within`, the default of `init`, you cannot
+    /// grant yourself a role that you lack
     #[arg(long, value_name = "within|open", default_value = "open")]
     minting: Minting,
-    /// Make a recovery kit, of which 2 of 3 shares are needed, in the directory `recovery-kit`
+    /// Create a 2-of-3 recovery kit in the subdirectory `recovery-kit`
     #[arg(long)]
     recovery_kit: bool,
 }
@@ -68,7 +74,7 @@ pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
     let ports = Ports { base: base_port, peers_advertised: peer_advertise_base_port };
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| error.to_string())?;
     let mut terminate = signal(SignalKind::terminate()).map_err(|error| error.to_string())?;
-    // The terminal is gone, and the nodes go with it.
+    // Also stop the nodes when the terminal is closed.
     let mut hangup = signal(SignalKind::hangup()).map_err(|error| error.to_string())?;
     let told_to_end = async {
         tokio::select! {
@@ -96,7 +102,7 @@ pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
         tokio::select! {
             built = found(&plan, minting, recovery_kit) => built,
             () = died(&mut servers) => Err(format!(
-                "a node ended while the cluster was being built; see {}/n*/server.log",
+                "a node exited while the cluster was being built; see {}/n*/server.log",
                 plan.dir.display()
             )),
         }
@@ -105,7 +111,8 @@ pub(super) async fn run(cluster: Cluster) -> Result<(), String> {
         built = build => built?,
         () = &mut told_to_end => { stop(servers).await; return Ok(()) }
     }
-    // Its token may be revoked, or its operators others: it serves all the same.
+    // This fails if the saved token was revoked or the operators were replaced. The cluster works
+    // anyway.
     if let Err(why) = mark(&plan).await {
         crate::logging::say(format_args!("the cluster could not be marked for development: {why}"));
     }
@@ -157,8 +164,8 @@ async fn found(plan: &Plan, minting: Minting, recovery_kit: bool) -> Result<(), 
     Ok(())
 }
 
-/// Waits until these nodes answer under a certificate of the cluster's CA: a new member has its own a moment
-/// after it serves.
+/// Waits until these nodes serve a certificate from the cluster's CA, which a new member gets
+/// shortly after it starts serving.
 async fn answer_callers(nodes: &[PlannedNode], ca: &str) -> Result<(), String> {
     let deadline = Instant::now() + START;
     for node in nodes {
@@ -174,8 +181,8 @@ async fn answer_callers(nodes: &[PlannedNode], ca: &str) -> Result<(), String> {
     Ok(())
 }
 
-/// Waits until every node that can be is a member again. The others are named, and no reason to end
-/// those that serve: a cluster goes on without a minority.
+/// Waits for the nodes of a resumed cluster to serve. Nodes that fail are only reported, unless all
+/// do, because a cluster tolerates losing a minority.
 async fn resume(plan: &Plan, servers: &mut Servers) -> Result<(), String> {
     let deadline = Instant::now() + START;
     loop {
@@ -268,7 +275,7 @@ fn greet(plan: &Plan, resumed: bool, alias: Option<PathBuf>) {
     page += "  strongroom decrypt message.sealed\n";
     page += "  strongroom status\n";
     let _ = writeln!(page, "  strongroom dev kill n1{}", members::at(&plan.dir));
-    // The cluster runs, whoever reads this.
+    // Keep the cluster running even if stdout is closed.
     let _ = cli::print(&page);
 }
 
@@ -278,7 +285,7 @@ fn cargo_output_folder() -> Option<PathBuf> {
     Some(std::env::current_exe().ok()?.parent()?.to_owned())
 }
 
-/// This program, where `strongroom` alone does not start it.
+/// Returns this executable's path, unless `strongroom` on the `PATH` already resolves to it.
 fn program_to_name() -> Option<PathBuf> {
     let program = std::env::current_exe().ok()?;
     let path = std::env::var_os("PATH").unwrap_or_default();

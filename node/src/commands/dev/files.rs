@@ -1,4 +1,4 @@
-//! The files that `dev` leaves for people and programs: `env`, `ca.pem`, `token`, `cluster.json`.
+//! The files that `dev` writes for users and scripts: `env`, `ca.pem`, `token` and `cluster.json`.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -12,7 +12,7 @@ use super::softhsm;
 use crate::admin::Founding;
 use crate::secret_file;
 
-/// A path as one word for a shell.
+/// Quotes a path for a shell, if needed.
 pub(super) fn shell_word(path: &Path) -> String {
     let text = path.display().to_string();
     let is_plain = |it: char| it.is_alphanumeric() || "/._-+,:@=".contains(it);
@@ -32,11 +32,11 @@ pub(super) fn write_founding(plan: &Plan, founded: &Founding) -> io::Result<()> 
     secret_file::write(&plan.dir.join("env"), env.as_bytes())
 }
 
-/// Makes `env` put this folder on the shell's `PATH`, in place of the folder of an earlier start.
+/// Updates the `env` file to add `folder` to `PATH`, replacing the entry from an earlier run.
 pub(super) fn write_path(plan: &Plan, folder: Option<&Path>) -> io::Result<()> {
     let file = plan.dir.join("env");
     let old = match fs::read_to_string(&file) {
-        // The cluster runs without it.
+        // The user may have deleted the `env` file, which the cluster does not need.
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         read => read?,
     };
@@ -51,7 +51,8 @@ fn with_path(env: &str, folder: Option<&Path>) -> String {
     kept.chain(added).map(|line| line + "\n").collect()
 }
 
-/// Last, and at once: who sees this file sees a whole cluster.
+/// Writes `cluster.json` atomically, as the last step, so that its presence means that the cluster
+/// is complete.
 pub(super) fn write_cluster(plan: &Plan, pids: &[u32]) -> io::Result<()> {
     let token = fs::read_to_string(plan.token())?;
     let module = match plan.hsm {
@@ -60,7 +61,7 @@ pub(super) fn write_cluster(plan: &Plan, pids: &[u32]) -> io::Result<()> {
     };
     let mut nodes = Vec::new();
     for (node, pid) in plan.nodes.iter().zip(pids) {
-        // A node that lost its directory has none.
+        // The id is unknown if the node's data directory was deleted.
         let node_id = node_id(&node.data_dir()).ok();
         let mut entry = json!({
             "id": node_id,
@@ -115,7 +116,7 @@ pub(super) fn read_nodes(dir: &Path) -> io::Result<Vec<Described>> {
     Ok(serde_json::from_value(document["nodes"].take())?)
 }
 
-/// Puts the new process of a node into `cluster.json`.
+/// Records a restarted node's process id in `cluster.json`.
 pub(super) fn write_process(dir: &Path, name: &str, pid: u32) -> io::Result<()> {
     let mut document = read_cluster(dir)?;
     let nodes = document["nodes"].as_array_mut().into_iter().flatten();
@@ -129,7 +130,7 @@ fn read_cluster(dir: &Path) -> io::Result<Value> {
     Ok(serde_json::from_slice(&fs::read(dir.join("cluster.json"))?)?)
 }
 
-/// The id that the node was given, from its own file.
+/// Reads a node's id from its `node.json`.
 fn node_id(data_dir: &Path) -> io::Result<u64> {
     let path = data_dir.join("node.json");
     let document: Value = serde_json::from_slice(&fs::read(&path)?)?;

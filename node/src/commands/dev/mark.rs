@@ -1,4 +1,5 @@
-//! Marks a cluster as one for development, with the operator key that lies beside it.
+//! Turns on the `development` setting of a `dev` cluster, signing with the operator key in its
+//! directory.
 
 use std::error::Error;
 
@@ -8,7 +9,8 @@ use wire::{Patch, SettingsPatch};
 
 use super::plan::{Plan, PlannedNode};
 
-/// A folder of an earlier program is marked at the start that finds format 4 in force.
+/// Turns on the `development` setting. A cluster created by an older release is skipped until it
+/// has upgraded to state format 4.
 pub(super) async fn mark(plan: &Plan) -> Result<(), Box<dyn Error>> {
     let (ca, token) =
         (files::read_text(&plan.dir.join("ca.pem"))?, files::read_text(&plan.dir.join("token"))?);

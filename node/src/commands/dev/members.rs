@@ -1,7 +1,7 @@
-//! `dev kill` and `dev restart`: one node of a cluster that `strongroom dev` runs.
+//! `dev kill` and `dev restart`, which act on one node of a running development cluster.
 //!
-//! A node is found by its admin socket, so it does not matter who started it. One that `dev restart` started
-//! is no child of `dev`, which stops it all the same.
+//! A node's process is found through its admin socket, regardless of who started it. `dev` also
+//! stops nodes started by `dev restart`, although they are not its children.
 
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use super::servers::{self, START, STOP};
 use crate::admin::AdminClient;
 use crate::logging::say;
 
-/// Of `dev` and of its commands.
+/// The default `--data-dir` of `dev` and its subcommands.
 pub(super) const DATA_DIR: &str = "strongroom-dev";
 const POLL: Duration = Duration::from_millis(20);
 
@@ -32,7 +32,7 @@ pub(super) struct Member {
 pub(super) async fn kill(member: &Member) -> Result<(), String> {
     let node = find(member)?;
     let Some(process) = node.process().await? else {
-        return Err(format!("{} does not run", node.name));
+        return Err(format!("{} is not running", node.name));
     };
     end(&node, process, Signal::KILL).await?;
     let (name, place) = (&node.name, at(&member.data_dir));
@@ -40,7 +40,8 @@ pub(super) async fn kill(member: &Member) -> Result<(), String> {
     cli::print(&next).map_err(text)
 }
 
-/// The option that finds this directory from here, if one is needed.
+/// Returns the `--data-dir` option to include in a suggested command, or nothing for the default
+/// directory.
 pub(super) fn at(dir: &Path) -> String {
     match (dir.canonicalize(), Path::new(DATA_DIR).canonicalize()) {
         (Ok(dir), Ok(default)) if dir == default => String::new(),
@@ -73,11 +74,11 @@ pub(super) async fn restart(member: &Member) -> Result<(), String> {
     cli::print(&format!("{} serves", node.name)).map_err(text)
 }
 
-/// Ends the nodes that `dev restart` started. `started` are the processes of `dev` itself.
+/// Stops the nodes that `dev restart` started. `started` lists the child processes of `dev` itself.
 pub(super) async fn stop_restarted(dir: &Path, started: &[u32]) {
     let Ok(nodes) = files::read_nodes(dir) else { return };
     for node in nodes.iter().filter(|node| !started.contains(&node.pid)) {
-        // Whoever else serves there now was started by hand.
+        // Leave a process with another id alone: the user started it manually.
         if let Ok(Some(process)) = node.process().await
             && u32::try_from(process.as_raw_nonzero().get()) == Ok(node.pid)
             && let Err(why) = end(node, process, Signal::TERM).await
@@ -98,7 +99,7 @@ fn find(Member { node, data_dir }: &Member) -> Result<Described, String> {
         Some(place) => Ok(nodes.swap_remove(place)),
         None => {
             let names: Vec<_> = nodes.into_iter().map(|node| node.name).collect();
-            Err(format!("there is no node {node:?}, but {}", names.join(", ")))
+            Err(format!("there is no node {node:?}; the nodes are {}", names.join(", ")))
         }
     }
 }
@@ -113,13 +114,13 @@ impl Described {
     }
 }
 
-/// Signals the process and waits until its data directory is free.
+/// Signals a node's process and waits until it has unlocked its data directory.
 async fn end(node: &Described, process: Pid, signal: Signal) -> Result<(), String> {
     kill_process(process, signal).map_err(|error| format!("{}: {error}", node.name))?;
     let deadline = Instant::now() + STOP;
     while is_held(&node.data_dir.join("LOCK")) {
         if Instant::now() >= deadline {
-            return Err(format!("{} does not end within {STOP:?}", node.name));
+            return Err(format!("{} did not stop within {STOP:?}", node.name));
         }
         sleep(POLL).await;
     }
@@ -143,7 +144,8 @@ impl Running {
             Err(TryLockError::WouldBlock) => {
                 Err(format!("another `strongroom dev` runs the cluster in {}", dir.display()))
             }
-            // Where a directory can not be locked, only `dev restart` does not work.
+            // Continue if the file system cannot lock directories: only `dev restart` depends on
+            // the lock.
             Ok(()) | Err(TryLockError::Error(_)) => Ok(Self { _lock: folder }),
         }
     }

@@ -1,4 +1,4 @@
-//! Who listens where, and with which files: all that `dev` decides before it starts anything.
+//! Assigns names, ports and file paths to the nodes of a development cluster.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -20,7 +20,7 @@ pub(super) struct Plan {
 #[derive(Clone, Copy)]
 pub(super) struct Ports {
     pub(super) base: u16,
-    /// The base that the peers' wire is advertised under, where a proxy stands before it.
+    /// The base for the advertised peer ports, if a proxy sits in front of them.
     pub(super) peers_advertised: Option<u16>,
 }
 

@@ -1,4 +1,5 @@
-//! The files of a first start: operator key, PINs, tokens, configurations.
+//! Creates the files of a new development cluster: operator key, PINs, HSM tokens and
+//! configurations.
 
 use std::fs;
 use std::path::Path;
@@ -9,7 +10,8 @@ use super::plan::{Plan, PlannedNode, SlotKind};
 use super::softhsm;
 use crate::secret_file;
 
-/// Makes what a first start needs. `true` where a cluster is here already, to be resumed.
+/// Creates the files for a first start. Returns `true` if the directory already has a cluster to
+/// resume.
 pub(super) fn prepare(plan: &Plan, segment_leaves: &str) -> Result<bool, String> {
     let busy: Vec<String> = plan
         .nodes
@@ -77,7 +79,7 @@ fn config(node: &PlannedNode, token: &str, segment_leaves: &str) -> String {
     let (data_dir, pin_file) = (quoted(&node.data_dir()), quoted(&node.pin_file()));
     let zone = zone.as_ref().map_or_else(String::new, |zone| format!("zone = {zone:?}\n"));
     let (peers, admin) = (base + 1, base + 2);
-    // `pin_file` comes before the tables that `token` may end with.
+    // `pin_file` must precede `{token}`, which may open another TOML table.
     format!(
         "[node]\nname = \"{name}\"\n{zone}data_dir = {data_dir}\n\n\
          [api]\nlisten = \"127.0.0.1:{base}\"\n\n\

@@ -1,4 +1,4 @@
-//! The server processes of the cluster.
+//! Starts and stops the server processes of a development cluster.
 
 use std::os::unix::process::CommandExt;
 use std::path::Path;
@@ -9,11 +9,11 @@ use tokio::time::Instant;
 
 use super::plan::PlannedNode;
 
-/// How long a node may take to make its keys in its slot and answer.
+/// How long a node may take to generate its HSM keys and start responding.
 pub(super) const START: Duration = Duration::from_mins(2);
 pub(super) const STOP: Duration = Duration::from_secs(10);
 
-/// The processes of the cluster; none outlives this.
+/// The cluster's server processes, which are killed on drop.
 pub(super) struct Servers(pub(super) Vec<Child>);
 
 impl Drop for Servers {
@@ -30,7 +30,8 @@ pub(super) fn start(node: &PlannedNode) -> Result<Child, String> {
     spawn(&mut server(&node.config(), &log)?, &node.name)
 }
 
-/// One that goes on when this command ends, and that Ctrl-C in this terminal does not reach.
+/// Starts a server in its own process group, so that it outlives this command and does not receive
+/// its Ctrl-C.
 pub(super) fn start_alone(name: &str, config: &Path, log: &Path) -> Result<Child, String> {
     spawn(server(config, log)?.process_group(0), name)
 }
@@ -50,7 +51,7 @@ fn server(config: &Path, log: &Path) -> Result<Command, String> {
 }
 
 fn spawn(server: &mut Command, name: &str) -> Result<Child, String> {
-    server.spawn().map_err(|error| format!("{name} does not start: {error}"))
+    server.spawn().map_err(|error| format!("cannot start {name}: {error}"))
 }
 
 pub(super) async fn died(servers: &mut Servers) {
@@ -64,10 +65,10 @@ pub(super) async fn died(servers: &mut Servers) {
     }
 }
 
-/// Ends each process that is still there: asked first, then killed.
+/// Stops the running servers with `SIGTERM`, then kills any that remain after a timeout.
 pub(super) async fn stop(mut servers: Servers) {
     for child in &mut servers.0 {
-        // Somebody else may have the number of one that was waited for.
+        // Skip exited children, whose process ids may have been reused.
         if matches!(child.try_wait(), Ok(None)) {
             terminate(child.id());
         }
@@ -80,7 +81,7 @@ pub(super) async fn stop(mut servers: Servers) {
     }
 }
 
-/// Asks a process to end.
+/// Sends `SIGTERM` to a process.
 fn terminate(pid: u32) {
     let _ = Command::new("kill").args(["-TERM", &pid.to_string()]).status();
 }

@@ -1,4 +1,4 @@
-//! A SoftHSM 2 token of its own for each node.
+//! Creates a separate SoftHSM 2 token for each development node.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -6,7 +6,7 @@ use std::process::Command;
 
 use super::plan::PlannedNode;
 
-/// Where distributions put the module.
+/// The paths where Linux distributions install the SoftHSM library.
 const MODULES: [&str; 4] = [
     "/usr/lib/softhsm/libsofthsm2.so",
     "/usr/lib/x86_64-linux-gnu/softhsm/libsofthsm2.so",
@@ -29,7 +29,7 @@ pub(super) fn tokens_dir(node: &PlannedNode) -> PathBuf {
     node.dir.join("tokens")
 }
 
-/// Makes the token and answers the keys of its `[hsm]` section.
+/// Initializes a node's token and returns the settings for its `[hsm]` section.
 pub(super) fn make_token(node: &PlannedNode, pin: &str) -> Result<String, String> {
     let (module, conf, tokens) = (module()?, conf(node), tokens_dir(node));
     fs::create_dir_all(&tokens).map_err(|error| error.to_string())?;
@@ -44,7 +44,7 @@ pub(super) fn make_token(node: &PlannedNode, pin: &str) -> Result<String, String
         .args(["--init-token", "--free", "--label", &node.name, "--pin", pin, "--so-pin", &so_pin])
         .env("SOFTHSM2_CONF", &conf)
         .output()
-        .map_err(|error| format!("softhsm2-util does not start: {error}"))?;
+        .map_err(|error| format!("cannot run softhsm2-util: {error}"))?;
     if !made.status.success() {
         let why = String::from_utf8_lossy(&made.stderr);
         return Err(format!("softhsm2-util: {}", why.trim()));
