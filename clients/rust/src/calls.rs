@@ -1,7 +1,7 @@
-//! One method for each call of the API.
+//! One [`Client`] method per API endpoint.
 //!
-//! Each file below holds the calls about one kind of resource. This file holds what they share: how a
-//! read, a change and a batch are sent.
+//! Each submodule covers one kind of resource. This module has the shared helpers that send reads,
+//! mutations and batches.
 
 mod agreement;
 mod audit_log;
@@ -37,16 +37,17 @@ use crate::{Answered, Client, Error, Repeat, Request, Response};
 /// The result of each item of a batch, in the order of the batch.
 type Results<T> = Vec<Result<T, Problem>>;
 
-/// A call to await. Boxed, so that it is compiled here once, and not by every crate that awaits it.
+/// The future of an API call. It is boxed so that its code is compiled once here, not in every
+/// crate that awaits it.
 pub type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
-/// Where a binding or a policy is.
+/// The scope that a role binding or a policy applies to.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Place {
     Cluster,
-    /// That of the client.
+    /// The client's current namespace.
     Namespace,
-    /// A key in the namespace of the client, by its name. It has policies and no bindings.
+    /// The named key in the client's namespace. Keys can have policies, but not role bindings.
     Key(String),
 }
 
@@ -65,7 +66,8 @@ impl Client {
         Box::pin(async move { self.response(request?).await?.json() })
     }
 
-    /// For an answer that may be sealed to a recipient, who needs the id of the request to open it.
+    /// Sends a request and returns the response with its headers, because opening a sealed response
+    /// requires the request id.
     fn answered<T: DeserializeOwned>(
         &self,
         request: Result<Request, Error>,
@@ -76,7 +78,8 @@ impl Client {
         })
     }
 
-    /// Not generic: all calls share the code that sends and repeats.
+    /// Sends a request. Deliberately not generic, so that all calls share one copy of the retry
+    /// code.
     fn response(&self, request: Request) -> Call<'_, Response> {
         Box::pin(self.send(request))
     }
@@ -115,8 +118,8 @@ impl Client {
         }
     }
 
-    /// A request that changes something. A pinned client never repeats it, and therefore sends no
-    /// idempotency key: the number of live idempotency keys of a principal is limited.
+    /// Builds a mutating request. A client pinned to one node never retries, so it omits the
+    /// idempotency key: each principal may have only a limited number of live ones.
     fn changing(&self, method: Method, path: impl Into<String>) -> Result<Request, Error> {
         match self.pinned {
             Some(_) => Ok(Request::new(method, path, Repeat::Never)),
@@ -136,7 +139,7 @@ impl Client {
         Ok(self.call(request).await?.value)
     }
 
-    /// A change whose answer has no content of interest.
+    /// Sends a mutation and discards the response body.
     async fn do_it<B: serde::Serialize>(&self, path: &str, body: Option<&B>) -> Result<(), Error> {
         self.change::<B, IgnoredAny>(path, body).await.map(drop)
     }
@@ -153,7 +156,7 @@ impl Client {
         self.changing(Method::PUT, path)?.json(body)
     }
 
-    /// The items of every page of a list. `open` gives those of one page, and the token of the next.
+    /// Fetches every page of a list. `open` splits a page into its items and the next page token.
     fn all<P: DeserializeOwned + 'static, T: Send + 'static>(
         &self,
         request: Request,
@@ -184,7 +187,7 @@ fn key_path(name: &str, rest: &str) -> String {
     format!("/v1/keys/{}{rest}", encode(name))
 }
 
-/// A request that uses a key.
+/// Builds the request for a cryptographic operation with `key`.
 fn using(key: &str, rest: &str, body: &impl serde::Serialize) -> Result<Request, Error> {
     Request::usage(key_path(key, rest)).json(body)
 }

@@ -1,4 +1,4 @@
-//! How a client is built: from addresses, trusted authorities and credentials.
+//! The [`Client`] type and its builder: node addresses, trusted CAs and credentials.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -22,7 +22,7 @@ use crate::{Error, trust};
 
 const PORT: u16 = 8443;
 
-/// In the order in which a client prefers them.
+/// The ALPN protocols, in order of preference.
 const PROTOCOLS: [&[u8]; 2] = [b"h2", b"http/1.1"];
 
 pub(crate) type Http = hyper_util::client::legacy::Client<Connector, Full<Bytes>>;
@@ -30,12 +30,13 @@ pub(crate) type Http = hyper_util::client::legacy::Client<Connector, Full<Bytes>
 /// A client of one cluster. Clones are cheap and share their connections.
 #[derive(Clone)]
 pub struct Client {
-    /// New certificates get a new pool: TLS presents a certificate only in a full handshake.
+    /// The connection pool. It is replaced when certificates change, because TLS presents a
+    /// certificate only in a full handshake.
     pub(crate) http: Arc<Reloading<Http>>,
-    /// Used unless `headers` has a fixed token.
+    /// A reloading or renewing credential, used unless `headers` has a fixed token.
     pub(crate) credential: Option<Credential>,
     pub(crate) nodes: Arc<[String]>,
-    /// The node that answered last.
+    /// The index of the node that responded last, which is tried first.
     pub(crate) good: Arc<AtomicUsize>,
     pub(crate) pinned: Option<usize>,
     pub(crate) headers: HeaderMap,
@@ -61,7 +62,8 @@ pub struct Builder {
 }
 
 impl Client {
-    /// Takes the addresses of some nodes, each as `host`, `host:port` or `https://host:port`.
+    /// Starts building a client for these node addresses, each `host`, `host:port` or
+    /// `https://host:port`.
     pub fn builder<A: Into<String>>(addresses: impl IntoIterator<Item = A>) -> Builder {
         Builder {
             addresses: addresses.into_iter().map(Into::into).collect(),
@@ -83,21 +85,21 @@ impl Client {
         &self.nodes
     }
 
-    /// The same client bound to one address. It makes one attempt, tries no other address and sends no
+    /// Returns a client that uses only the address at `index`. It never retries and sends no
     /// idempotency key.
     #[must_use]
     pub fn pinned(&self, index: usize) -> Self {
         Self { pinned: Some(index.min(self.nodes.len() - 1)), ..self.clone() }
     }
 
-    /// The same client, starting with the address at `index` (modulo their number). It does not share
-    /// which node answered last.
+    /// Returns a client that tries the address at `index` (modulo their number) first, and tracks
+    /// its preferred node separately.
     #[must_use]
     pub fn starting_at(&self, index: usize) -> Self {
         Self { good: Arc::new(AtomicUsize::new(index % self.nodes.len())), ..self.clone() }
     }
 
-    /// The same client with a header on every request, such as `X-Request-Id`, `If-Match` or
+    /// Returns a client that adds a header to every request, such as `X-Request-Id`, `If-Match` or
     /// `X-Strongroom-No-Forward`.
     pub fn with_header(&self, name: &str, value: &str) -> Result<Self, Error> {
         let name: HeaderName =
@@ -109,14 +111,15 @@ impl Client {
         Ok(client)
     }
 
-    /// The same client with another token, session or JWT.
+    /// Returns a client that authenticates with another token, session token or JWT.
     pub fn with_token(&self, token: &str) -> Result<Self, Error> {
         let mut client = self.clone();
         client.headers.insert(AUTHORIZATION, bearer(token)?);
         Ok(client)
     }
 
-    /// The same client without its token. It still shows its certificate, if it has one.
+    /// Returns a client that sends no token. It still presents its client certificate, if it has
+    /// one.
     #[must_use]
     pub fn without_token(&self) -> Self {
         let mut client = self.clone();
@@ -125,27 +128,29 @@ impl Client {
         client
     }
 
-    /// The same client for the keys, tokens, machines, bindings, policies and audit entries of a namespace.
-    /// Calls about the cluster stay as they are. This also holds for [`Client::call`] and [`Client::send`].
+    /// Returns a client for the keys, tokens, machines, bindings, policies and audit records of a
+    /// namespace. This also applies to [`Client::call`] and [`Client::send`]. Cluster-wide calls
+    /// are unaffected.
     ///
-    /// The roles of a token that it creates are all bound to that namespace, even if it is `default`.
+    /// A token created with this client has all its roles bound to that namespace, even if it is
+    /// `default`.
     #[must_use]
     pub fn in_namespace(&self, name: impl AsRef<str>) -> Self {
         Self { namespace: Some(name.as_ref().into()), ..self.clone() }
     }
 
-    /// The same client as it was before [`Client::in_namespace`].
+    /// Returns a client with no namespace selected, undoing [`Client::in_namespace`].
     #[must_use]
     pub fn without_namespace(&self) -> Self {
         Self { namespace: None, ..self.clone() }
     }
 
-    /// What [`Client::in_namespace`] was given.
+    /// Returns the namespace selected with [`Client::in_namespace`], if any.
     pub fn namespace_name(&self) -> Option<&str> {
         self.namespace.as_deref()
     }
 
-    /// The same client with another time limit for a call, all attempts included.
+    /// Returns a client with another time limit per call, including retries.
     #[must_use]
     pub fn with_deadline(&self, deadline: Duration) -> Self {
         Self { deadline, ..self.clone() }
@@ -165,8 +170,8 @@ impl fmt::Debug for Builder {
 }
 
 impl Builder {
-    /// The authorities to trust, in PEM. The default is the system's list, or that which `SSL_CERT_FILE`
-    /// names.
+    /// Sets the CA certificates to trust, in PEM. The default is the file in `SSL_CERT_FILE`, or
+    /// else the system trust store.
     #[must_use]
     pub fn ca_pem(self, pem: impl Into<Vec<u8>>) -> Self {
         Self { ca: Some(pem.into()), ca_file: None, ..self }
@@ -178,12 +183,13 @@ impl Builder {
         Ok(Self { ca_file: reloadable(path), ..self.ca_pem(pem) })
     }
 
+    /// Sets a fixed bearer token.
     #[must_use]
     pub fn token(self, token: impl Into<String>) -> Self {
         Self { token: Some(Zeroizing::new(token.into())), ..self }
     }
 
-    /// A file with a token or JWT. It is read again when it changes.
+    /// Reads the bearer token or JWT from a file, and reloads it when the file changes.
     pub fn token_file(self, path: &Path) -> Result<Self, Error> {
         let credential = Credential::TokenFile(Arc::new(credential_file(path)?));
         Ok(Self { token: None, credential: Some(credential), ..self })
@@ -203,7 +209,7 @@ impl Builder {
         Ok(Self { certificate_files, ..self.certificate_pem(chain, key) })
     }
 
-    /// The time limit for a call, all attempts included.
+    /// Sets the time limit per call, including retries.
     #[must_use]
     pub fn deadline(self, deadline: Duration) -> Self {
         Self { deadline, ..self }
@@ -215,7 +221,8 @@ impl Builder {
         Self { attempt_timeout, ..self }
     }
 
-    /// The time limit for a TCP connection to one address of a name. TLS may take as long again.
+    /// Sets the TCP connect timeout per IP address. TCP and the TLS handshake together may take
+    /// twice as long.
     #[must_use]
     pub fn connect_timeout(self, connect_timeout: Duration) -> Self {
         Self { connect_timeout, ..self }
@@ -227,6 +234,7 @@ impl Builder {
         Self { http1_only: true, ..self }
     }
 
+    /// Builds the client. It connects on first use.
     pub fn build(self) -> Result<Client, Error> {
         let nodes = self.addresses.iter().map(|it| address(it)).collect::<Result<Vec<_>, _>>()?;
         if nodes.is_empty() {
@@ -297,7 +305,7 @@ impl Builder {
     }
 }
 
-/// `https://host:port`, without a path.
+/// Normalizes a node address to `https://host:port`.
 fn address(text: &str) -> Result<String, Error> {
     let wrong = |why: &str| Error::Local(format!("{text:?} is not the address of a node: {why}"));
     let text = text.trim().trim_end_matches('/');

@@ -1,8 +1,8 @@
-//! Connections to a name that may stand for many addresses.
+//! Connects to a host name that may resolve to several addresses.
 //!
-//! Each address has a time limit of its own, for TCP and TLS together: the kernel accepts connections for a
-//! process that is stopped or stuck. Without it a request would wait for such a node as long as for an answer,
-//! and could not tell that nothing was sent.
+//! Each address has its own timeout that covers both TCP and TLS, because the kernel accepts
+//! connections even for a stopped or stuck process. Otherwise a request would wait out its full
+//! timeout on such a node, without knowing that nothing was sent.
 
 use std::future::Future;
 use std::net::SocketAddr;
@@ -22,7 +22,7 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
 use tower_service::Service;
 
-/// How long an address has before the next one is tried beside it (RFC 8305, 5).
+/// The delay before the next address is tried in parallel (Happy Eyeballs, RFC 8305, 5).
 const HEAD_START: Duration = Duration::from_millis(250);
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -32,7 +32,7 @@ type Tls = MaybeHttpsStream<TokioIo<TcpStream>>;
 #[derive(Clone, Debug)]
 pub(crate) struct Connector {
     pub(crate) tls: Arc<ClientConfig>,
-    /// For TCP. TLS may take as long again.
+    /// The TCP connect timeout. TCP and TLS together get twice as long.
     pub(crate) limit: Duration,
 }
 
@@ -76,7 +76,8 @@ impl Connector {
     }
 }
 
-/// The first connection that is made. An address is tried when the one before it failed, or had its head start.
+/// Returns the first connection to succeed. Each address is tried once the previous one has failed
+/// or had its head start.
 async fn first<T, F>(
     addresses: Vec<SocketAddr>,
     connect: impl Fn(SocketAddr) -> F,
@@ -106,7 +107,7 @@ async fn within<T, E: Into<BoxError>>(
     timeout(limit, connecting).await.map_err(|_| Unconnected::TooSlow(limit))?.map_err(Into::into)
 }
 
-/// To this address, whatever the name that TLS verifies.
+/// A TCP connector for one fixed address, independent of the host name that TLS verifies.
 struct Tcp {
     address: SocketAddr,
     limit: Duration,
@@ -142,7 +143,7 @@ mod tests {
         (1..=count).map(|last| ([127, 0, 0, last], 8443).into()).collect()
     }
 
-    /// Members on other continents need most of a second.
+    /// Connecting to a node on another continent can take most of a second.
     #[tokio::test(start_paused = true)]
     async fn each_address_of_a_name_has_its_own_time() {
         let limit = Duration::from_secs(1);
@@ -165,7 +166,8 @@ mod tests {
         assert_eq!(nowhere.to_string(), "the name has no address");
     }
 
-    /// The kernel accepts connections for a process that is stopped.
+    /// A listener that never accepts simulates a stopped process: the kernel still completes the
+    /// TCP handshake.
     #[tokio::test]
     async fn a_stopped_node_does_not_stand_for_the_others_of_its_name() {
         let stopped = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -1,4 +1,4 @@
-//! Bearer credentials that change while a client lives.
+//! Bearer credentials that can change during a client's lifetime: token files and login sessions.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -20,7 +20,7 @@ pub(crate) enum Credential {
 /// The session that a client and its clones share.
 pub(crate) struct Renewal {
     pub(crate) login: Box<dyn Fn() -> Login + Send + Sync>,
-    /// Held during a login, so that concurrent calls share it.
+    /// Locked during a login, so that concurrent calls share one login.
     pub(crate) login_lock: tokio::sync::Mutex<()>,
     state: Mutex<SessionState>,
 }
@@ -44,13 +44,14 @@ impl Renewal {
         self.state().bearer.clone()
     }
 
-    /// True for one caller, once 90 % of the session's lifetime has passed.
+    /// Returns `true` to exactly one caller, once 90 % of the session's lifetime has passed.
     pub(crate) fn claim_early_renewal(&self) -> bool {
         self.state().renew_at.take_if(|at| *at <= Instant::now()).is_some()
     }
 
     pub(crate) fn store(&self, bearer: HeaderValue, expires_at: Time) {
-        // With a clock that runs ahead every session looks expired. Then only a 401 ends it.
+        // If the local clock is so far ahead that the session looks expired, skip early renewal and
+        // rely on a 401.
         let lifetime = expires_at.0.checked_sub(Time::now().0).map(Duration::from_millis);
         let renew_at = lifetime.map(|lifetime| Instant::now() + lifetime * 9 / 10);
         *self.state() = SessionState { bearer: Some(bearer), renew_at };

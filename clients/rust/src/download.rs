@@ -1,4 +1,4 @@
-//! Answers that are too long for memory, read piece by piece.
+//! Streams responses that are too large to hold in memory.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -12,13 +12,13 @@ use crate::request::Head;
 use crate::retry::{After, PAUSE_FIRST, PAUSE_MAX, after, late, wait, whole};
 use crate::{Client, Error, Request, Response};
 
-/// How long a node may take to begin its answer. It builds the whole file first, which takes long for a
-/// large state. The connection shows earlier that a node is gone.
+/// How long to wait for the response headers. The node first builds the whole file, which is slow
+/// for a large state. A dead node is detected sooner, at the connection level.
 const HEAD: Duration = Duration::from_mins(11);
-/// The longest time between two pieces.
+/// The maximum wait between two chunks of the response body.
 const PIECE: Duration = Duration::from_mins(1);
 
-/// The answer of one node, while it arrives.
+/// A streaming response from one node.
 #[derive(Debug)]
 pub struct Download {
     head: Head,
@@ -29,8 +29,8 @@ pub struct Download {
 }
 
 impl Client {
-    /// Sends a request whose answer is a stream, and returns the first answer. It does not repeat a
-    /// request whose answer breaks off later: the caller may have written the first part already.
+    /// Sends a request and returns its response as a stream. A stream that fails midway is not
+    /// retried, because the caller may have consumed part of it.
     pub async fn download(&self, mut request: Request) -> Result<Download, Error> {
         let give_up = Instant::now() + self.deadline;
         let session = self.authenticate(&mut request, give_up).await?;
@@ -43,7 +43,8 @@ impl Client {
         outcome.map_err(|response| response.refusal())
     }
 
-    /// The inner error is a response that is not a success.
+    /// Tries the nodes until a download starts or the deadline passes. The inner error is a
+    /// non-success response.
     async fn download_until(
         &self,
         request: &Request,
@@ -91,16 +92,17 @@ impl Download {
         Self { head, length, received: 0, body: answer.into_body(), address }
     }
 
+    /// Returns the response's API headers.
     pub fn head(&self) -> &Head {
         &self.head
     }
 
-    /// The length that the answer announced.
+    /// Returns the response's `Content-Length`, if it has one.
     pub fn length(&self) -> Option<u64> {
         self.length
     }
 
-    /// The next piece. `None` means that the answer is complete.
+    /// Returns the next chunk, or `None` when the response is complete.
     pub async fn next(&mut self) -> Result<Option<Bytes>, Error> {
         loop {
             let broken = |what: String| Error::Protocol { address: self.address.clone(), what };
@@ -108,7 +110,7 @@ impl Download {
             let frame = frame.map_err(|_| broken(format!("no data arrived for {PIECE:?}")))?;
             match frame {
                 Some(Ok(frame)) => {
-                    // The API has no trailers.
+                    // Skip non-data frames: the API sends no HTTP trailers.
                     let Ok(piece) = frame.into_data() else { continue };
                     self.received += piece.len() as u64;
                     return Ok(Some(piece));

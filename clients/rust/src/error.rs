@@ -1,10 +1,11 @@
-//! Why a call failed.
+//! The client's error type.
 
 use wire::{Code, Problem};
 
+/// An error from an API call.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
-    /// The cluster refused the request.
+    /// The cluster rejected the request.
     #[error("{0}")]
     Problem(Box<Problem>),
     /// No node answered within the deadline.
@@ -15,10 +16,10 @@ pub enum Error {
         /// Whether a request was sent and not answered, so that its change may have happened.
         maybe_done: bool,
     },
-    /// The answer does not follow the API.
+    /// The response does not conform to the API.
     #[error("unexpected answer from {address}: {what}")]
     Protocol { address: String, what: String },
-    /// The request was not sent: an unreadable file, a wrong address, no randomness.
+    /// The request was not sent, for example because of an unreadable file or an invalid address.
     #[error("{0}")]
     Local(String),
 }
@@ -32,7 +33,7 @@ impl Error {
         }
     }
 
-    /// Whether it is certain that nothing happened.
+    /// Returns whether the failed request certainly had no effect on the cluster.
     pub fn is_definite(&self) -> bool {
         match self {
             Self::Problem(problem) => {

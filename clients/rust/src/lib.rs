@@ -34,40 +34,42 @@
 //!
 //! # Calls
 //!
-//! [`Client`] has one method for each call of the API. Requests and answers are the types of [`wire`],
-//! whose fields are those of the JSON. A batch answers one `Result` an item. [`Client::call`] sends any
-//! [`Request`] and also returns the headers of the answer, such as the `ETag`. So do the methods whose
-//! request may name a `recipient`: to open what is sealed takes the id of the request.
+//! [`Client`] has one method per API endpoint. Requests and responses are the types of [`wire`],
+//! whose fields match the JSON. A batch returns one `Result` per item. [`Client::call`] sends any
+//! [`Request`] and also returns the response headers, such as the `ETag`. So do the methods that
+//! accept a `recipient`, because opening a sealed response requires the request id.
 //!
-//! Clones share their connections: make one client for a program.
+//! Clones share their connections, so build one client per program.
 //!
 //! # Namespaces and sessions
 //!
-//! A client works in the namespace `default`, and [`Client::in_namespace`] gives one for another.
-//! [`Client::login`] exchanges a JWT, the secret of a machine or a certificate for a session, and
-//! [`Client::with_token`] gives a client that uses it. For a program that outlives a session, use
-//! [`Client::with_login`] or [`Client::with_login_file`], which log in again by themselves.
+//! A client works in the namespace `default`; [`Client::in_namespace`] selects another.
+//! [`Client::login`] exchanges a JWT, a machine secret or a certificate for a session, which you
+//! pass to [`Client::with_token`]. For a program that outlives a session, use
+//! [`Client::with_login`] or [`Client::with_login_file`], which log in again automatically.
 //!
-//! The files of [`Builder::ca_file`], [`Builder::certificate_files`] and [`Builder::token_file`] are read
-//! again when they change. While a file is missing or invalid, the client keeps its previous content.
+//! The files given to [`Builder::ca_file`], [`Builder::certificate_files`] and
+//! [`Builder::token_file`] are reloaded when they change. While a file is missing or invalid, the
+//! client keeps its previous content.
 //!
-//! # What is repeated
+//! # Retries
 //!
-//! The client takes the addresses of several nodes. It stays with the node that answered last and
-//! tries the next one when that node fails, until the deadline of the call ([`Builder::deadline`]). Every
-//! change that it may repeat carries an `Idempotency-Key`. The key stays the same in every attempt, so the
-//! cluster makes the change once. [`Repeat`] says what may be repeated, and [`Client::pinned`] asks one node
-//! once.
+//! The client takes the addresses of several nodes. It stays with the node that responded last and
+//! tries the next one when that node fails, until the call's deadline ([`Builder::deadline`]).
+//! Every change that it may retry carries the same `Idempotency-Key` in each attempt, so the
+//! cluster applies it only once. [`Repeat`] sets whether a request may be retried, and
+//! [`Client::pinned`] makes a single attempt on one node.
 //!
 //! # Errors
 //!
-//! A refusal is an [`Error::Problem`] with a stable [`wire::Code`]. [`Error::is_definite`] says whether it is
-//! certain that nothing happened. If not, a change may have been made: look before you repeat it.
+//! A rejected request returns an [`Error::Problem`] with a stable [`wire::Code`].
+//! [`Error::is_definite`] returns whether the request certainly had no effect. If not, a change may
+//! have been applied: check before you retry it.
 //!
-//! # What it does not do
+//! # Limitations
 //!
-//! The client does not balance load, cache answers or learn addresses from the cluster. Of the environment
-//! it reads `SSL_CERT_FILE` alone.
+//! The client does not balance load, cache responses or discover addresses from the cluster. The
+//! only environment variable that it reads is `SSL_CERT_FILE`.
 
 #![forbid(unsafe_code)]
 

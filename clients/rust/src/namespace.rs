@@ -1,10 +1,11 @@
-//! Which paths of the API a namespace has of its own.
+//! Rewrites API paths for the client's namespace.
 
 use std::borrow::Cow;
 
 use crate::request::encode;
 
-/// The path of a call in a namespace. What belongs to the cluster, or names a namespace already, stays.
+/// Inserts the namespace into `path`. Cluster-wide paths, and those that already have a namespace,
+/// are unchanged.
 pub(crate) fn path_in<'a>(namespace: Option<&str>, path: &'a str) -> Cow<'a, str> {
     match (namespace, path.strip_prefix("/v1/")) {
         (Some(namespace), Some(rest)) if is_of_a_namespace(rest) => {

@@ -1,7 +1,7 @@
-//! Values that come from files which another program renews: certificates and tokens.
+//! Reloads certificates and tokens from files that another program renews.
 //!
-//! A renewal is not atomic: a file may be missing, half written or newer than its key. The last good value
-//! stays in use until the files load again.
+//! Renewal is not atomic: a file may be missing or half written, or a certificate may be newer than
+//! its key. The last good value stays in use until the files load again.
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,8 @@ use zeroize::Zeroizing;
 
 use crate::Error;
 
-/// A load can also fail for a reason outside the files, such as too many open descriptors.
+/// The delay before retrying a failed load of unchanged files. The cause may be transient, such as
+/// too many open descriptors.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// The inode, size and change time of each file.
@@ -65,7 +66,7 @@ pub(crate) fn reloadable(path: &Path) -> Option<PathBuf> {
     std::path::absolute(path).ok().filter(|path| path.is_file())
 }
 
-/// The token, JWT or secret in a file.
+/// Loads a token, JWT or secret from a file, and reloads it when the file changes.
 pub(crate) fn credential_file(path: &Path) -> Result<Reloading<Zeroizing<String>>, Error> {
     let read = |path: &Path| {
         let unreadable = |unread| Error::Local(format!("cannot read {unread}"));

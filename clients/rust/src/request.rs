@@ -1,4 +1,4 @@
-//! One HTTP request and its answer.
+//! The client's HTTP request and response types.
 
 use std::fmt;
 
@@ -12,18 +12,19 @@ use zeroize::Zeroizing;
 
 use crate::Error;
 
-/// Whether a request may be sent again after an attempt without an answer.
+/// Whether a request may be retried after an attempt that got no response.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub enum Repeat {
-    /// It may: it changes nothing.
+    /// Safe to retry, because the request changes nothing.
     Freely,
-    /// It may, with this `Idempotency-Key`: the cluster makes the change once.
+    /// Safe to retry with this `Idempotency-Key`, which makes the cluster apply the change only
+    /// once.
     WithKey(String),
-    /// It may not: the cluster could make the change twice.
+    /// Not safe to retry, because the cluster could apply the change twice.
     Never,
 }
 
-/// A request that is not bound to an address yet.
+/// An API request that can be sent to any node.
 #[derive(Clone)]
 pub struct Request {
     pub(crate) method: Method,
@@ -34,7 +35,7 @@ pub struct Request {
 }
 
 impl Request {
-    /// `path` starts with `/` and is percent-encoded.
+    /// Creates a request. `path` must start with `/` and be percent-encoded.
     pub fn new(method: Method, path: impl Into<String>, repeat: Repeat) -> Self {
         let mut headers = HeaderMap::new();
         if let Repeat::WithKey(key) = &repeat
@@ -45,17 +46,18 @@ impl Request {
         Self { method, path: path.into(), headers, body: Bytes::new(), repeat }
     }
 
-    /// A read.
+    /// Creates a `GET` request, which is safe to retry.
     pub fn get(path: impl Into<String>) -> Self {
         Self::new(Method::GET, path, Repeat::Freely)
     }
 
-    /// A use of a key. It changes nothing, so it may be repeated.
+    /// Creates a `POST` request for a cryptographic operation. It changes nothing, so it is safe to
+    /// retry.
     pub fn usage(path: impl Into<String>) -> Self {
         Self::new(Method::POST, path, Repeat::Freely)
     }
 
-    /// A change with a new `Idempotency-Key`.
+    /// Creates a mutating request with a random `Idempotency-Key`.
     pub fn change(method: Method, path: impl Into<String>) -> Result<Self, Error> {
         let mut key = [0; 16];
         #[expect(clippy::disallowed_methods, reason = "a client has no cryptography of its own")]
@@ -113,7 +115,7 @@ impl fmt::Debug for Request {
     }
 }
 
-/// An answer with any status.
+/// An HTTP response with any status.
 #[derive(Clone)]
 pub struct Response {
     pub status: StatusCode,
@@ -133,24 +135,25 @@ impl fmt::Debug for Response {
     }
 }
 
-/// A successful answer, with its headers.
+/// A successful, parsed response with its headers.
 #[derive(Clone, Debug)]
 pub struct Answered<T> {
     pub value: T,
     pub head: Head,
 }
 
-/// The headers of an answer that the API defines.
+/// The response headers that the API defines.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct Head {
-    /// `X-Strongroom-Node`
+    /// The id of the responding node, from `X-Strongroom-Node`.
     pub node: Option<String>,
-    /// `X-Strongroom-Index`
+    /// The Raft log index from `X-Strongroom-Index`.
     pub index: Option<u64>,
-    /// The leaf of the audit log that records the request.
+    /// The index of the request's record in the audit log.
     pub leaf: Option<u64>,
     pub etag: Option<String>,
-    /// `Idempotent-Replayed`: this is the answer to an earlier request with the same idempotency key.
+    /// Whether this replays the response to an earlier request with the same idempotency key
+    /// (`Idempotent-Replayed`).
     pub replayed: bool,
     pub request_id: Option<String>,
 }
@@ -170,17 +173,17 @@ impl Head {
 }
 
 impl Response {
-    /// The value, or the problem that the node answered with.
+    /// Parses the JSON body of a successful response, or returns the node's error.
     pub fn json<T: DeserializeOwned>(&self) -> Result<T, Error> {
         if !self.status.is_success() {
             return Err(self.refusal());
         }
-        // An empty answer is read as `null`.
+        // Parse an empty body as JSON `null`.
         let body: &[u8] = if self.body.is_empty() { b"null" } else { &self.body };
         serde_json::from_slice(body).map_err(|error| self.unexpected(error.to_string()))
     }
 
-    /// The problem, when the answer is one.
+    /// Returns the problem details if this is an API error response.
     pub fn problem(&self) -> Option<Problem> {
         if self.status.is_success() { None } else { serde_json::from_slice(&self.body).ok() }
     }
@@ -189,7 +192,7 @@ impl Response {
         Head::of(&self.headers)
     }
 
-    /// The error for an answer that is not a success.
+    /// Converts a non-success response into an error.
     pub(crate) fn refusal(&self) -> Error {
         match self.problem() {
             Some(problem) => problem.into(),
@@ -197,7 +200,8 @@ impl Response {
         }
     }
 
-    /// Whether this is the 429 that a node answers in place of 401 after many failures from one address.
+    /// Returns whether this is the 429 that a node sends instead of 401 after many failed
+    /// authentications from one address.
     pub(crate) fn refuses_the_credential(&self) -> bool {
         self.status == StatusCode::TOO_MANY_REQUESTS && self.headers.contains_key(WWW_AUTHENTICATE)
     }
@@ -207,7 +211,7 @@ impl Response {
         self.status == StatusCode::UNAUTHORIZED || self.refuses_the_credential()
     }
 
-    /// `Retry-After` in whole seconds, capped so that it can be added to any time.
+    /// Returns `Retry-After` in seconds, capped so that adding it to an `Instant` cannot overflow.
     pub(crate) fn retry_after_s(&self) -> Option<u64> {
         let seconds: u64 = self.headers.get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
         Some(seconds.min(u32::MAX.into()))

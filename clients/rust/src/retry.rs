@@ -1,12 +1,13 @@
-//! Which node a request goes to, and when it is sent again.
+//! Node selection and retries.
 //!
-//! - A node that answers 503 or 429, or accepts no connection, did nothing. The client tries the next
-//!   node at once. The 502, 503 and 504 of a proxy say nothing of the node behind it. It pauses only after it has tried every node. The first pauses are shorter than
+//! - If a node responds with 503 or 429, or accepts no connection, the request had no effect, and
+//!   the client tries the next node at once. A proxy's 502, 503 or 504 leaves the outcome unknown.
+//! - The client pauses only after trying every node. The first pauses are shorter than
 //!   `Retry-After`, because a new leader is usually elected within a second.
-//! - A 429 that stands for a wrong credential ends the call when every node was tried.
-//! - A request without an answer is repeated when that is safe ([`Repeat`]).
-//! - One address may stand for many nodes, each behind its own connections. After no answer, or after an
-//!   answer that another node might serve, the next attempt opens a new connection.
+//! - A 429 caused by an invalid credential ends the call once every node was tried.
+//! - A request that gets no response is retried if that is safe ([`Repeat`]).
+//! - One address may be a load balancer for many nodes. After no response, or an error that another
+//!   node might not have, the next attempt opens a new connection.
 
 use std::error::Error as _;
 use std::sync::atomic::Ordering;
@@ -24,10 +25,10 @@ use crate::{Client, Error, Repeat, Request, Response, namespace};
 
 pub(crate) const PAUSE_FIRST: Duration = Duration::from_millis(50);
 pub(crate) const PAUSE_MAX: Duration = Duration::from_secs(1);
-/// Far above the longest answer of the API.
+/// The response size limit, well above the largest response that the API sends.
 const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Why an attempt has no answer.
+/// The reason why an attempt got no response.
 pub(crate) enum Failure {
     /// The request was not sent: nothing happened.
     NotSent(String),
@@ -37,10 +38,10 @@ pub(crate) enum Failure {
     Unknown(String),
 }
 
-/// What one attempt at every node brought.
+/// The results of trying each node once.
 #[derive(Default)]
 struct Round {
-    /// The last answer that is not final.
+    /// The most recent retryable error response.
     refused: Option<Response>,
     failures: Vec<(usize, Failure)>,
     /// Whether an attempt, of this round or an earlier one, may have made the change.
@@ -48,13 +49,15 @@ struct Round {
 }
 
 impl Round {
-    /// A final answer. An earlier attempt may have revoked the token of this one.
+    /// Returns the final response. A 401 or 403 becomes `outcome_unknown` if an earlier attempt may
+    /// have succeeded, because that attempt may have revoked the caller's own token.
     fn answer(&self, response: Response) -> Response {
         let barred = [StatusCode::UNAUTHORIZED, StatusCode::FORBIDDEN].contains(&response.status);
         if self.maybe_done && barred { unknown_after_all(response) } else { response }
     }
 
-    /// Whether no node is trusted or the credential is wrong, so that waiting does not help.
+    /// Returns whether retrying is pointless, because the credential is invalid or TLS trust failed
+    /// on every node.
     fn is_hopeless(&self) -> bool {
         if let Some(response) = &self.refused {
             return response.refuses_the_credential();
@@ -65,7 +68,8 @@ impl Round {
 }
 
 impl Client {
-    /// Sends a request with the credential that it has, until a response is final or the time is up.
+    /// Sends a request, retrying until a response is final or the deadline passes. Does not renew
+    /// the credential.
     pub(crate) async fn send_until(
         &self,
         request: &Request,
@@ -85,10 +89,11 @@ impl Client {
             if let Some(outcome) = self.try_all(request, give_up, &mut round).await {
                 return outcome;
             }
-            // A node that refused and now is silent says more than one that never answered.
+            // Keep the previous round's error response: it is more informative than a timeout.
             round.refused = round.refused.take().or(before.refused);
             if round.failures.is_empty() {
-                // The pause took the time that was left.
+                // The deadline may have passed before any attempt, so keep the previous round's
+                // failures.
                 round.failures = before.failures;
             }
             let wake = Instant::now() + wait(round.refused.as_ref(), pause);
@@ -104,7 +109,8 @@ impl Client {
         }
     }
 
-    /// Tries one node after another until an answer is final. `None`: another round may succeed.
+    /// Tries each node in turn until a response is final. Returns `None` if another round may
+    /// succeed.
     async fn try_all(
         &self,
         request: &Request,
@@ -171,7 +177,7 @@ impl Client {
         outcome
     }
 
-    /// Sends a request to one node and waits for the beginning of its answer.
+    /// Sends a request to one node and waits for the response headers.
     pub(crate) async fn begin(
         &self,
         index: usize,
@@ -205,7 +211,8 @@ impl Client {
         Ok(message)
     }
 
-    /// The error after these failures. `maybe_done`: an earlier attempt may have made the change.
+    /// Builds the error for a call that no node responded to. `maybe_done` means that an earlier
+    /// attempt may have applied the change.
     pub(crate) fn unreachable(&self, failures: &[(usize, Failure)], mut maybe_done: bool) -> Error {
         let tried = failures.iter().map(|(index, failure)| {
             let (Failure::NotSent(why) | Failure::NotTrusted(why) | Failure::Unknown(why)) =
@@ -222,7 +229,7 @@ pub(crate) fn late(limit: Duration) -> Failure {
     Failure::Unknown(format!("no answer within {limit:.1?}"))
 }
 
-/// Reads the rest of an answer.
+/// Reads a response body to its end.
 pub(crate) async fn whole(
     address: &str,
     answer: http::Response<Incoming>,
@@ -237,13 +244,13 @@ pub(crate) async fn whole(
     Ok(Response { status, headers, body, address: address.to_owned() })
 }
 
-/// What follows from the status of an answer.
+/// Whether to retry, based on a response's status.
 pub(crate) enum After {
-    /// The answer is final.
+    /// The response is final: do not retry.
     Done,
     /// Nothing happened, and another attempt may succeed.
     TryNext,
-    /// The outcome is unknown.
+    /// The request may or may not have taken effect.
     MaybeDone,
 }
 
@@ -258,14 +265,14 @@ pub(crate) fn after(response: &Response) -> After {
     }
 }
 
-/// Whether a 503 is the word of a node: a problem, or what it says of its own health. A proxy answers the same
-/// status when the connection broke after it had sent the request on.
+/// Returns whether a 503 came from a node and not from a proxy. A proxy also returns 503 when the
+/// connection breaks after it forwarded the request.
 fn is_a_node_s(response: &Response) -> bool {
     response.headers.contains_key(wire::header::NODE)
         || response.problem().is_some_and(|problem| problem.status == response.status.as_u16())
 }
 
-/// Whether this node cannot serve while another one may.
+/// Returns whether the response means that this node cannot serve, but another one might.
 fn sends_elsewhere(response: &Response) -> bool {
     let code = || response.problem().map(|problem| problem.code);
     response.status == StatusCode::SERVICE_UNAVAILABLE
@@ -284,7 +291,8 @@ pub(crate) fn wait(refused: Option<&Response>, pause: Duration) -> Duration {
     .max(PAUSE_FIRST)
 }
 
-/// The answer when the last attempt did nothing, but an earlier one may have made the change.
+/// Replaces a response with `outcome_unknown`, for when the last attempt had no effect but an
+/// earlier one may have.
 fn unknown_after_all(mut response: Response) -> Response {
     let last = response.problem();
     let mut problem = Problem::new(Code::OutcomeUnknown).detail(match &last {
@@ -322,7 +330,8 @@ fn judge(error: &hyper_util::client::legacy::Error) -> Failure {
     }
 }
 
-/// The TLS error that a cause is. One or two `io::Error`s, which do not name it as their source, may wrap it.
+/// Extracts a rustls error, looking inside nested `io::Error`s, which do not expose it through
+/// `source()`.
 fn tls_error<'a>(cause: &'a (dyn std::error::Error + 'static)) -> Option<&'a rustls::Error> {
     match cause.downcast_ref::<std::io::Error>().and_then(std::io::Error::get_ref) {
         Some(inner) => tls_error(inner),
@@ -340,8 +349,8 @@ fn not_trusted(error: &rustls::Error) -> bool {
     )
 }
 
-/// Whether nobody who is trusted issued the certificate. A CA that was made anew under its old name shows
-/// as a wrong signature.
+/// Returns whether the certificate comes from an untrusted CA. A CA that was recreated with the
+/// same name shows up as a bad signature.
 fn is_of_another_ca(error: &rustls::Error) -> bool {
     use rustls::CertificateError::{BadSignature, UnknownIssuer};
     matches!(error, rustls::Error::InvalidCertificate(UnknownIssuer | BadSignature))

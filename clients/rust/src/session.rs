@@ -1,4 +1,4 @@
-//! Sends a request with the current credential, and logs in when that needs a new session.
+//! Attaches the current credential to each request, and logs in again when the session ends.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -14,17 +14,18 @@ use crate::credential::{Credential, Renewal, bearer};
 use crate::reloading::credential_file;
 use crate::{Answered, Client, Error, Repeat, Request, Response};
 
-/// It needs no credential and must work without a quorum, which a login needs.
+/// The health endpoint never triggers a login: it must work without a quorum, and a login needs
+/// one.
 const HEALTH: &str = "/v1/sys/health";
 
 impl Client {
-    /// Sends a request to a live node, repeats it as far as that is safe, and reads the answer.
+    /// Sends a request to a live node, retries it where safe, and parses the response.
     pub async fn call<T: DeserializeOwned>(&self, request: Request) -> Result<Answered<T>, Error> {
         let response = self.send(request).await?;
         Ok(Answered { value: response.json()?, head: response.head() })
     }
 
-    /// Like [`Client::call`], but returns an answer with any status: problems are `Ok` here.
+    /// Like [`Client::call`], but returns the raw response. An HTTP error status is `Ok` here.
     pub async fn send(&self, mut request: Request) -> Result<Response, Error> {
         let give_up = Instant::now() + self.deadline;
         let session = self.authenticate(&mut request, give_up).await?;
@@ -35,8 +36,8 @@ impl Client {
         Ok(response)
     }
 
-    /// The same client, logging in at its first call and again whenever its session ends, also after
-    /// [`Client::logout`]. Its clones share the session. `login.recipient` is ignored.
+    /// Returns a client that logs in on its first call and again whenever its session ends, even
+    /// after [`Client::logout`]. Its clones share the session. `login.recipient` is ignored.
     #[must_use]
     pub fn with_login(&self, login: Login) -> Self {
         self.with_renewal(Renewal::new(move || login.clone()))
@@ -66,7 +67,7 @@ impl Client {
         Self { credential: Some(Credential::Session(Arc::new(renewal))), ..self.without_token() }
     }
 
-    /// Sets `Authorization`, unless the caller has. Returns the session that it used, if any.
+    /// Sets the `Authorization` header unless it is already set. Returns the session used, if any.
     pub(crate) async fn authenticate(
         &self,
         request: &mut Request,
@@ -88,8 +89,9 @@ impl Client {
         Ok(session)
     }
 
-    /// Replaces a session that `response` rejects. Returns whether to send the request again. That is safe
-    /// for a change too: after an attempt that may have made it, the response is `outcome_unknown`.
+    /// Logs in again if `response` rejected the session, and returns whether to resend the request.
+    /// This is safe for changes too: if an earlier attempt may have succeeded, the response is
+    /// `outcome_unknown` instead.
     pub(crate) async fn reauthenticate(
         &self,
         session: Option<&Renewal>,
@@ -113,7 +115,8 @@ impl Client {
     ) -> Result<HeaderValue, Error> {
         match session.bearer() {
             None => self.replace_session(session, None, give_up).await,
-            // If this fails, the call still has the old session and half of its time.
+            // Renew early. If that fails, the call still has the old session and half of its time
+            // limit.
             Some(old) if session.claim_early_renewal() => {
                 let half = give_up - self.deadline / 2;
                 Ok(self.replace_session(session, Some(&old), half).await.unwrap_or(old))
@@ -146,7 +149,7 @@ impl Client {
     }
 }
 
-/// The secret of a machine may be good for one login only, so that login is not repeated.
+/// Builds a login request. A machine login is never retried, because its secret may be single-use.
 pub(crate) fn login_request(body: &Login) -> Result<Request, Error> {
     let repeat = if body.secret.is_some() { Repeat::Never } else { Repeat::Freely };
     Request::new(Method::POST, "/v1/auth/login", repeat).json(body)

@@ -1,4 +1,4 @@
-//! Whom a client trusts, and the certificate with which it shows who it is.
+//! Loads trusted CA certificates and the TLS client certificate.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use zeroize::Zeroizing;
 
 use crate::Error;
 
-/// Certificates that have to be valid, one and all.
+/// Builds a root store from user-supplied CA certificates. Fails if any of them is invalid.
 pub(crate) fn named_roots(ca: &[u8]) -> Result<RootCertStore, Error> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates(ca, "the CA")? {
@@ -23,7 +23,7 @@ pub(crate) fn named_roots(ca: &[u8]) -> Result<RootCertStore, Error> {
     Ok(roots)
 }
 
-/// The public authorities that this system trusts.
+/// Loads the system trust store.
 pub(crate) fn system_roots() -> Result<RootCertStore, Error> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(listed(std::env::var_os(SSL_CERT_FILE))?);
@@ -66,10 +66,10 @@ pub(crate) fn private_key(bytes: &[u8]) -> Result<PrivateKeyDer<'static>, Error>
     PrivateKeyDer::from_pem_slice(pem.as_bytes()).map_err(|error| wrong(error.to_string()))
 }
 
-/// Why TLS does not take a client certificate.
+/// Explains why rustls rejected a client certificate.
 pub(crate) fn unfit(error: &rustls::Error) -> Error {
     let why = error.to_string();
-    // rustls has no variant for it, and prints the name of that of its parser.
+    // rustls has no error variant for this case, so match the parser's error name in the message.
     let why = if why.contains("UnsupportedCertVersion") {
         "it is not of X.509 version 3: issue it again with extensions, such as `extendedKeyUsage = clientAuth`"
     } else {
@@ -78,7 +78,7 @@ pub(crate) fn unfit(error: &rustls::Error) -> Error {
     Error::Local(format!("the client certificate: {why}"))
 }
 
-/// A file that holds what `check` finds in it, so that what is wrong is told with its name.
+/// Reads a file and validates it with `check`, so that errors include the file name.
 pub(crate) fn read_checked<T>(
     path: &Path,
     check: impl FnOnce(&[u8]) -> Result<T, Refused>,

@@ -1,6 +1,6 @@
-//! Requests to an identity provider, for a login. They carry no credential of the cluster.
+//! HTTP requests to an identity provider during login. They never carry cluster credentials.
 //!
-//! Redirects are not followed, and nothing is repeated.
+//! Redirects are not followed, and requests are not retried.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -26,12 +26,12 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const TIMEOUT: Duration = Duration::from_secs(15);
 const ANSWER_BYTES_MAX: usize = 1024 * 1024;
 
-/// A client of servers that are not nodes. It speaks https, and plain http to this machine alone.
+/// An HTTP client for servers outside the cluster. It requires HTTPS, except to loopback addresses.
 #[derive(Clone, Debug)]
 pub struct Web {
     connector: Connector,
     proxy_for: fn(&Uri) -> Result<Option<Proxy>, Error>,
-    /// Why no authority is trusted. Plain http needs none.
+    /// The error from loading the system trust store. It is reported only when HTTPS is used.
     without_roots: Option<Error>,
 }
 
@@ -53,7 +53,7 @@ impl Proxy {
 }
 
 impl Web {
-    /// Trusts the authorities in a file, or else those of the system.
+    /// Creates a client that trusts the CAs in the file `ca`, or else the system trust store.
     pub fn new(ca: Option<&Path>) -> Result<Self, Error> {
         let (roots, without_roots) = match ca {
             Some(path) => {
@@ -80,7 +80,7 @@ impl Web {
         Self { proxy_for, ..self }
     }
 
-    /// Refuses a URL to which a secret must not be sent.
+    /// Parses a URL, and rejects it unless it is safe to send secrets to.
     pub fn check(url: &str) -> Result<Uri, Error> {
         let wrong = |why: &str| Error::Local(format!("{url:?} {why}"));
         let uri: Uri = url.parse().map_err(|_| wrong("is not a URL"))?;
@@ -97,18 +97,18 @@ impl Web {
         }
     }
 
-    /// `name=value&…`, for a query or a form.
+    /// Encodes fields as `name=value&…`, for a query string or a form body.
     pub fn form(fields: &[(&str, &str)]) -> String {
         let fields = fields.iter().map(|(name, value)| format!("{name}={}", encode(value)));
         fields.collect::<Vec<_>>().join("&")
     }
 
-    /// An answer with any status is `Ok`.
+    /// Sends a `GET` request. A response with any status is `Ok`.
     pub async fn get(&self, url: &str) -> Result<Response, Error> {
         self.exchange(Method::GET, url, Bytes::new()).await
     }
 
-    /// An answer with any status is `Ok`.
+    /// Posts a form. A response with any status is `Ok`.
     pub async fn post(&self, url: &str, fields: &[(&str, &str)]) -> Result<Response, Error> {
         let body = Zeroizing::new(Self::form(fields).into_bytes());
         self.exchange(Method::POST, url, Bytes::from_owner(body)).await
@@ -143,7 +143,8 @@ impl Web {
 
     fn send(&self, request: http::Request<Full<Bytes>>, proxy: Option<Proxy>) -> ResponseFuture {
         let mut http = hyper_util::client::legacy::Client::builder(TokioExecutor::new());
-        // Polls are seconds apart, which is when servers close idle connections.
+        // Do not reuse connections: polls are seconds apart, just when servers tend to close idle
+        // ones.
         http.pool_max_idle_per_host(0);
         let Some(Proxy { uri, authorization }) = proxy else {
             return http.build(self.connector.clone()).request(request);

@@ -1,4 +1,4 @@
-//! The audit log.
+//! API calls that read and prune the audit log.
 
 use wire::{
     AuditConsistency, AuditEntries, AuditEntry, AuditPruned, AuditSigners, AuditStatus, AuditTags,
@@ -8,11 +8,13 @@ use wire::{
 use crate::{Client, Error, Request};
 
 impl Client {
+    /// Returns the status of the audit log.
     pub async fn audit(&self) -> Result<AuditStatus, Error> {
         self.read("/v1/audit").await
     }
 
-    /// One page. `query` has the parameters of `GET /v1/audit/entries`; those without a value are left out.
+    /// Returns one page of audit records. `query` holds the parameters of `GET /v1/audit/entries`;
+    /// `None` values are omitted.
     pub async fn audit_entries(
         &self,
         query: &[(&str, Option<String>)],
@@ -24,26 +26,30 @@ impl Client {
         Ok(self.call(request).await?.value)
     }
 
+    /// Returns the audit record at a leaf index.
     pub async fn audit_entry(&self, leaf: u64) -> Result<AuditEntry, Error> {
         self.read(&format!("/v1/audit/entries/{leaf}")).await
     }
 
-    /// The proof of inclusion, once a checkpoint has the leaf.
+    /// Returns the inclusion proof of an audit leaf, waiting until a checkpoint covers it.
     pub async fn audit_proof(&self, leaf: u64) -> Result<String, Error> {
         self.text(Request::get(format!("/v1/audit/entries/{leaf}/proof")).query("wait", true)).await
     }
 
-    /// A checkpoint of all that was acknowledged before, signed by most members.
+    /// Returns an audit checkpoint that covers all previously acknowledged requests and is signed
+    /// by a majority of members.
     pub async fn cosigned_checkpoint(&self) -> Result<String, Error> {
         self.text(Request::get("/v1/audit/checkpoint").query("cosigned", true).query("wait", true))
             .await
     }
 
-    /// `path` is what follows `tile/`.
+    /// Downloads a tile of the audit log's Merkle tree. `path` is the part of the URL after
+    /// `tile/`.
     pub async fn audit_tile(&self, path: &str) -> Result<Vec<u8>, Error> {
         self.bytes(Request::get(format!("/v1/audit/tile/{path}"))).await
     }
 
+    /// Returns the consistency proof between two sizes of the audit log.
     pub async fn audit_consistency(&self, from: u64, to: u64) -> Result<AuditConsistency, Error> {
         Ok(self
             .call(Request::get("/v1/audit/consistency").query("from", from).query("to", to))
@@ -51,19 +57,22 @@ impl Client {
             .value)
     }
 
+    /// Returns the signed statements needed to verify members' checkpoint signatures.
     pub async fn audit_signers(&self) -> Result<AuditSigners, Error> {
         self.read("/v1/audit/signers").await
     }
 
+    /// Returns the tags that replace `text` in audit records.
     pub async fn audit_tags(&self, text: String) -> Result<AuditTags, Error> {
         self.usage("/v1/audit/tag", &AuditText { text }).await
     }
 
+    /// Permanently deletes the oldest audit records.
     pub async fn prune_audit(&self, body: &PruneAudit) -> Result<AuditPruned, Error> {
         self.change("/v1/audit/prune", Some(body)).await
     }
 
-    /// The tokens that were used since a node joined.
+    /// Lists the tokens used since `node` joined, which that node may have seen.
     pub async fn tokens_seen_by(&self, node: NodeId) -> Result<Tokens, Error> {
         self.read(&format!("/v1/cluster/nodes/{node}/tokens")).await
     }

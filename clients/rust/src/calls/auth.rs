@@ -1,4 +1,4 @@
-//! Sessions, who a caller is, and the revocation of what others have issued.
+//! API calls for login sessions, caller identity, and revoking external credentials.
 
 use wire::{Caller, Login, LoginIssuer, RefuseCredential, RevokePrincipal, Session};
 
@@ -7,11 +7,11 @@ use crate::session::login_request;
 use crate::{Answered, Client, Error, Request};
 
 impl Client {
-    /// Exchanges a credential for a session. The token of this client is not sent.
+    /// Exchanges a credential for a session. This client's token is not sent.
     ///
-    /// A login has no idempotency key, since nobody is known yet whose it could be. One without an answer is
-    /// repeated, which may leave a session that nobody holds. The secret of a machine may be good for one
-    /// login only, so that login is not repeated.
+    /// A login has no idempotency key, because those belong to an authenticated principal. A login
+    /// that gets no response is retried, which may leave an unused session. Machine logins are not
+    /// retried, because the secret may be single-use.
     pub async fn login(&self, body: &Login) -> Result<Answered<Session>, Error> {
         self.without_token().answered(login_request(body)).await
     }
@@ -21,19 +21,22 @@ impl Client {
         self.do_it::<()>("/v1/auth/logout", None).await
     }
 
+    /// Returns the caller's identity and role bindings.
     pub fn whoami(&self) -> Call<'_, Caller> {
         self.value(Ok(Request::get("/v1/auth/self")))
     }
 
-    /// The issuers at which people can log in. It takes no credential.
+    /// Lists the issuers that support interactive login. Needs no credential.
     pub async fn login_issuers(&self) -> Result<Vec<LoginIssuer>, Error> {
         self.without_token().value(Ok(Request::get("/v1/auth/issuers"))).await
     }
 
+    /// Revokes the credentials and sessions issued to a principal so far.
     pub async fn revoke_principal(&self, body: &RevokePrincipal) -> Result<(), Error> {
         self.do_it("/v1/principals/revoke", Some(body)).await
     }
 
+    /// Blocks a single JWT or certificate, identified by its digest.
     pub async fn refuse_credential(&self, body: &RefuseCredential) -> Result<(), Error> {
         self.do_it("/v1/credentials/refuse", Some(body)).await
     }

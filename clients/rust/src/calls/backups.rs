@@ -1,4 +1,4 @@
-//! Backups and tombstones.
+//! API calls for backups, and for the list of revoked keys (tombstones) that a restore applies.
 
 use wire::{MakeBackup, Page, Tombstones};
 
@@ -6,13 +6,13 @@ use super::with_page;
 use crate::{Client, Download, Error, Request};
 
 impl Client {
-    /// The whole state, encrypted for the recipients in `body`.
+    /// Downloads a backup of the whole state, encrypted for the recipients in `body`.
     pub async fn backup(&self, body: &MakeBackup) -> Result<Download, Error> {
-        // A second backup changes nothing, so the request may be repeated.
+        // Taking a backup changes nothing, so the request is safe to retry.
         self.download(Request::usage("/v1/cluster/backup").json(body)?).await
     }
 
-    /// All disabled and destroyed keys and versions, read page by page.
+    /// Lists all disabled and destroyed keys and versions, fetching every page.
     pub async fn tombstones(&self) -> Result<Tombstones, Error> {
         let mut page = Page { page_size: Some(wire::PAGE_SIZE_MAX), ..Page::default() };
         let mut all: Option<Tombstones> = None;
@@ -24,7 +24,8 @@ impl Client {
                 Some(all) if all.cluster_id != next.cluster_id => {
                     return Err(Error::Local("the nodes belong to different clusters".to_owned()));
                 }
-                // The first page sets the index: what was forbidden then is on one of the pages.
+                // Keep the first page's Raft index: every key revoked by that index appears on some
+                // page.
                 Some(all) => {
                     all.version = all.version.min(next.version);
                     all.tombstones.append(&mut next.tombstones);

@@ -1,4 +1,4 @@
-//! Who holds which role.
+//! API calls for role bindings.
 
 use wire::{Binding, Bindings, CreateBinding, TokenRole};
 
@@ -7,6 +7,7 @@ use crate::request::encode;
 use crate::{Client, Error, Request};
 
 impl Client {
+    /// Grants a role to a principal or group.
     pub async fn create_binding(
         &self,
         place: &Place,
@@ -15,7 +16,7 @@ impl Client {
         self.value(self.posting(path(place)?, body)).await
     }
 
-    /// All bindings of a place, page by page; only those of a subject or of a role, if one is given.
+    /// Lists all role bindings in a scope, optionally filtered by subject or role.
     pub fn bindings(
         &self,
         place: &Place,

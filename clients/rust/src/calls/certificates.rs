@@ -1,4 +1,4 @@
-//! X.509: what a key signs for itself, and the chains that are stored with it.
+//! API calls for a key's X.509 signing requests, self-signed certificates and stored chains.
 
 use wire::{Certificate, CertificateRequest, Certificates, Csr, CsrRequest, Page, SelfSigned};
 
@@ -6,23 +6,24 @@ use super::{Call, key_path, using, with_page};
 use crate::{Client, Request};
 
 impl Client {
+    /// Creates a certificate signing request, signed by `key`.
     pub fn csr(&self, key: &str, body: &CsrRequest) -> Call<'_, Csr> {
         self.value(using(key, "/csr", body))
     }
 
-    /// The cluster does not store it.
+    /// Creates a self-signed certificate for `key`. The cluster does not store it.
     pub fn self_signed_certificate(&self, key: &str, body: SelfSigned) -> Call<'_, Certificate> {
         let body = CertificateRequest { self_signed: Some(body), pem: None };
         self.value(using(key, "/certificates", &body))
     }
 
-    /// Stores a chain with the version whose certificate comes first in it.
+    /// Stores a certificate chain with the key version that matches its first certificate.
     pub fn store_certificate(&self, key: &str, pem: String) -> Call<'_, Certificate> {
         let body = CertificateRequest { self_signed: None, pem: Some(pem) };
         self.value(self.posting(key_path(key, "/certificates"), &body))
     }
 
-    /// All chains that are stored with a key, page by page.
+    /// Lists all certificate chains stored with a key.
     pub fn certificates(&self, key: &str) -> Call<'_, Vec<Certificate>> {
         let path = key_path(key, "/certificates");
         Box::pin(async move {

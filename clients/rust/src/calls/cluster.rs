@@ -1,4 +1,4 @@
-//! The status of nodes and of the cluster, its members, its leader and its settings.
+//! API calls for cluster status, membership, leadership and settings.
 
 use std::sync::atomic::Ordering;
 
@@ -13,8 +13,8 @@ use super::with_page;
 use crate::{Client, Error, Repeat, Request};
 
 impl Client {
-    /// The status of one node, whether it can serve or not: the pinned node, else the one that answered
-    /// last.
+    /// Returns one node's health, even if it is not serving. Queries the pinned node, or else the
+    /// one that responded last.
     pub async fn health(&self) -> Result<Health, Error> {
         let node = self.pinned(self.pinned.unwrap_or_else(|| self.good.load(Ordering::Relaxed)));
         let mut response = node.send(Request::get("/v1/sys/health")).await?;
@@ -24,11 +24,12 @@ impl Client {
         response.json()
     }
 
+    /// Returns the cluster status, as reported by the leader.
     pub async fn cluster(&self) -> Result<ClusterStatus, Error> {
         self.read("/v1/cluster").await
     }
 
-    /// The cluster as one node knows it. Any node answers, also when there is no leader.
+    /// Returns one node's possibly stale view of the cluster. Works without a leader.
     pub async fn stale_cluster(&self) -> Result<ClusterStatus, Error> {
         let request = Request::get("/v1/cluster").query("consistency", Consistency::Stale);
         Ok(self.call(request).await?.value)
@@ -45,7 +46,8 @@ impl Client {
         self.delete(&format!("/v1/cluster/nodes/{node}?hsm_lost=true{force}")).await
     }
 
-    /// One page of the versions that the lost HSM of a node can still open with a copy of the log.
+    /// Returns one page of the key versions that can be unwrapped with a node's lost HSM and a copy
+    /// of the Raft log.
     pub async fn exposed(&self, node: NodeId, page: &Page) -> Result<ExposedVersions, Error> {
         let request = Request::get(format!("/v1/cluster/exposures/{node}"));
         Ok(self.call(with_page(request, page)).await?.value)
@@ -56,18 +58,22 @@ impl Client {
         self.call::<IgnoredAny>(request.json(&TransferLeader { to })?).await.map(drop)
     }
 
+    /// Prevents a node from becoming leader.
     pub async fn cordon(&self, node: NodeId) -> Result<(), Error> {
         self.do_it::<()>(&format!("/v1/cluster/nodes/{node}/cordon"), None).await
     }
 
+    /// Allows a cordoned node to become leader again.
     pub async fn uncordon(&self, node: NodeId) -> Result<(), Error> {
         self.do_it::<()>(&format!("/v1/cluster/nodes/{node}/uncordon"), None).await
     }
 
+    /// Starts a rotation of the key-encryption key.
     pub async fn rotate_kek(&self) -> Result<Kek, Error> {
         self.change::<(), _>("/v1/cluster/rotate-kek", None).await
     }
 
+    /// Triggers a Raft snapshot. Returns `None` if it is still being written.
     pub async fn snapshot(&self) -> Result<Option<Snapshot>, Error> {
         let request = Request::new(Method::POST, "/v1/cluster/snapshot", Repeat::Never);
         Ok(self.call(request).await?.value)

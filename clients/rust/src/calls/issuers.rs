@@ -1,4 +1,4 @@
-//! Those who vouch for callers.
+//! API calls for issuers: trusted identity providers and certificate authorities.
 
 use std::time::Duration;
 
@@ -9,11 +9,12 @@ use super::Call;
 use crate::request::encode;
 use crate::{Client, Error, Request};
 
-/// The least time for an attempt in which the leader asks an issuer for its keys.
+/// The minimum attempt timeout for calls in which the leader fetches an issuer's signing keys.
 const FETCHING: Duration = Duration::from_secs(25);
 
 impl Client {
-    /// Creates or replaces an issuer. That its keys could not be fetched is no error: see `keys_state`.
+    /// Creates or replaces an issuer. Failure to fetch its keys is not an error: check
+    /// `keys_state`.
     pub async fn put_issuer(&self, name: &str, body: &PutIssuer) -> Result<Issuer, Error> {
         self.fetching().value(self.putting(path(name, ""), body)).await
     }
@@ -38,7 +39,7 @@ impl Client {
         self.fetching().value(Request::usage(path(issuer, "/check")).json(body)).await
     }
 
-    /// All issuers, page by page.
+    /// Lists all issuers.
     pub fn issuers(&self) -> Call<'_, Vec<Issuer>> {
         self.all(Request::get("/v1/issuers"), |page: Issuers| (page.issuers, page.next_page_token))
     }
@@ -51,7 +52,7 @@ impl Client {
         self.delete(&path(name, "")).await
     }
 
-    /// Fetches its keys now.
+    /// Makes the cluster fetch the issuer's signing keys now.
     pub async fn refresh_issuer(&self, name: &str) -> Result<Issuer, Error> {
         self.fetching().value(self.changing(Method::POST, path(name, "/refresh"))).await
     }

@@ -17,6 +17,8 @@ impl Client {
         Ok(join_tokens)
     }
 
+    /// Attaches an operator-signed grant to a join token, so that nodes can join without individual
+    /// approval.
     pub async fn grant_joins(&self, token: &str, body: &GrantJoins) -> Result<(), Error> {
         self.do_it(&format!("/v1/cluster/join-tokens/{}/grant", encode(token)), Some(body)).await
     }
@@ -25,11 +27,13 @@ impl Client {
         self.delete(&format!("/v1/cluster/join-tokens/{}", encode(id))).await
     }
 
+    /// Lists the join requests that are waiting for approval.
     pub async fn joins(&self) -> Result<Vec<Join>, Error> {
         let Joins { joins } = self.read("/v1/cluster/joins").await?;
         Ok(joins)
     }
 
+    /// Approves a join request with operator signatures.
     pub async fn approve(&self, join: &str, body: &Approve) -> Result<(), Error> {
         self.do_it(&format!("/v1/cluster/joins/{}/approve", encode(join)), Some(body)).await
     }

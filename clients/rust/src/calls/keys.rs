@@ -1,4 +1,4 @@
-//! Keys and their versions.
+//! API calls that manage keys and their versions.
 
 use http::Method;
 use wire::{
@@ -13,11 +13,12 @@ impl Client {
         self.change("/v1/keys", Some(body)).await
     }
 
+    /// Returns a key's metadata.
     pub async fn key(&self, name: &str) -> Result<Key, Error> {
         self.read(&key_path(name, "")).await
     }
 
-    /// One page of the keys that match. It may be empty and still have a token.
+    /// Returns one page of matching keys. An empty page can still have a next page token.
     pub async fn keys(&self, list: &ListKeys) -> Result<Keys, Error> {
         let page = Page {
             page_size: list.page_size,
@@ -43,12 +44,12 @@ impl Client {
         Ok(self.call(request).await?.value)
     }
 
-    /// All keys that match, page by page.
+    /// Lists all matching keys, fetching every page.
     pub async fn all_keys(&self, list: &ListKeys) -> Result<Vec<Key>, Error> {
         Ok(self.first_keys(list, u32::MAX).await?.keys)
     }
 
-    /// The first `limit` keys that match, however many pages that takes, and where the others begin.
+    /// Returns the first `limit` matching keys, and the page token for the rest.
     pub async fn first_keys(&self, list: &ListKeys, limit: u32) -> Result<Keys, Error> {
         let (mut list, mut left, mut keys) = (list.clone(), limit, Vec::new());
         loop {
@@ -63,7 +64,7 @@ impl Client {
         }
     }
 
-    /// All versions of a key, page by page.
+    /// Lists all versions of a key.
     pub async fn versions(&self, name: &str) -> Result<Vec<Version>, Error> {
         let mut page = Page { page_size: Some(wire::PAGE_SIZE_MAX), ..Page::default() };
         let mut all = Vec::new();

@@ -1,4 +1,4 @@
-//! The steps in the life of a key or a version between its creation and its destruction.
+//! API calls that change the lifecycle state of a key or key version.
 
 use http::Method;
 use wire::{AcceptExposure, CompromiseRequest, Key, RotateKey, SetPrimary, Version};
@@ -11,21 +11,23 @@ impl Client {
         self.value(self.changing(Method::POST, key_path(name, "/activate")))
     }
 
-    /// [`Client::enable_key`] ends the suspension.
+    /// Restricts a key to decrypting and verifying, until [`Client::enable_key`] is called.
     pub fn suspend_key(&self, name: &str) -> Call<'_, Key> {
         self.value(self.changing(Method::POST, key_path(name, "/suspend")))
     }
 
+    /// Permanently restricts a key to decrypting and verifying.
     pub fn deactivate_key(&self, name: &str) -> Call<'_, Key> {
         self.value(self.changing(Method::POST, key_path(name, "/deactivate")))
     }
 
-    /// This is final.
+    /// Marks a key as compromised. This cannot be undone.
     pub fn compromise_key(&self, name: &str, body: &CompromiseRequest) -> Call<'_, Key> {
         self.value(self.posting(key_path(name, "/compromise"), body))
     }
 
-    /// Keeps a key as it is, despite every lost HSM, restore and recovery so far.
+    /// Accepts the risk to a key from all lost HSMs, restores and recoveries so far, so that it is
+    /// no longer reported.
     pub fn accept_exposure(&self, name: &str, body: &AcceptExposure) -> Call<'_, Key> {
         self.value(self.posting(key_path(name, "/accept-exposure"), body))
     }
@@ -35,7 +37,7 @@ impl Client {
         self.value(self.posting(key_path(name, "/rotate"), &RotateKey { stage: true }))
     }
 
-    /// Chooses the version that protects.
+    /// Selects the key version used to encrypt and sign.
     pub fn set_primary(&self, name: &str, version: u32) -> Call<'_, Key> {
         self.value(self.posting(key_path(name, "/primary"), &SetPrimary { version }))
     }

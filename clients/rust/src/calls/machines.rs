@@ -1,4 +1,5 @@
-//! Workloads that log in with a secret. A machine is named by its name or its id.
+//! API calls for machines: workloads that log in with a secret. A `machine` argument is a name or
+//! an id.
 
 use wire::{CreateMachine, CreateMachineSecret, CreatedMachineSecret, Machine, Machines};
 
@@ -13,7 +14,7 @@ impl Client {
         self.value(self.posting(MACHINES.to_owned(), body))
     }
 
-    /// All machines, page by page, without their secrets.
+    /// Lists all machines, without their secrets.
     pub fn machines(&self) -> Call<'_, Vec<Machine>> {
         self.all(Request::get(MACHINES), |page: Machines| (page.machines, page.next_page_token))
     }
@@ -22,7 +23,7 @@ impl Client {
         self.value(Ok(Request::get(path(machine, ""))))
     }
 
-    /// Its secrets and sessions end with it.
+    /// Revokes a machine, along with its secrets and sessions.
     pub async fn revoke_machine(&self, machine: &str) -> Result<(), Error> {
         self.delete(&path(machine, "")).await
     }

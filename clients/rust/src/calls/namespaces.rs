@@ -1,4 +1,4 @@
-//! Namespaces themselves. For what is in one, see [`Client::in_namespace`].
+//! API calls that manage namespaces. To work inside one, see [`Client::in_namespace`].
 
 use http::Method;
 use wire::{CreateNamespace, Namespace, Namespaces, UpdateNamespace};
@@ -14,7 +14,7 @@ impl Client {
         self.value(self.posting(NAMESPACES.to_owned(), body))
     }
 
-    /// All namespaces that the caller may see, page by page.
+    /// Lists all namespaces that the caller may see.
     pub fn namespaces(&self) -> Call<'_, Vec<Namespace>> {
         let request = Request::get(NAMESPACES);
         self.all(request, |page: Namespaces| (page.namespaces, page.next_page_token))
@@ -28,15 +28,17 @@ impl Client {
         self.value(self.changing(Method::PATCH, path(name, "")).and_then(|it| it.json(patch)))
     }
 
-    /// It must be empty. Its name stays taken.
+    /// Deletes an empty namespace. Its name cannot be reused.
     pub async fn delete_namespace(&self, name: &str) -> Result<(), Error> {
         self.delete(&path(name, "")).await
     }
 
+    /// Blocks all key operations and changes in a namespace. Reading and revoking still work.
     pub fn freeze_namespace(&self, name: &str) -> Call<'_, Namespace> {
         self.value(self.changing(Method::POST, path(name, "/freeze")))
     }
 
+    /// Puts a frozen namespace back into service.
     pub fn thaw_namespace(&self, name: &str) -> Call<'_, Namespace> {
         self.value(self.changing(Method::POST, path(name, "/thaw")))
     }

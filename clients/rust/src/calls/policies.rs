@@ -1,4 +1,4 @@
-//! Policies, and questions about what they decide.
+//! API calls that manage access policies and explain their decisions.
 
 use http::Method;
 use serde::de::IgnoredAny;
@@ -12,7 +12,8 @@ use crate::request::encode;
 use crate::{Client, Error, Repeat, Request};
 
 impl Client {
-    /// Creates or replaces a policy. The problem `invalid_policy` has `errors` that say where.
+    /// Creates or replaces a policy. An `invalid_policy` problem gives the source positions in
+    /// `errors`.
     pub fn put_policy(&self, place: &Place, id: &str, body: &PutPolicy) -> Call<'_, Policy> {
         self.value(self.putting(self.policy_path(place, id), body))
     }
@@ -21,7 +22,7 @@ impl Client {
         self.value(Ok(Request::get(self.policy_path(place, id))))
     }
 
-    /// All policies of a place, page by page.
+    /// Lists all policies in a scope.
     pub fn policies(&self, place: &Place) -> Call<'_, Vec<Policy>> {
         let request = Request::get(place.path("/policies"));
         self.all(request, |page: Policies| (page.policies, page.next_page_token))
@@ -31,8 +32,9 @@ impl Client {
         self.delete(&self.policy_path(place, id)).await
     }
 
-    /// Whether the caller may put a policy as it is, or else delete it. These are dry runs, which unlike
-    /// [`Client::explain`] take no right of their own and have the context of a real call.
+    /// Returns whether the caller may either store `body` as this policy or delete it. Uses dry
+    /// runs, which unlike [`Client::explain`] need no extra permission and have the context of a
+    /// real call.
     pub async fn may_change_policy(
         &self,
         place: &Place,
@@ -55,7 +57,8 @@ impl Client {
         self.value(Ok(Request::get("/v1/policies/schema")))
     }
 
-    /// Decides recorded calls again as if the policies of the cluster or of the namespace were changed.
+    /// Re-evaluates recorded calls under a proposed change to the cluster's or the namespace's
+    /// policies.
     pub fn test_policies(&self, place: &Place, body: &TestPolicy) -> Call<'_, PolicyTest> {
         self.value(match place {
             Place::Cluster | Place::Namespace => {
@@ -67,16 +70,19 @@ impl Client {
         })
     }
 
+    /// Explains whether a call would be permitted, and by which roles or policies.
     pub fn explain(&self, body: &Explain) -> Call<'_, Explanation> {
         self.value(Request::usage("/v1/explain").json(body))
     }
 
+    /// Lists the principals and groups that may perform an action.
     pub fn who_can(&self, body: &WhoCan) -> Call<'_, Permitted> {
         self.value(Request::usage("/v1/who-can").json(body))
     }
 
     fn policy_path(&self, place: &Place, id: &str) -> String {
-        // The short path of this one name is that of the schema.
+        // A policy named `schema` needs the long path, because `/v1/policies/schema` returns the
+        // Cedar schema.
         if *place == Place::Namespace && id == "schema" {
             let namespace = encode(self.namespace_name().unwrap_or("default"));
             return format!("/v1/namespaces/{namespace}/policies/schema");

@@ -1,4 +1,4 @@
-//! Signatures, MACs, hashes and public keys.
+//! API calls for signatures, MACs, hashes and public keys.
 
 use wire::{
     Digest, HashRequest, Jwks, Mac, MakeMac, PublicKey, Sign, SignRequest, Signature, Verified,
@@ -33,7 +33,7 @@ impl Client {
         Box::pin(async move { self.batch(&path, batch).await })
     }
 
-    /// A wrong signature is no error: look at [`Verified::valid`].
+    /// Verifies a signature. An invalid signature is not an error: check [`Verified::valid`].
     pub fn verify(&self, key: &str, item: &Verify) -> Call<'_, Verified> {
         self.value(using(key, "/verify", item))
     }
@@ -52,7 +52,7 @@ impl Client {
         Box::pin(async move { self.batch(&path, batch).await })
     }
 
-    /// A wrong MAC is no error: look at [`Verified::valid`].
+    /// Verifies a MAC. An invalid MAC is not an error: check [`Verified::valid`].
     pub fn verify_mac(&self, key: &str, item: &VerifyMac) -> Call<'_, Verified> {
         self.value(using(key, "/verify-mac", item))
     }
@@ -70,7 +70,7 @@ impl Client {
         self.value(Request::usage("/v1/hash").json(body))
     }
 
-    /// Of the primary version, unless another one is named.
+    /// Returns the public key of the given version, or of the primary version.
     pub fn public_key(&self, key: &str, version: Option<u32>) -> Call<'_, PublicKey> {
         let mut request = Request::get(key_path(key, "/public-key"));
         if let Some(version) = version {
@@ -79,7 +79,7 @@ impl Client {
         self.value(Ok(request))
     }
 
-    /// The public keys of the keys with the label `jwks` = `true`. It needs no credential.
+    /// Returns the JWK set of all keys labeled `jwks=true`. Needs no credential.
     pub fn jwks(&self) -> Call<'_, Jwks> {
         self.value(Ok(Request::get("/v1/jwks")))
     }

@@ -1,4 +1,4 @@
-//! Sinks and witnesses of the audit log.
+//! API calls for audit log sinks (external destinations) and witnesses (external cosigners).
 
 use wire::{
     CreateSink, Extended, Sink, SinkTransport, Sinks, UpdateSink, UpdateWitnesses, Witnesses,
@@ -15,7 +15,7 @@ impl Client {
         self.change(SINKS, Some(body)).await
     }
 
-    /// Creates a sink with another syslog framing or header name than the default.
+    /// Creates an audit sink with a non-default syslog framing or header name.
     pub async fn create_sink_with(
         &self,
         base: &CreateSink,
@@ -24,7 +24,7 @@ impl Client {
         self.change(SINKS, Some(&Extended { base, extension: transport })).await
     }
 
-    /// All of them fit on the first page.
+    /// Lists all audit sinks, which always fit on one page.
     pub async fn sinks(&self) -> Result<Sinks, Error> {
         self.read(SINKS).await
     }

@@ -1,4 +1,4 @@
-//! Bearer tokens.
+//! API calls for bearer tokens.
 
 use wire::{CreateToken, CreatedToken, Page, RenewToken, Token, TokenKind, Tokens};
 
@@ -11,18 +11,18 @@ impl Client {
         self.change("/v1/tokens", Some(body)).await
     }
 
-    /// One page of the tokens.
+    /// Returns one page of tokens.
     pub async fn tokens(&self, page: &Page) -> Result<Tokens, Error> {
         let request = with_page(Request::get("/v1/tokens"), page);
         Ok(self.call(request).await?.value)
     }
 
-    /// All tokens, page by page.
+    /// Lists all tokens, fetching every page.
     pub async fn all_tokens(&self) -> Result<Vec<Token>, Error> {
         self.all(Request::get("/v1/tokens"), open).await
     }
 
-    /// All sessions, page by page.
+    /// Lists all login sessions.
     pub fn sessions(&self) -> Call<'_, Vec<Token>> {
         self.all(Request::get("/v1/tokens").query("kind", TokenKind::Session), open)
     }
@@ -31,7 +31,7 @@ impl Client {
         self.value(self.posting(format!("/v1/tokens/{}/renew", encode(id)), body))
     }
 
-    /// Also ends a session.
+    /// Revokes a token or a login session.
     pub async fn revoke_token(&self, id: &str) -> Result<(), Error> {
         self.delete(&format!("/v1/tokens/{}", encode(id))).await
     }

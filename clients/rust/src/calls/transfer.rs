@@ -1,4 +1,4 @@
-//! Key material on its way in and out: wrap, import, export, and the backup of one key.
+//! API calls that move key material in and out: wrap, import, export, and single-key backup.
 
 use wire::{
     BackupRecipient, ExportRequest, Import, ImportParameters, ImportParametersRequest, Key,
@@ -17,7 +17,7 @@ impl Client {
         self.answered(using(key, "/unwrap", body))
     }
 
-    /// A public key to seal the material of one import to.
+    /// Returns a single-use public key with which to encrypt key material for import.
     pub fn import_parameters(
         &self,
         name: &str,
@@ -42,7 +42,7 @@ impl Client {
         self.value(self.posting("/v1/keys/restore".to_owned(), body))
     }
 
-    /// What a cluster of another lineage needs to back up a key for this one.
+    /// Returns the public key that an unrelated cluster needs to back up a key for this one.
     pub fn backup_recipient(&self) -> Call<'_, BackupRecipient> {
         self.value(Ok(Request::get("/v1/backup-recipient")))
     }

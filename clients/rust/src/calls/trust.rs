@@ -1,4 +1,4 @@
-//! Operators, the cluster's CA and recovery kits.
+//! API calls for operator keys, the cluster's CA and recovery kits.
 
 use wire::{
     ClusterCa, ClusterOperators, PinRecoveryKit, RecoveryKit, RecoveryKits, RotateCa,
@@ -26,16 +26,18 @@ impl Client {
         self.do_it("/v1/cluster/rotate-ca", Some(&RotateCa { after })).await
     }
 
+    /// Finishes a CA rotation by ending trust in the previous CA.
     pub async fn drop_former_ca(&self) -> Result<(), Error> {
         self.delete("/v1/cluster/former-ca").await
     }
 
-    /// The recovery kits, with the epochs that are wrapped to each.
+    /// Lists the recovery kits, with the KEK epochs that each can recover.
     pub async fn recovery_kits(&self) -> Result<Vec<RecoveryKit>, Error> {
         let RecoveryKits { recovery_kits } = self.read("/v1/cluster/recovery-kits").await?;
         Ok(recovery_kits)
     }
 
+    /// Registers a recovery kit's public key, signed by the operators.
     pub async fn pin_recovery_kit(&self, body: &PinRecoveryKit) -> Result<RecoveryKit, Error> {
         self.change("/v1/cluster/recovery-kits", Some(body)).await
     }

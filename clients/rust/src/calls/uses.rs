@@ -1,4 +1,4 @@
-//! Cryptographic operations with a key, and random bytes.
+//! API calls for encryption, decryption, data keys and random bytes.
 
 use wire::recipient::{self, Sealed};
 use wire::{
@@ -35,7 +35,7 @@ impl Client {
         self.batch(&key_path(key, "/decrypt"), batch).await
     }
 
-    /// Decrypts with the key that the ciphertext names.
+    /// Decrypts with the key identified in the ciphertext's header.
     pub async fn decrypt_any(&self, item: &Decrypt) -> Result<Plaintext, Error> {
         self.usage("/v1/decrypt", item).await
     }
@@ -52,6 +52,7 @@ impl Client {
         self.batch(&key_path(key, "/reencrypt"), batch).await
     }
 
+    /// Generates a data key and encrypts it under `key`.
     pub async fn data_key(&self, key: &str, body: &DataKeyRequest) -> Result<DataKey, Error> {
         self.usage(&key_path(key, "/data-key"), body).await
     }
@@ -60,8 +61,8 @@ impl Client {
         self.usage("/v1/random", &RandomRequest { bytes }).await
     }
 
-    /// Decrypts for the recipient in `item`. Only this recipient can open the answer. It needs
-    /// [`Sealed::info`] for that, with the request id from the head.
+    /// Decrypts, and seals the plaintext to the recipient in `item`. To open it, the recipient
+    /// needs [`Sealed::info`] with the response's request id.
     pub async fn decrypt_sealed(
         &self,
         key: &str,

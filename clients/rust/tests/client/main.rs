@@ -1,4 +1,4 @@
-//! The client against nodes that misbehave in known ways.
+//! Tests the client against mock nodes that fail in scripted ways.
 
 mod proxy;
 mod renewal;
@@ -20,17 +20,17 @@ use tokio::task::JoinHandle;
 use tokio_rustls::TlsAcceptor;
 use wire::{Code, CreateKey, Problem};
 
-/// What a node does with each request, in order; the last one for ever.
+/// A mock node's reaction to one request. The last entry of a script repeats forever.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Does {
     Health,
     Problem(Code),
-    /// What stands before the node answers in its place.
+    /// A proxy in front of the node responds with this status.
     Proxy(u16),
-    /// The 429 after many refused credentials.
+    /// Responds with the 429 that follows many failed authentications.
     Shuns,
     Keys,
-    /// A session of an hour. Its token is `s` and the number of the request.
+    /// Returns a one-hour session whose token is `s` followed by the request number.
     Session,
     HangUp,
     Hang,
@@ -39,7 +39,7 @@ enum Does {
 
 #[derive(Clone, Debug)]
 struct Seen {
-    /// Counted from the start of the node.
+    /// The sequence number of the TCP connection that carried the request.
     connection: usize,
     method: Method,
     path: String,
@@ -164,7 +164,7 @@ async fn answer(
     }
 }
 
-/// An address where nobody listens.
+/// Returns a local address with no listener.
 async fn nobody() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     listener.local_addr().unwrap().to_string()
@@ -200,7 +200,8 @@ async fn it_finds_the_live_node_and_stays_with_it() {
     assert_eq!(well.seen()[0].headers["authorization"], "Bearer t0ken");
 }
 
-/// The kernel accepts connections for a process that is stopped.
+/// A listener that never accepts simulates a stopped process: the kernel still completes the TCP
+/// handshake.
 #[tokio::test]
 async fn a_node_that_is_stopped_costs_little_time_and_nothing_else() {
     let stopped = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -211,7 +212,8 @@ async fn a_node_that_is_stopped_costs_little_time_and_nothing_else() {
         .build()
         .unwrap();
     let started = Instant::now();
-    // It may not be repeated, so it must be certain that nothing was sent.
+    // This request is not retryable, so it fails over only if the client knows that nothing was
+    // sent.
     let request = Request::new(Method::POST, "/v1/keys", Repeat::Never);
     assert!(client.send(request).await.unwrap().status.is_success());
     assert!(started.elapsed() < Duration::from_secs(3), "{:?}", started.elapsed());
@@ -225,7 +227,7 @@ async fn silence_does_not_hide_what_a_node_said_before() {
     assert!(node.seen().len() > 1);
 }
 
-/// One address may stand for many nodes, and a connection leads to one of them.
+/// Behind a load balancer, only a new connection can reach a different node.
 #[tokio::test]
 async fn who_is_sent_elsewhere_takes_another_connection() {
     let node = Node::start(&[
@@ -275,18 +277,19 @@ async fn what_may_have_happened_is_not_called_refused() {
     let error = client.rotate_key("a").await.unwrap_err();
     assert_eq!(error.code(), Some(Code::OutcomeUnknown));
     assert!(!error.is_definite());
-    // A read that found no leader is just that.
+    // A read has no side effects, so `no_leader` stays a definite error.
     let error = client.key("a").await.unwrap_err();
     assert_eq!(error.code(), Some(Code::NoLeader));
     assert!(error.is_definite());
-    // The lost attempt may have revoked the token that this one was refused with.
+    // The attempt whose response was lost may have revoked the caller's own token, causing the 401.
     let node = Node::start(&[Does::HangUp, Does::Problem(Code::Unauthenticated)]).await;
     let client = crate::client(&[&node], &[]).with_deadline(Duration::from_millis(700));
     let error = client.revoke_token("00").await.unwrap_err();
     assert_eq!(error.code(), Some(Code::OutcomeUnknown));
 }
 
-/// Envoy answers 503 also when the connection broke after the request was sent, nginx 502.
+/// If the connection breaks after the request was forwarded, Envoy returns 503 and nginx 502, so
+/// the outcome is unknown.
 #[tokio::test]
 async fn a_proxy_does_not_speak_for_the_node_behind_it() {
     let brief = |node: &Node| client(&[node], &[]).with_deadline(Duration::from_millis(700));
@@ -350,7 +353,8 @@ async fn no_server_and_no_trust_are_told_apart_from_no() {
         .unwrap();
     let error = alone.rotate_key("a").await.unwrap_err();
     assert!(matches!(error, Error::Unreachable { maybe_done: false, .. }), "{error}");
-    // Some of these end with the first pause, and leave no time for another attempt.
+    // Some of these deadlines expire during the first backoff, leaving no time for a second
+    // attempt.
     for micros in (50_000..56_000).step_by(400) {
         let client = alone.with_deadline(Duration::from_micros(micros));
         let Error::Unreachable { tried, .. } = client.key("a").await.unwrap_err() else {

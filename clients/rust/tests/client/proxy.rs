@@ -6,7 +6,7 @@ use tokio::net::TcpStream;
 
 use super::*;
 
-/// Tunnels to `target`, if the request has the password.
+/// Runs a mock `CONNECT` proxy that tunnels to `target` if the request has the right password.
 async fn serve(listener: TcpListener, target: String) {
     loop {
         let mut stream = BufReader::new(listener.accept().await.unwrap().0);
@@ -25,7 +25,7 @@ async fn serve(listener: TcpListener, target: String) {
 
 #[tokio::test]
 async fn only_the_proxy_sees_its_password() {
-    /// The URL has the proxy's port, so a direct request fails.
+    /// The target URL uses the proxy's own port, so a request that bypasses the tunnel fails.
     fn proxy(url: &http::Uri, authorization: Option<&'static str>) -> Proxy {
         let uri = format!("http://{}", url.authority().unwrap()).parse().unwrap();
         Proxy::new(uri, authorization.map(http::HeaderValue::from_static))

@@ -1,4 +1,4 @@
-//! Certificates, tokens and sessions that end while a client lives.
+//! Tests the renewal of certificates, tokens and sessions during a client's lifetime.
 
 use std::fs;
 
