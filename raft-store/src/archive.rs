@@ -1,10 +1,11 @@
-//! The leaves of one segment outside any replica, as they are kept beside backups.
+//! Archive files, each of which stores one segment of the audit log next to the backups.
 //!
 //! ```text
-//! magic 8 | for each stretch, the newest first: its length 4, a format byte, postcard
+//! magic 8 | for each batch of leaves, newest first: its length 4, a format byte, postcard
 //! ```
 //!
-//! An archive proves nothing by itself. It is believed as far as it hashes to the records of a backup.
+//! An archive is not self-authenticating. Its leaves are trusted only if they match the Merkle
+//! hashes stored in a backup.
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::ops::Range;
@@ -20,7 +21,7 @@ use crate::leaves::{Stretch, root_in};
 const MAGIC: [u8; 8] = *b"SRARCH\x00\x01";
 const STRETCH_MAX: u32 = 2 << 20;
 
-/// Fails if the node lacks any of these leaves.
+/// Writes a range of audit leaves as an archive. Fails if this node lacks any of them.
 pub fn write(files: &AuditFiles, leaves: Range<u64>, target: &mut impl Write) -> io::Result<()> {
     target.write_all(&MAGIC)?;
     for stretch in files.stretches(leaves).rev() {
@@ -31,18 +32,22 @@ pub fn write(files: &AuditFiles, leaves: Range<u64>, target: &mut impl Write) ->
     Ok(())
 }
 
-/// The verified stretches of an archive, the newest first, without the leaves that came after the backup.
-/// None if the archive ends before the backup does: nothing would vouch for them.
+/// Iterates over the verified leaf batches of an archive, newest first, skipping leaves that are
+/// newer than the backup.
+///
+/// Yields nothing if the archive ends before the backup's part of the segment does, because there
+/// is then no trusted hash to verify against.
 #[derive(Debug)]
 pub struct Reader<R> {
     source: BufReader<R>,
-    /// What is still to come, and the root of the segment's tree behind it.
+    /// The leaves still to be read. `root` is the segment's Merkle root at the end of this range.
     left: Range<u64>,
     root: Option<Hash>,
 }
 
 impl<R: Read> Reader<R> {
-    /// `first` is the first leaf of the segment.
+    /// Opens the archive of the segment that starts at leaf `first`. The backup's `head` and
+    /// `records` supply the trusted hashes.
     pub fn new(
         mut source: R,
         first: u64,
@@ -52,7 +57,7 @@ impl<R: Read> Reader<R> {
         let mut magic = [0; 8];
         source.read_exact(&mut magic)?;
         if magic != MAGIC {
-            return Err(damaged("it is no archive of an audit log"));
+            return Err(damaged("the file is not an audit log archive"));
         }
         let segment = Subtree { level: head.segment_level, index: first >> head.segment_level };
         let (Range { start, end }, size) = (segment.leaves(), head.tree.size());
@@ -64,7 +69,8 @@ impl<R: Read> Reader<R> {
         Ok(Self { source: BufReader::new(source), left: start..end.min(size), root })
     }
 
-    /// All stretches, the oldest first, without comparing them with the backup. They must not enter a replica.
+    /// Returns all leaf batches, oldest first, without verifying them against the backup. They must
+    /// not be stored in a replica.
     pub fn unverified(mut self) -> io::Result<Vec<Stretch>> {
         let mut stretches = Vec::new();
         while !self.source.fill_buf()?.is_empty() {

@@ -1,4 +1,4 @@
-//! The leaves of a replica, for those who read, copy and remove them. Every call may wait for the disk.
+//! Reads, copies and prunes a replica's audit log files. Every call may block on disk I/O.
 
 use std::io;
 use std::ops::Range;
@@ -11,12 +11,14 @@ use crate::config::Config;
 use crate::leaves::{LeafStore, Stretch, Surplus, Unheld, root_in};
 use crate::state::Store;
 
-/// Do not call it while a view is held: it reads the records.
+/// A handle to a replica's audit log files. Its methods take the state's read lock, so calling them
+/// while holding a `View` can deadlock.
 #[derive(Clone, Debug)]
 pub struct AuditFiles(pub(crate) Arc<Store>);
 
 impl AuditFiles {
-    /// The leaves that a replica should have: pruned ones stay until their whole segment is pruned.
+    /// Returns the range of audit leaves that a replica should store. Pruned leaves are retained
+    /// until their whole segment is pruned.
     pub fn kept(&self) -> Range<u64> {
         let found =
             self.0.read(|view| view::audit_log(view).ok()?.zip(view::audit_head(view).ok()?));
@@ -25,23 +27,25 @@ impl AuditFiles {
         })
     }
 
-    /// The verified stretch that has this leaf.
+    /// Reads and verifies the batch of audit leaves that contains index `leaf`.
     pub fn stretch(&self, leaf: u64) -> Result<Stretch, Unheld> {
         self.0.leaves().stretch(leaf, &|subtree| self.root(subtree))
     }
 
+    /// Reads and verifies one audit leaf.
     pub fn leaf(&self, index: u64) -> Result<Vec<u8>, Unheld> {
         let stretch = self.stretch(index)?;
         let found = stretch.leaves().find(|(at, _)| *at == index);
         found.map(|(_, leaf)| leaf.to_vec()).ok_or(Unheld::Missing(index))
     }
 
-    /// Exactly these leaves, from either end. It ends after an error.
+    /// Returns a double-ended iterator over batches that cover exactly the leaves in `range`.
+    /// Iteration stops after an error.
     pub fn stretches(&self, range: Range<u64>) -> Stretches<'_> {
         Stretches { files: self, range }
     }
 
-    /// A range, segment by segment, the newest first.
+    /// Splits a range of leaf indexes at segment boundaries, newest part first.
     pub fn segments(&self, mut left: Range<u64>) -> impl Iterator<Item = Range<u64>> {
         std::iter::from_fn(move || {
             let start = self.segment_of(left.clone().next_back()?).start.max(left.start);
@@ -49,6 +53,8 @@ impl AuditFiles {
         })
     }
 
+    /// Returns the Merkle hash of a subtree, from the state if it is stored there and otherwise
+    /// from the leaves.
     pub fn hash_of(&self, subtree: Subtree) -> Result<Hash, Unheld> {
         let last = subtree.leaves().end - 1;
         let segment = self.0.leaves().segment_of(last);
@@ -58,7 +64,8 @@ impl AuditFiles {
         }
         let within =
             Subtree { index: subtree.index % (1 << (segment.level - subtree.level)), ..subtree };
-        // The first leaf after a hole knows the subtrees to its left.
+        // If the leaf is missing, use the first batch after the gap: each batch stores the hashes
+        // of the subtrees to its left.
         let hole =
             self.holes(last..segment.leaves().end).into_iter().find(|hole| hole.contains(&last));
         let held = hole.map_or(last, |hole| hole.end.min(segment.leaves().end - 1));
@@ -72,12 +79,13 @@ impl AuditFiles {
         found.ok_or(Unheld::Missing(last))
     }
 
-    /// What is known to be missing of a range, in order.
+    /// Returns the parts of `range` that are known to be missing on this node, in ascending order.
     pub fn holes(&self, range: Range<u64>) -> Vec<Range<u64>> {
         self.0.leaves().holes(range)
     }
 
-    /// Fills a hole from its end. Each stretch is verified before it is kept.
+    /// Fills a gap in the audit files, working backwards from its end. Each batch is verified
+    /// before it is stored.
     pub fn fill(&self, newest_first: &[Stretch]) -> Result<(), Unheld> {
         for stretch in newest_first {
             self.0
@@ -88,7 +96,8 @@ impl AuditFiles {
         self.0.leaves().sync_files().map_err(|error| self.watched(error.into()))
     }
 
-    /// The same sync covers this node's own newest leaves, and would not fail a second time.
+    /// Treats a failed fsync as fatal. The same fsync covers this node's own newest leaves, and a
+    /// retry would falsely report success.
     fn watched(&self, why: Unheld) -> Unheld {
         if matches!(&why, Unheld::Io(error) if error.kind() == io::ErrorKind::Other) {
             self.0.fatal().raise(why.to_string());
@@ -96,25 +105,28 @@ impl AuditFiles {
         why
     }
 
-    /// The first leaf of the oldest segment that has a file.
+    /// Returns the index of the first leaf in the oldest segment file.
     pub fn oldest(&self) -> Option<u64> {
         self.0.leaves().oldest()
     }
 
-    /// Removes the segments that end at this leaf or before it.
+    /// Deletes the segment files whose leaves all have an index below `leaf`.
     pub fn remove_below(&self, leaf: u64) -> io::Result<()> {
         self.0.leaves().remove_below(leaf)
     }
 
+    /// Returns the index range of the segment that contains `leaf`.
     pub fn segment_of(&self, leaf: u64) -> Range<u64> {
         self.0.leaves().segment_of(leaf).leaves()
     }
 
-    /// What was kept beside the complete segment that begins with this leaf, unless it is damaged.
+    /// Reads the search index file of the complete segment that starts at leaf `first`. Returns
+    /// `None` if it is missing or corrupt.
     pub fn sidecar(&self, first: u64) -> Option<Vec<u8>> {
         self.0.leaves().sidecar(first, &self.root(self.0.leaves().segment_of(first))?)
     }
 
+    /// Writes the search index file of the complete segment that starts at leaf `first`.
     pub fn keep_sidecar(&self, first: u64, bytes: &[u8]) -> io::Result<()> {
         let root = self.root(self.0.leaves().segment_of(first));
         root.map_or(Ok(()), |root| self.0.leaves().keep_sidecar(first, &root, bytes))
@@ -125,6 +137,7 @@ impl AuditFiles {
     }
 }
 
+/// A double-ended iterator over verified batches of audit leaves.
 #[derive(Debug)]
 pub struct Stretches<'a> {
     files: &'a AuditFiles,
@@ -158,8 +171,11 @@ impl DoubleEndedIterator for Stretches<'_> {
     }
 }
 
-/// Gives leaves to the replica that was just seeded with these records: of each segment the newest first.
-/// Returns what it lacks then. Neither damage nor a lack of room may stand in the way of a recovery.
+/// Stores audit leaves in a replica that was just seeded with `records`, and returns the ranges
+/// still missing. `source` must yield each segment's batches newest first.
+///
+/// Missing leaves are not an error, because neither a corrupt archive nor low disk space may block
+/// a recovery.
 pub fn seed_leaves(
     config: &Config,
     records: &impl Records,

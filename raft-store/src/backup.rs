@@ -1,10 +1,9 @@
-//! The state as a backup holds it, outside any replica.
+//! Reads, verifies and exports backups of the replicated state.
 //!
-//! A backup is one snapshot file, byte for byte, inside an encryption that this crate does not
-//! know. So it is read here from front to end, without seeking, and without knowing in advance
-//! which cluster it belongs to. Everything that can be checked without a key is checked: checksums,
-//! hash, order, count, and the digest of the records. That finds damage and truncation; it does not
-//! prove who made the backup.
+//! A backup is a snapshot file that another crate encrypts. It is therefore read sequentially,
+//! without seeking and without knowing in advance which cluster it belongs to. The reader checks
+//! everything that needs no key: checksums, file hash, record order, record count and digest. This
+//! detects corruption and truncation, but does not prove who made the backup.
 
 use std::io::{self, BufReader, Read, Write};
 use std::path::Path;
@@ -21,19 +20,19 @@ use crate::snapshots::{Origin, SnapshotDirectory, SnapshotFile, SnapshotReader};
 use crate::state::{Generations, View};
 use crate::types::{LogId, index_of, term_of};
 
-/// A test restore reads every record once.
+/// The size of sled's cache during a test restore, which reads each record only once.
 const CACHE_BYTES: u64 = 64 << 20;
 
-/// Describes a backup that was read to its end.
+/// Describes a backup that has been fully read and verified.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Summary {
     pub cluster: ClusterId,
     pub lineage: Lineage,
-    /// The backup holds everything up to this position of the log.
+    /// The index of the last Raft log entry included in the backup.
     pub index: u64,
     pub term: u64,
     pub records: u64,
-    /// Of keys and values together.
+    /// The total size of all record keys and values.
     pub bytes: u64,
     /// 64 hexadecimal digits. Equals the `state_digest` of every replica at this index.
     pub digest: String,
@@ -80,8 +79,8 @@ impl<R: Read> Reader<R> {
         term_of(self.snapshot.meta().last_log_id.as_ref())
     }
 
-    /// The next records, in the order of their keys. `None` means that all of them were read and
-    /// match their digest.
+    /// Returns the next records in key order, or `None` once all records have been read and match
+    /// the backup's digest.
     pub fn next_chunk(&mut self) -> io::Result<Option<Vec<model::Record>>> {
         if let Some(chunk) = self.snapshot.next_chunk().map_err(cut)? {
             for (name, value) in &chunk {
@@ -92,10 +91,10 @@ impl<R: Read> Reader<R> {
         if self.snapshot.footer().is_some_and(|footer| footer.sums(&self.sums)) {
             return Ok(None);
         }
-        Err(damaged("its records do not sum to its digest"))
+        Err(damaged("its records do not match its digest"))
     }
 
-    /// `None` until all records were read.
+    /// Returns the backup's summary, or `None` until all records have been read and verified.
     pub fn summary(&self) -> Option<Summary> {
         let footer = self.snapshot.footer()?;
         let last = self.snapshot.meta().last_log_id;
@@ -109,8 +108,8 @@ impl<R> std::fmt::Debug for Reader<R> {
     }
 }
 
-/// Restores a backup into an empty directory, as a replica does with a snapshot, reads the result
-/// back and compares it. `look` may read the state before it is closed.
+/// Restores a backup into an empty directory the way a replica installs a snapshot, then reopens
+/// and verifies the result. The closure can inspect the restored state before it is closed.
 pub fn test_restore<T>(
     source: impl Read,
     dir: &Path,
@@ -146,8 +145,8 @@ pub fn test_restore<T>(
     Ok((Summary::of(origin, loaded.note.applied, &loaded.note), seen))
 }
 
-/// A snapshot to be copied out of its replica. It was verified when it was built, and stays
-/// readable when newer ones replace it.
+/// An open snapshot file, ready to be copied into a backup. It was verified when it was built, and
+/// stays readable even if newer snapshots replace it.
 #[derive(Debug)]
 pub struct Export {
     source: Stream,
@@ -159,12 +158,12 @@ impl Export {
         Self { source, file }
     }
 
-    /// The snapshot holds everything up to this index.
+    /// Returns the index of the last log entry included in the snapshot.
     pub fn index(&self) -> u64 {
         self.file.index()
     }
 
-    /// The size of the file.
+    /// Returns the size of the snapshot file.
     pub fn bytes(&self) -> u64 {
         self.file.bytes
     }
@@ -176,7 +175,7 @@ impl Export {
     }
 }
 
-/// Copies to `target` everything that is read.
+/// A reader that also writes every byte it reads to `target`.
 struct Tee<'a, W> {
     source: Stream,
     target: &'a mut W,
@@ -204,7 +203,7 @@ impl Summary {
     }
 }
 
-/// `UnexpectedEof` from a truncated source has no message of its own.
+/// Replaces the bare `UnexpectedEof` from a truncated backup with a descriptive error.
 fn cut(error: io::Error) -> io::Error {
     if error.kind() == io::ErrorKind::UnexpectedEof && error.get_ref().is_none() {
         return damaged("it is incomplete: it was cut off");

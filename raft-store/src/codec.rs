@@ -1,13 +1,14 @@
-//! Encodes Raft's messages and stored values: a format byte, then postcard.
+//! Encodes Raft messages and stored values as a version byte followed by postcard.
 //!
-//! Unknown formats and trailing bytes are refused, so that nothing is decoded as another type.
+//! Decoding rejects unknown versions and trailing bytes, so that a value is not misread as another
+//! type.
 
 use std::io;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The only format so far.
+/// The version byte that starts every encoded value.
 pub(crate) const FORMAT: u8 = 1;
 
 pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
@@ -17,12 +18,12 @@ pub(crate) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
 pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> io::Result<T> {
     let invalid = |what: String| io::Error::new(io::ErrorKind::InvalidData, what);
     let Some((&format, body)) = bytes.split_first() else {
-        return Err(invalid("there are no bytes".into()));
+        return Err(invalid("the input is empty".into()));
     };
     if format != FORMAT {
         return Err(invalid(format!("format {format} is unknown, this program reads {FORMAT}")));
     }
     let (value, rest) =
         postcard::take_from_bytes(body).map_err(|error| invalid(error.to_string()))?;
-    if rest.is_empty() { Ok(value) } else { Err(invalid("bytes follow the end".into())) }
+    if rest.is_empty() { Ok(value) } else { Err(invalid("unexpected trailing bytes".into())) }
 }

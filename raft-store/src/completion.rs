@@ -7,7 +7,7 @@ use tokio::sync::oneshot;
 pub(crate) fn completion() -> (wal::Done, oneshot::Receiver<io::Result<()>>) {
     let (sender, receiver) = oneshot::channel();
     let done = move |result: Result<(), wal::WriteError>| {
-        // The receiver may have been dropped; then nobody needs the result.
+        // Sending fails only if the caller has stopped waiting for the result.
         let _ = sender.send(result.map_err(io::Error::other));
     };
     (Box::new(done), receiver)

@@ -9,43 +9,49 @@ use wal::{Files, RealFiles};
 
 use crate::disk_budget::{DiskSpace, FreeSpace};
 
+/// The identity, directories, timeouts and size limits of a replica.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// No other replica uses this directory.
+    /// The data directory. It must not be shared with another replica.
     pub dir: PathBuf,
     /// A directory on another disk for the audit files. Replicas may share it.
     pub audit_disk: Option<PathBuf>,
     pub node: NodeId,
     pub cluster: ClusterId,
-    /// Keys the digest of the state.
+    /// The ID of the cluster's history, used as the HMAC key of the state digest.
     pub lineage: Lineage,
     pub heartbeat: Duration,
-    /// A follower starts an election when it has not heard from a leader for `election_max` (the
-    /// leader's lease) plus a random time between these two.
+    /// The range of the random election timeout. A follower waits this long in addition to the
+    /// leader's lease, which lasts `election_max`.
     pub election_min: Duration,
     pub election_max: Duration,
-    /// Size of one file of the log.
+    /// The size of each write-ahead log segment file.
     pub segment_bytes: u64,
-    /// A snapshot is due when the log since the last one, or the size of sled, exceeds both this
-    /// and half the size of the last snapshot; when the log is at rest, an eighth of that limit.
+    /// A snapshot is built when the log written since the last one, or sled's size, exceeds both
+    /// this value and half the last snapshot's size. While the log is idle, the threshold is
+    /// divided by eight.
     pub snapshot_log_bytes: u64,
-    /// sled has been observed to use twice as much.
+    /// The size of sled's cache. sled has been observed to use twice this much memory.
     pub sled_cache_bytes: u64,
-    /// With less free space than this, only changes that may use the reserve are accepted; with
-    /// less than half of it, none. At least four times `segment_bytes`, so that the log can always
-    /// continue.
+    /// Disk space reserved for critical changes such as revocations. With less free space, only
+    /// those changes are accepted; with less than half, none are. Must be at least four times
+    /// `segment_bytes`, so that the log never runs out of space.
     pub reserve_bytes: u64,
-    /// Reports the free space.
+    /// Measures free disk space. Tests substitute their own implementation.
     pub space: Arc<dyn FreeSpace>,
-    /// The newest format of the state that this replica reads. It stops at a newer one.
+    /// The newest state format version that this replica supports. The replica stops if it meets a
+    /// newer one.
     pub format_max: u16,
-    /// How often snapshots and purges are considered and metrics are published.
+    /// How often the replica publishes metrics and checks whether to build a snapshot or purge the
+    /// log.
     pub housekeeping: Duration,
-    /// How long one pass over all records and snapshots takes, in search of damage.
+    /// The time over which the background scrubber spreads one corruption check of all records and
+    /// snapshots.
     pub scrub_interval: Duration,
-    /// How long the log is idle before its tail marker is moved to its end.
+    /// How long the write-ahead log must be idle before it records its current end in the tail
+    /// marker, which recovery uses to detect lost entries.
     pub log_idle_mark: Duration,
-    /// The disk, except for the files that sled opens itself.
+    /// The file system used for all I/O, except for the files that sled opens itself.
     pub files: Arc<dyn Files>,
 }
 
@@ -84,7 +90,8 @@ impl Config {
     }
 }
 
-/// The members' current addresses: from the state and, on a joining node, from what it was told.
+/// Looks up the members' current addresses. They come from the replicated state or, on a joining
+/// node, from the join response.
 pub trait Addresses: Send + Sync + 'static {
     fn peer_address(&self, node: NodeId) -> Option<String>;
     /// All members with a known address; this node may be among them.

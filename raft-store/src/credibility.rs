@@ -1,7 +1,8 @@
-//! What no correct member says. openraft believes every message, so such a one must not reach it.
+//! Rejects Raft messages that no correct member would send. openraft trusts its input, so messages
+//! are validated first.
 //!
-//! This does not make Raft safe against a member that lies. It keeps a few bytes from stopping a
-//! cluster for good.
+//! This is not Byzantine fault tolerance. It only prevents a single bad message from halting the
+//! cluster permanently.
 
 use openraft::raft::{AppendEntriesRequest, VoteRequest};
 use thiserror::Error;
@@ -9,19 +10,20 @@ use thiserror::Error;
 use crate::promises::Promised;
 use crate::types::{SnapshotMeta, TypeConfig, Vote, term_of};
 
-/// How far another member's term may be above this node's: an election every second, for 136 years.
-/// Terms never go back, and after the last one nobody is elected.
+/// The most by which a peer's term may exceed this node's: enough for one election per second for
+/// 136 years. The limit matters because terms never decrease, and no leader can be elected after
+/// term `u64::MAX`.
 pub(crate) const TERM_LEAP_MAX: u64 = 1 << 32;
 
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub(crate) enum Incredible {
     #[error("term {told} is more than 2^32 above this node's term {own}")]
     Term { told: u64, own: u64 },
-    #[error("a candidate says that it is elected already")]
+    #[error("a vote request claims that its candidate is already elected")]
     Elected,
-    #[error("entries come from a node that does not say that it is elected")]
+    #[error("the sender of the log entries is not an elected leader")]
     Unelected,
-    #[error("the entries do not follow on one another, or are of a later term than their leader")]
+    #[error("log entries must be consecutive and not from a later term than their leader's")]
     Disordered,
 }
 
@@ -64,7 +66,8 @@ pub(crate) fn check_append(
     if latest > append.vote.leader_id().term { Err(Incredible::Disordered) } else { Ok(()) }
 }
 
-/// openraft asserts this.
+/// Rejects a snapshot from a later term than its sender's, which would fail an assertion in
+/// openraft.
 pub(crate) fn check_snapshot(vote: &Vote, meta: &SnapshotMeta, own: u64) -> Result<(), Incredible> {
     check_leader(vote, own)?;
     let is_later = term_of(meta.last_log_id.as_ref()) > vote.leader_id().term;

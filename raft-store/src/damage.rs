@@ -1,5 +1,5 @@
-//! Why something that is kept can not be used any more: for the log, and for the person who looks at the
-//! quarantine. The caller's answer is the same for all damage.
+//! The error type for corrupt stored data. It carries only a description for logs and operators,
+//! because callers handle all corruption the same way.
 
 use std::error::Error;
 use std::fmt;

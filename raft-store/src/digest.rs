@@ -1,13 +1,15 @@
-//! A digest of a set of records, updated record by record.
+//! An order-independent digest of all records, which can be updated incrementally.
 //!
-//! The sum modulo 2^256 of HMAC-SHA256(lineage, length of key | key | value). It detects accidents
-//! (after a flipped bit, sled has been observed to return an older state without an error) and
-//! replicas that differ. It does not stop an attacker who knows the lineage.
+//! It is the sum modulo 2^256 of HMAC-SHA256(key length | key | value), keyed with the cluster's
+//! lineage ID. It detects diverged replicas and accidental corruption (after a bit flip, sled has
+//! been seen to return an older state without an error). It does not stop an attacker who knows the
+//! lineage ID.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
 
-/// Keyed by the lineage, so that equal states of unrelated clusters have unequal digests.
+/// The HMAC key of the state digest. It is the cluster's lineage ID, so that unrelated clusters
+/// have different digests even for equal records.
 #[derive(Clone)]
 pub(crate) struct SetKey(Hmac<Sha256>);
 
@@ -24,7 +26,7 @@ impl SetKey {
         SetDigest::from_bytes(self.mac(&[&length, key, value]))
     }
 
-    /// A tag for bytes that are not records.
+    /// Computes an HMAC tag for data other than records, such as the state's metadata.
     pub(crate) fn tag(&self, bytes: &[u8]) -> [u8; 32] {
         self.mac(&[b"tag", bytes])
     }
@@ -61,7 +63,7 @@ impl SetDigest {
     pub(crate) fn to_hex(self) -> String {
         use std::fmt::Write;
         self.to_bytes().iter().fold(String::new(), |mut hex, byte| {
-            write!(hex, "{byte:02x}").expect("strings take everything");
+            write!(hex, "{byte:02x}").expect("writing to a String cannot fail");
             hex
         })
     }

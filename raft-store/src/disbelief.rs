@@ -1,5 +1,5 @@
-//! What follows when a member says something [`Incredible`]: a line in the log, and a way out of
-//! terms that have drifted apart.
+//! Logs and counts invalid Raft messages, and recovers when members' terms have drifted so far
+//! apart that they reject each other.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -13,7 +13,7 @@ use crate::leader_contact::LeaderContact;
 use crate::metrics::INCREDIBLE_MESSAGES;
 use crate::raft::{Raft, skip_to_term, term};
 
-/// Between two lines in the log.
+/// The minimum time between two log lines about invalid messages.
 const QUIET: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default)]
@@ -31,13 +31,16 @@ impl Disbelief {
         let mut logged = self.logged.lock().unwrap_or_else(PoisonError::into_inner);
         if logged.is_none_or(|at| at.elapsed() >= QUIET) {
             *logged = Some(Instant::now());
-            tracing::error!(%node, %why, "a member's message is refused");
+            tracing::error!(%node, %why, "rejected an invalid Raft message from a member");
         }
     }
 
-    /// Leap by leap, a faulty member can drive the terms of correct ones so far apart that they
-    /// refuse each other. So a node that refuses a term and finds no leader makes one leap itself.
-    /// At this pace the terms last for centuries.
+    /// Advances this node's term by the maximum allowed jump if it has rejected a term as too high
+    /// and then finds no leader.
+    ///
+    /// By repeated jumps, a faulty member can push the terms of correct members so far apart that
+    /// they reject each other. This task closes the gap, slowly enough that term numbers last for
+    /// centuries.
     pub(crate) async fn close_gaps(
         self: Arc<Self>,
         raft: Raft,
@@ -51,7 +54,7 @@ impl Disbelief {
                 let to = term(&raft).saturating_add(TERM_LEAP_MAX);
                 tracing::warn!(
                     to,
-                    "nobody leads, and a member's term is far ahead: skipping terms"
+                    "there is no leader and a member's term is far ahead: skipping terms"
                 );
                 if skip_to_term(&raft, to).await.is_err() {
                     return;

@@ -1,18 +1,17 @@
-//! Decides what may still be written as the disk fills up, so that the log never runs out of space.
+//! Restricts writes as the disk fills up, so that the Raft log never runs out of space.
 //!
-//! | state | free | still accepted |
+//! | state | free space | still accepted |
 //! |---|---|---|
-//! | ok | the reserve or more | everything |
-//! | low | less | reads; uses, down to three quarters of the reserve; changes that may use the reserve; membership; entries |
-//! | full | less than half of it | reads, votes, heartbeats; no entries |
+//! | ok | at least the reserve | everything |
+//! | low | below the reserve | reads, critical changes, membership changes, replicated entries; cryptographic operations down to 3/4 of the reserve |
+//! | full | below half the reserve | reads, votes, heartbeats |
 //!
-//! Votes and markers written below that limit fit into the log's preallocated segments. The free
-//! space is measured at every turn of the housekeeping. Between two measurements each accepted byte
-//! is assumed to take four bytes of disk, so that a burst is refused before it is measured. A
-//! leader also counts what its voters report of their disks: a change that no quorum could store
-//! must not begin.
+//! Votes and markers written on a full disk fit into the log's preallocated segments. Free space is
+//! measured periodically. Between measurements, each accepted byte is assumed to use four bytes of
+//! disk, so that a burst cannot overshoot. A leader also considers the disk space that voters
+//! report, and rejects a change that no quorum could store.
 //!
-//! Not here: freeing space. That is done by an operator, or by purging the log.
+//! This module does not free space. An operator or a log purge does that.
 
 mod quorum;
 mod state;
@@ -28,13 +27,14 @@ pub use state::{AuditRoom, Storage, StorageState};
 
 use crate::metrics::STORAGE_REFUSED;
 
-/// A byte of a command is written to the log, to sled more than once, and to a snapshot.
+/// Estimated write amplification: each command byte goes to the log, to sled more than once, and to
+/// a snapshot.
 const WRITTEN_PER_BYTE: u64 = 4;
 
 /// With fewer free inodes than this the disk counts as full, however many bytes are free.
 const INODES_MIN: u64 = 64;
 
-/// Reports how much may still be written below a directory.
+/// Reports the disk space available in a directory.
 pub trait FreeSpace: Debug + Send + Sync {
     fn free_bytes(&self, dir: &Path) -> io::Result<u64>;
 
@@ -43,7 +43,7 @@ pub trait FreeSpace: Debug + Send + Sync {
     }
 }
 
-/// Asks the file system that holds the directory, or will hold it.
+/// Measures free space with `statvfs` on the directory or its nearest existing ancestor.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DiskSpace;
 
@@ -61,19 +61,20 @@ impl FreeSpace for DiskSpace {
 #[derive(Debug)]
 pub(crate) struct DiskBudget {
     dir: PathBuf,
-    /// Where the audit files have a disk of their own, the worse of both counts.
+    /// A separate disk for the audit files, if any. The disk with less free space determines which
+    /// writes are accepted.
     audit_disk: Option<PathBuf>,
     space: Arc<dyn FreeSpace>,
     reserve: u64,
-    /// As of the last measurement.
+    /// The result of the last free-space measurement.
     measured: Mutex<Storage>,
-    /// Bytes accepted since then.
+    /// Bytes accepted for writing since the last free-space measurement.
     spent: AtomicU64,
     voters: Mutex<Voters>,
 }
 
 impl DiskBudget {
-    /// Takes the first measurement. `dir` exists.
+    /// Creates the budget and measures the free space in `dir`, which must exist.
     pub(crate) fn new(dir: &Path, space: Arc<dyn FreeSpace>, reserve: u64) -> io::Result<Self> {
         let free_bytes = space.free_bytes(dir)?;
         let state = classify(StorageState::Ok, free_bytes, reserve);
@@ -97,7 +98,8 @@ impl DiskBudget {
         Ok(self.space.free_bytes(&self.dir)?.min(audit.unwrap_or(u64::MAX)))
     }
 
-    /// The room for the next snapshot is not the audit log's to take.
+    /// Returns the disk space available to the audit log, excluding space needed for the next
+    /// snapshot.
     pub(crate) fn audit_room(&self, snapshot_bytes: u64) -> io::Result<AuditRoom> {
         let (dir, held) =
             self.audit_disk.as_ref().map_or((&self.dir, snapshot_bytes), |dir| (dir, 0));
@@ -105,7 +107,9 @@ impl DiskBudget {
         Ok(AuditRoom { free: free.saturating_sub(held), total, reserve: self.reserve })
     }
 
-    /// The rest of the reserve is for revocations and membership alone.
+    /// Whether this node and a quorum have disk space for the audit records of cryptographic
+    /// operations. These may use a quarter of the reserve; the rest is for revocations and
+    /// membership changes.
     pub(crate) fn has_room_for_uses(&self) -> bool {
         let has_room = |disk: &Storage| {
             disk.state == StorageState::Ok || disk.free_bytes >= floor_of_uses(self.reserve)
@@ -113,25 +117,26 @@ impl DiskBudget {
         has_room(&self.storage()) && self.voters().is_quorum(has_room)
     }
 
-    /// What the log may grow by before uses stop.
+    /// Returns how many more bytes can be written before cryptographic operations are rejected for
+    /// lack of disk space.
     pub(crate) fn room_for_uses(&self) -> u64 {
         self.storage().free_bytes.saturating_sub(floor_of_uses(self.reserve))
     }
 
-    /// Whether a file of this size leaves the reserve untouched.
+    /// Whether a file of this size fits without using the reserved disk space.
     pub(crate) fn fits_easily(&self, bytes: u64) -> bool {
         self.storage().free_bytes >= bytes.saturating_add(self.reserve)
     }
 
-    /// Measures the free space, and logs a change of the state.
+    /// Measures free disk space, and logs transitions between `ok`, `low` and `full`.
     pub(crate) fn measure(&self) -> Storage {
-        // Bytes accepted from here on may or may not be in this measurement, so they count until
-        // the next.
+        // Reset the counter before measuring. Writes accepted from now on may be missed by this
+        // measurement, so they stay counted until the next one.
         let spent = self.spent.swap(0, Ordering::Relaxed);
         let free_bytes = match self.free_bytes() {
             Ok(free_bytes) => free_bytes,
             Err(error) => {
-                tracing::warn!(%error, "the free space of the disk can not be measured");
+                tracing::warn!(%error, "cannot measure free disk space");
                 self.spent.fetch_add(spent, Ordering::Relaxed);
                 return self.storage();
             }
@@ -155,7 +160,7 @@ impl DiskBudget {
         Storage { state, free_bytes }
     }
 
-    /// The state now: the last measurement less what was accepted since.
+    /// Estimates the current free space: the last measurement minus the writes accepted since.
     pub(crate) fn storage(&self) -> Storage {
         let Storage { state, free_bytes } = *self.measured();
         let spent = self.spent.load(Ordering::Relaxed).saturating_mul(WRITTEN_PER_BYTE);
@@ -163,7 +168,8 @@ impl DiskBudget {
         Storage { state: classify(state, free_bytes, self.reserve), free_bytes }
     }
 
-    /// Whether a leader may begin a change of this size. If so, its bytes count as accepted.
+    /// Whether the leader and a quorum have disk space for a change of this size. If so, charges
+    /// the bytes to the budget.
     pub(crate) fn admit_change(&self, may_use_reserve: bool, bytes: u64) -> bool {
         let needed = if may_use_reserve { StorageState::Low } else { StorageState::Ok };
         let state = self.storage().state.min(self.voters().quorum());
@@ -175,8 +181,8 @@ impl DiskBudget {
         true
     }
 
-    /// Whether a follower accepts this many bytes of a leader's entries. The leader has stored them
-    /// already, so only a risk to this log is a reason to refuse.
+    /// Whether a follower has disk space for this many bytes of replicated entries. The leader has
+    /// already stored them, so they are rejected only if the disk is full.
     pub(crate) fn admit_entries(&self, bytes: u64) -> bool {
         if self.storage().state == StorageState::Full && self.measure().state == StorageState::Full
         {
@@ -186,9 +192,10 @@ impl DiskBudget {
         true
     }
 
-    /// Counts what is written outside the log.
+    /// Charges bytes written outside the Raft log, such as a received snapshot, to the budget.
     pub(crate) fn count_written(&self, bytes: u64) {
-        // These bytes are written once; `storage` multiplies by `WRITTEN_PER_BYTE`.
+        // These bytes are written only once, so cancel out the write amplification factor that is
+        // applied to the counter.
         self.spent.fetch_add(bytes / WRITTEN_PER_BYTE, Ordering::Relaxed);
     }
 
@@ -219,12 +226,13 @@ fn floor_of_uses(reserve: u64) -> u64 {
     reserve / 4 * 3
 }
 
-/// With less free space than this the log is at risk.
+/// Returns the free space below which the disk counts as full and log entries are rejected.
 fn floor(reserve: u64) -> u64 {
     reserve / 2
 }
 
-/// The state improves only with an eighth to spare, so that it does not flicker.
+/// Classifies free space as ok, low or full. To avoid flapping, the state improves only when the
+/// threshold is exceeded by one eighth.
 fn classify(before: StorageState, free: u64, reserve: u64) -> StorageState {
     let reaches = |threshold: u64, from_below: bool| {
         free >= if from_below { threshold + threshold / 8 } else { threshold }
@@ -274,25 +282,25 @@ mod tests {
     #[test]
     fn a_burst_is_refused_before_it_is_measured() {
         let space = Arc::new(Fixed(AtomicU64::new(10_000)));
-        let budget = DiskBudget::new(Path::new("/"), space.clone(), 8_000).expect("it looks");
+        let budget = DiskBudget::new(Path::new("/"), space.clone(), 8_000).expect("free space is measured");
         assert!(budget.admit_change(false, 501));
         assert!(
             !budget.admit_change(false, 1),
-            "four times that may be gone, which is the whole margin"
+            "write amplification may have used up the margin"
         );
-        assert!(budget.admit_change(true, 1_000), "a revocation has the reserve");
-        assert!(!budget.admit_change(true, 1), "and leaves the log its own");
+        assert!(budget.admit_change(true, 1_000), "a revocation may use the reserve");
+        assert!(!budget.admit_change(true, 1), "half of the reserve is kept for the log");
         assert!(
             budget.admit_entries(1),
-            "what a leader sent is looked at anew before it is refused"
+            "free space is measured again before entries are rejected"
         );
-        // The measurement shows that the burst took less than assumed.
+        // A new measurement shows that the writes used less space than estimated.
         assert_eq!(budget.measure(), Storage { state: StorageState::Ok, free_bytes: 10_000 });
         assert!(budget.admit_change(false, 400));
         space.0.store(3_999, Ordering::Relaxed);
         assert_eq!(budget.measure().state, StorageState::Full);
         assert!(!budget.admit_entries(1) && !budget.admit_change(true, 1) && !budget.fits(0));
         space.0.store(9_000, Ordering::Relaxed);
-        assert!(budget.admit_entries(1), "the next look heals it");
+        assert!(budget.admit_entries(1), "the next measurement finds the freed space");
     }
 }

@@ -1,8 +1,9 @@
-//! One member says that this node has lost a vote or an entry. Either of the two is wrong.
+//! Fences this node when a peer reports that it has lost a vote or an acknowledged log entry.
 //!
-//! A node in doubt neither votes nor acknowledges, so it does no harm if the word is true. It goes
-//! on following the leader and serving, so little is lost if the word is false. The word of a second
-//! member ends the node. How a doubt ends otherwise is in [`crate::inquiry`].
+//! Either node could be wrong. A fenced node neither votes nor acknowledges entries, which is safe
+//! if the report is true. It still follows the leader and serves requests, which costs little if
+//! the report is false. If a second peer reports a loss, the node stops. Otherwise the `resync`
+//! module lifts the fence. Commands and file names call this state "doubt".
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -23,13 +24,13 @@ use crate::files::{read, remove_if_there, write_durably};
 use crate::promises::Promised;
 use crate::types::Vote;
 
-/// Why this node neither votes nor acknowledges.
+/// Why this node is fenced, that is, barred from voting and from acknowledging log entries.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Doubt {
-    /// The member that says so.
+    /// The peer that reported that this node has lost a vote or a log entry.
     pub by: NodeId,
     what: String,
-    /// The last term in which this node is said to have voted.
+    /// The last term in which this node voted, according to the reporting peer.
     pub(crate) term: u64,
 }
 
@@ -38,27 +39,29 @@ impl fmt::Display for Doubt {
         let Self { by, what, .. } = self;
         write!(
             f,
-            "node {by} says that this node has lost what it promised ({what}). Either of the two may be \
-             wrong, so keep the data. This node neither votes nor acknowledges until every other voter has \
-             answered and they have a leader without it. If that can not happen, see `strongroom end-doubt \
-             --help`"
+            "node {by} says that this node has lost what it promised ({what}). Either node may \
+             be wrong, so do not delete any data. This node is fenced: it neither votes nor \
+             acknowledges log entries until all other voters respond and have a leader without \
+             it. If that is not possible, see `strongroom end-doubt --help`"
         )
     }
 }
 
-/// What a member's word came to.
+/// The result of checking this node's disk against the votes and acknowledgements that a peer has
+/// seen from it.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Heard {
-    /// This node holds what it is said to have promised, or the word does not count.
+    /// Nothing that the peer reported is missing here, or an operator has overruled that peer.
     Kept,
     Doubted,
 }
 
-/// The doubt of this node. It is on the disk too: a restart must not end it.
+/// Tracks whether this node is fenced. The fence is persisted so that a restart does not lift it.
 #[derive(Debug)]
 pub(crate) struct Doubts {
     now: watch::Sender<Option<Doubt>>,
-    /// Members whose word an operator overruled. Held while the doubt changes.
+    /// Peers whose data-loss reports an operator has overruled. This lock also serializes changes
+    /// to the fence.
     overruled: Mutex<BTreeSet<NodeId>>,
     durable: DurableState,
     disbelief: Arc<Disbelief>,
@@ -93,14 +96,14 @@ impl Doubts {
         self.now.borrow().is_some()
     }
 
-    /// Compares what a member says that this node promised with the disk. After an error the node
-    /// must end.
+    /// Checks the disk against the votes and acknowledgements that peer `by` has seen from this
+    /// node, and fences the node if any are missing. The node must stop if this returns an error.
     pub(crate) fn hear(&self, by: NodeId, promised: &Promised) -> Result<Heard, OpenError> {
         let term_of = |vote: Option<Vote>| vote.map_or(0, |it| it.leader_id().term);
         let mut promised = *promised;
         if let Err(why) = check_promised(&promised, term_of(self.durable.vote())) {
             self.disbelief.record(by, why);
-            // What it says of entries may be true all the same.
+            // Ignore only the invalid vote. The peer's report about log entries may still be true.
             promised.vote = None;
         }
         let overruled = self.overruled();
@@ -126,20 +129,22 @@ impl Doubts {
         Ok(Heard::Doubted)
     }
 
-    /// This member's word does not count any more, until the process ends.
+    /// Ignores data-loss reports from this peer until the process exits.
     pub(crate) fn overrule(&self, node: NodeId) {
-        tracing::warn!(%node, "an operator ends the doubt, against the word of a member");
+        tracing::warn!(%node, "an operator is lifting the fence, overruling this member's report of lost data");
         self.overruled().insert(node);
     }
 
-    /// Ends this doubt, unless more was told meanwhile.
+    /// Lifts the fence, unless a newer data-loss report has replaced the given one.
     pub(crate) fn end(&self, doubt: &Doubt) -> io::Result<()> {
         let _changing = self.overruled();
         if self.current().as_ref() == Some(doubt) {
-            // Not synced: a doubt that comes back after a loss of power ends once more.
+            // No fsync is needed: if the fence file reappears after a power loss, the fence is
+            // simply lifted again.
             remove_if_there(&*self.files, &self.path)?;
             self.now.send_replace(None);
-            tracing::warn!(by = %doubt.by, "the doubt is over: this node votes and acknowledges again");
+            tracing::warn!(by = %doubt.by, "the doubt is over: this node is no longer fenced, and votes and acknowledges \
+                 again");
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! What this node holds on its own disk, compared with what it promised the other members.
+//! Checks that this node's disk still holds the votes it cast and the log entries it acknowledged.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -20,11 +20,12 @@ impl DurableState {
     }
 
     pub(crate) fn vote(&self) -> Option<Vote> {
-        // `wal` refuses to open a log whose vote it cannot read.
+        // Decode errors can be ignored here, because a log with a corrupt vote fails to open.
         self.log.state().vote.and_then(|vote| decode(&vote).ok())
     }
 
-    /// Describes a promised vote or entry that is missing here, if one is.
+    /// Describes a vote or acknowledged entry that a peer has seen from this node but that is
+    /// missing on disk. Returns `None` if nothing is missing.
     pub(crate) fn broken_promise(&self, promised: &Promised) -> Option<String> {
         let vote = self.vote();
         if let Some(given) = promised.vote
@@ -40,7 +41,8 @@ impl DurableState {
                 given.voted_for, given.term
             ));
         }
-        // A later leader may have truncated what this node accepted from an earlier one.
+        // Check acknowledged entries only if the leader is unchanged, because a later leader may
+        // legitimately have truncated them.
         let accepted = promised
             .accepted
             .filter(|(leader, _)| vote.is_some_and(|vote| is_same_leader(&vote, leader)))
@@ -58,7 +60,8 @@ impl DurableState {
         None
     }
 
-    /// The last position up to `upto` that is durable here, so that this node may claim to hold it.
+    /// Returns the last log ID, at most `upto`, that is durable on this node and so can safely be
+    /// reported to peers.
     pub(crate) fn durable_up_to(&self, upto: Option<LogId>) -> Option<LogId> {
         let durable = self.log.durable_index();
         let upto = upto?;
@@ -71,7 +74,8 @@ impl DurableState {
     }
 
     fn holds(&self, entry: &LogId) -> bool {
-        // What is applied or purged is committed, and a committed index has only one entry.
+        // Applied and purged entries are committed, so comparing indexes is enough: only one entry
+        // is ever committed at an index.
         let purged = self.log.state().purged.map_or(0, |purged| purged.index);
         entry.index() <= purged.max(self.store.note().index())
             || self.entry(entry.index()).as_ref() == Some(entry)
@@ -83,9 +87,9 @@ impl DurableState {
     }
 }
 
-/// Whether a node whose last vote is `vote` can have given `given` earlier. A node that voted for
-/// one candidate and then hears from another that was elected in the same term records that leader
-/// instead.
+/// Whether the stored `vote` is consistent with this node having cast `given` earlier. The two may
+/// name different nodes in the same term, because a node overwrites its vote when it hears from
+/// that term's elected leader.
 fn may_follow(vote: &Vote, given: &Vote) -> bool {
     let elected = vote.committed && !given.committed;
     let (vote, given) = (vote.leader_id(), given.leader_id());

@@ -1,4 +1,5 @@
-//! The errors, by what the caller may conclude from them.
+//! The errors of a replica. Their variants tell the caller whether an operation may have taken
+//! effect.
 
 use std::io;
 use std::path::PathBuf;
@@ -7,12 +8,12 @@ use model::NewerFormat;
 use model_types::NodeId;
 use thiserror::Error;
 
-/// Why a replica does not start.
+/// An error that prevents a replica from starting.
 #[derive(Debug, Error)]
 pub enum OpenError {
     #[error("{} is in use by another process", .0.display())]
     Locked(PathBuf),
-    #[error("{} is not empty: a replica is created in an empty directory", .0.display())]
+    #[error("{} is not empty: a replica must be created in an empty directory", .0.display())]
     NotEmpty(PathBuf),
     #[error("{} holds no replica", .0.display())]
     Absent(PathBuf),
@@ -20,28 +21,30 @@ pub enum OpenError {
     Foreign { dir: PathBuf, what: String },
     #[error(transparent)]
     Log(#[from] wal::OpenError),
-    /// Nothing was changed. A program that knows the format can continue from here.
+    /// The state has a newer format than this release supports. The data is untouched, and a newer
+    /// release can open it.
     #[error("{}: {newer}", dir.display())]
     Format { dir: PathBuf, newer: NewerFormat },
     #[error("{} has format {found}, this program reads format {supported}", file.display())]
     NewerFile { file: PathBuf, found: u32, supported: u32 },
-    /// Part of the log or the vote is missing, and this disk shows no trace of it.
+    /// The disk looks intact, but a vote or log entries that this node once stored are missing.
     #[error(
-        "this node has lost what it promised. {knows} knows: {what}. The log was put back from an \
-         older copy, or its end was damaged. It may neither vote nor acknowledge any more: remove \
-         this member and let it rejoin, empty, under a new id; or put back the undamaged disk"
+        "this node has lost what it promised: a vote or an acknowledged log entry. {knows} \
+         knows: {what}. The log was restored from an older copy, or its end is corrupt, so this \
+         node must not take part in Raft. Either restore the undamaged disk, or remove this \
+         member and let it rejoin with an empty data directory under a new id"
     )]
     WentBack { knows: String, what: String },
-    /// The state is damaged or lost, and nothing on this node can rebuild it.
+    /// The state machine's data is corrupt or missing, and this node cannot rebuild it.
     #[error(
-        "the state can not be rebuilt here: {why}. The log and the vote are whole. Remove this \
-         member and let it rejoin, empty, under a new id"
+        "the state cannot be rebuilt on this node: {why}. The log and the vote are intact. \
+         Remove this member and let it rejoin with an empty data directory under a new id"
     )]
     NoState { why: String },
-    /// Two damages within an hour point to the disk or the memory, not to chance.
+    /// The state was corrupted twice within an hour, which suggests a faulty disk or faulty memory.
     #[error(
-        "the state was damaged twice within an hour: {why}. Look at the disk and the memory of \
-         this machine; then empty {}, or replace this member", quarantine.display()
+        "the state was damaged twice within an hour: {why}. Check this machine's disk and \
+         memory, then empty {} or replace this member", quarantine.display()
     )]
     DamagedAgain { why: String, quarantine: PathBuf },
     #[error(
@@ -49,16 +52,16 @@ pub enum OpenError {
          was changed. Free some space and start again", dir.display()
     )]
     StorageFull { dir: PathBuf, free: u64, needed: u64 },
-    #[error("raft refuses its configuration: {0}")]
+    #[error("invalid Raft configuration: {0}")]
     Config(String),
-    #[error("raft does not start: {0}")]
+    #[error("Raft failed to start: {0}")]
     Raft(String),
     #[error("{}: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
 }
 
 impl OpenError {
-    /// Whether what is on the disk stands in the way, so that another start finds the same.
+    /// Whether the error is caused by the stored data, so that a restart would fail the same way.
     pub fn is_lasting(&self) -> bool {
         match self {
             Self::Foreign { .. }
@@ -90,27 +93,27 @@ impl OpenError {
     }
 }
 
-/// Why a proposal returned no outcome.
+/// An error from proposing a command to Raft.
 #[derive(Clone, Debug, Error, PartialEq)]
 pub enum ProposeError {
-    /// Definite: the command is in no log.
-    #[error("this node does not lead; {leader:?} may")]
+    /// This node is not the leader. The command was definitely not appended.
+    #[error("this node is not the leader (last known leader: {leader:?})")]
     NotLeader { leader: Option<NodeId> },
-    /// Indefinite: the command may be committed, now or later.
+    /// The outcome is unknown: the command may have been committed, or may be committed later.
     #[error("the outcome is unknown: {0}")]
     Unknown(&'static str),
-    /// Definite: the command is in no log. The disk of this node, or of too many voters, has no
-    /// space for it now.
+    /// This node, or too many voters, lack disk space. The command was definitely not appended.
     #[error("the disk is nearly full")]
     StorageFull,
-    /// Definite: the command is in no log.
+    /// The replica has stopped. The command was definitely not appended.
     #[error("the replica has stopped")]
     Stopped,
 }
 
+/// An error from a linearizable read barrier.
 #[derive(Clone, Debug, Error, PartialEq)]
 pub enum BarrierError {
-    #[error("this node does not lead; {leader:?} may")]
+    #[error("this node is not the leader (last known leader: {leader:?})")]
     NotLeader { leader: Option<NodeId> },
     #[error("no quorum answered in time")]
     Timeout,
@@ -118,11 +121,12 @@ pub enum BarrierError {
     Stopped,
 }
 
+/// An error from a membership change.
 #[derive(Clone, Debug, Error, PartialEq)]
 pub enum MembershipError {
-    #[error("this node does not lead; {leader:?} may")]
+    #[error("this node is not the leader (last known leader: {leader:?})")]
     NotLeader { leader: Option<NodeId> },
-    /// Nothing was changed; the reason says whether to try again.
+    /// The membership is unchanged. The message says whether a retry can help.
     #[error("the change is refused: {0}")]
     Refused(String),
     /// The cluster may be in a joint configuration: check `status` and repeat the request.
@@ -132,24 +136,27 @@ pub enum MembershipError {
     Stopped,
 }
 
+/// An error from a leadership transfer.
 #[derive(Clone, Debug, Error, PartialEq)]
 pub enum TransferError {
-    #[error("this node does not lead; {leader:?} may")]
+    #[error("this node is not the leader (last known leader: {leader:?})")]
     NotLeader { leader: Option<NodeId> },
     #[error("node {0} is not a voter")]
     NotVoter(NodeId),
-    /// The old leader may continue to lead, and then accepts proposals again after a moment.
+    /// No new leader was elected in time. If the old leader keeps its role, it soon accepts
+    /// proposals again.
     #[error("no new leader before the deadline")]
     Timeout,
     #[error("the replica has stopped")]
     Stopped,
 }
 
+/// An error from building or exporting a snapshot on request.
 #[derive(Clone, Debug, Error, PartialEq)]
 pub enum SnapshotError {
-    #[error("no snapshot before the deadline")]
+    #[error("the snapshot was not ready before the deadline")]
     Timeout,
-    #[error("the snapshot can not be read: {0}")]
+    #[error("cannot read the snapshot: {0}")]
     Unreadable(String),
     #[error("the disk has no room for a snapshot")]
     StorageFull,

@@ -1,4 +1,4 @@
-//! Reports that this process must stop. The first reason is kept.
+//! Signals a fatal error, after which the process must stop. Only the first error is kept.
 
 use tokio::sync::watch;
 
@@ -22,7 +22,8 @@ impl Fatal {
         });
     }
 
-    /// Resolves once there is a reason, at once if there is one already.
+    /// Waits for a fatal error and returns its message. Returns immediately if one has already been
+    /// raised.
     pub(crate) async fn raised(&self) -> String {
         let mut reasons = self.0.subscribe();
         let reason = reasons.wait_for(Option::is_some).await.map(|reason| reason.clone());

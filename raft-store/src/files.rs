@@ -1,6 +1,5 @@
-//! This crate's own files, through [`wal::Files`]. Small files are replaced atomically: written to
-//! a temporary file, synced and renamed, and the directory synced. Large ones are read and written
-//! from front to end.
+//! File helpers on top of [`wal::Files`]. Small files are replaced atomically: write a temporary
+//! file, sync it, rename it and sync the directory. Large files are read and written sequentially.
 
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::Path;
@@ -9,10 +8,10 @@ use std::time::{Duration, SystemTime};
 
 use wal::{DataFile, Files};
 
-/// Bytes read or written at once.
+/// The buffer size for sequential reads and writes.
 pub(crate) const BUFFER_BYTES: usize = 256 << 10;
 
-/// The file at `from` is complete. When this returns, it is durably at `to`.
+/// Syncs the finished file at `from`, renames it to `to`, and syncs the directory.
 pub fn publish(files: &dyn Files, from: &Path, to: &Path) -> io::Result<()> {
     files.open(from)?.sync_data()?;
     files.rename(from, to)?;
@@ -45,13 +44,13 @@ pub(crate) fn remove_if_there(files: &dyn Files, path: &Path) -> io::Result<()> 
     }
 }
 
-/// Larger files are removed in pieces of this size.
+/// A large file is truncated in steps of this size before it is deleted.
 const PIECE_BYTES: u64 = 8 << 20;
-/// Between two pieces, so that the log can sync.
+/// The pause between truncation steps when deleting a large file, which lets the Raft log sync.
 const PIECE_PAUSE: Duration = Duration::from_millis(2);
 
-/// Removes a file that nobody has open. Freeing hundreds of MiB at once blocks all other writes of
-/// a journalling file system for a tenth of a second.
+/// Deletes a file by truncating it in steps. The file must not be open elsewhere. Freeing hundreds
+/// of MiB at once would block all other writes on a journalling file system for about 100 ms.
 pub(crate) fn remove_in_pieces(files: &dyn Files, path: &Path) -> io::Result<()> {
     let file = files.open(path)?;
     let mut rest = file.size()?;
@@ -64,24 +63,24 @@ pub(crate) fn remove_in_pieces(files: &dyn Files, path: &Path) -> io::Result<()>
     files.remove(path)
 }
 
-/// Disk work on a whole state would block Raft's two threads.
+/// Runs slow disk I/O on the blocking pool, so that it does not stall Raft's two runtime threads.
 pub(crate) async fn in_background<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     tokio::task::spawn_blocking(work).await.map_err(io::Error::other)?
 }
 
-/// The bytes read are not the bytes written.
+/// Creates an I/O error that reports corrupt data.
 pub(crate) fn damaged(what: &'static str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what)
 }
 
-/// Now, in seconds of Unix time.
+/// Returns the current Unix time in seconds.
 pub(crate) fn unix_seconds() -> u64 {
     SystemTime::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs())
 }
 
-/// Reads a file from front to end. If it grows meanwhile, the stream still ends at the old end.
+/// Reads a file sequentially, up to the length it had when it was opened.
 #[derive(Debug)]
 pub struct Stream {
     file: Arc<dyn DataFile>,
@@ -99,12 +98,12 @@ impl Stream {
         Ok(BufReader::with_capacity(BUFFER_BYTES, Self::over(files.open(path)?)?))
     }
 
-    /// Continues at `offset`.
+    /// Moves the read position to `offset`.
     pub(crate) fn skip_to(&mut self, offset: u64) {
         self.at = offset.min(self.end);
     }
 
-    /// The next bytes, up to 256 KiB; empty at the end.
+    /// Reads the next chunk of up to 256 KiB. Returns an empty vector at the end of the file.
     pub fn piece(&mut self) -> io::Result<Vec<u8>> {
         let mut bytes = vec![0; BUFFER_BYTES];
         let count = self.read(&mut bytes)?;
@@ -123,7 +122,7 @@ impl Read for Stream {
     }
 }
 
-/// Writes a new file from front to end in large pieces.
+/// A buffered, sequential writer for a new file.
 #[derive(Debug)]
 pub struct Writer(BufWriter<Appender>);
 
@@ -134,7 +133,8 @@ struct Appender {
     synced: u64,
 }
 
-/// Synced as it grows: one sync of a whole state at the end would block the log's syncs.
+/// A large file is synced after every this many bytes, because one big fsync at the end would stall
+/// the Raft log's fsyncs.
 const UNSYNCED_MAX: u64 = 4 << 20;
 
 impl Writer {
@@ -143,7 +143,7 @@ impl Writer {
         Ok(Self(BufWriter::with_capacity(BUFFER_BYTES, appender)))
     }
 
-    /// Makes the content durable. The name of the file is not durable yet.
+    /// Flushes and syncs the file's contents, but not its directory entry.
     pub fn finish(self) -> io::Result<()> {
         self.0.into_inner().map_err(io::IntoInnerError::into_error)?.file.sync_data()
     }

@@ -1,7 +1,6 @@
-//! Answers the other members' messages to this replica.
+//! Handles incoming RPCs from other members. The `network` module is the sending side.
 //!
-//! Until Raft runs, it answers only what other members must know before they start themselves. How
-//! messages are sent is in [`crate::network`].
+//! Before Raft starts, only the queries that other members need for their own startup are served.
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -35,14 +34,14 @@ use crate::state::State;
 use crate::successor::{SUCCESSOR_FORMAT, Successor};
 use crate::types::{TypeConfig, Vote, index_of};
 
-/// The most bytes of a snapshot in one answer: far below the limit of a frame, so that other
-/// answers do not wait long behind it.
+/// The maximum snapshot bytes per response. It is far below the frame size limit, so that other
+/// responses on the connection are not delayed.
 const PART_BYTES: u64 = 1 << 20;
-/// For a quorum to confirm that this node leads.
+/// How long to wait for a quorum to confirm that this node is the leader.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Serves the lanes `Raft` and `Snapshot` and refuses the others. A node that serves more lanes
-/// mounts it in its own [`Service`].
+/// Handles RPCs on the `Raft` and `Snapshot` channels and rejects all others. To serve more
+/// channels, wrap it in another [`Service`].
 #[derive(Clone)]
 pub struct Handler {
     pub(crate) raft: Arc<OnceLock<Raft>>,
@@ -57,12 +56,12 @@ pub struct Handler {
     pub(crate) readiness: Arc<Readiness>,
     pub(crate) contact: Arc<LeaderContact>,
     pub(crate) fatal: Fatal,
-    /// Whether this replica takes part in nothing any more.
+    /// Set once this replica has stopped participating in Raft. Its RPCs are then rejected.
     pub(crate) withdrawn: Arc<AtomicBool>,
 }
 
-/// Receives one snapshot at a time, so that the disk needs space for one only. The newest upload
-/// takes precedence: the sender of the earlier one gave it up, or another leader has followed.
+/// Limits incoming snapshots to one at a time, to bound disk usage. A new upload cancels the
+/// previous one, whose sender has either given up or lost leadership.
 #[derive(Debug, Default)]
 pub(crate) struct Uploads {
     newest: watch::Sender<u64>,
@@ -97,7 +96,7 @@ impl Service for Handler {
     ) -> BoxFuture<'_, Result<Bytes, Refusal>> {
         Box::pin(async move {
             let (Caller::Member(from), Lane::Raft) = (from, lane) else {
-                return Err(Refusal::Denied("not on this lane".into()));
+                return Err(Refusal::Denied("this request is not allowed on this channel".into()));
             };
             self.answer(NodeId(from), request).await
         })
@@ -114,10 +113,10 @@ impl Service for Handler {
 }
 
 impl Handler {
-    /// One request on the lane `Raft`.
+    /// Handles one RPC on the `Raft` channel.
     async fn answer(&self, from: NodeId, request: Bytes) -> Result<Bytes, Refusal> {
         if self.withdrawn.load(Ordering::Relaxed) {
-            return Err(Refusal::Unavailable("it takes part in nothing".into()));
+            return Err(Refusal::Unavailable("the node has withdrawn from Raft".into()));
         }
         let message: Message = decode(&request).map_err(|error| invalid(&error))?;
         match message {
@@ -139,7 +138,8 @@ impl Handler {
                 self.check_candidate(from, &request)?;
                 self.promises.voted(from, &request.vote);
                 if request.leadership_transfer && !self.may_succeed(&request.vote).await {
-                    // An ordinary candidate, then: it gets no vote under a leader's lease.
+                    // The leader did not transfer leadership to this candidate. Treat the request
+                    // as a normal one, which is denied during the leader's lease.
                     request.leadership_transfer = false;
                 }
                 encoded(self.acknowledged(self.raft()?.vote(request)).await?)
@@ -160,7 +160,8 @@ impl Handler {
             Message::Leads => Ok(encode(&self.leads().await?).into()),
             Message::Storage => Ok(encode(&self.budget.storage()).into()),
             Message::Promised => {
-                // The sender neither votes nor acknowledges if it lacks any of this.
+                // The sender can be trusted again: it checks its disk against this response, and
+                // fences itself if it has lost a vote or an entry.
                 self.promises.unfence(from);
                 Ok(encode(&self.promises.of(from)).into())
             }
@@ -174,16 +175,16 @@ impl Handler {
         }
     }
 
-    /// Offers the newest snapshot. If the state has moved on since, this also starts a newer one,
-    /// to be offered when the sender asks again: its log may begin after the end of the present
-    /// one.
+    /// Describes the newest snapshot to a peer that wants to fetch one. If entries were applied
+    /// since, also triggers a new snapshot for the peer's next attempt, because the current one may
+    /// end before the peer's log begins.
     async fn offer(&self) -> Option<Offer> {
         let newest = self.snapshots.newest();
         let reach = newest.as_ref().map_or(0, SnapshotFile::index);
         if let Some(raft) = self.raft.get() {
             let applied = index_of(raft.metrics().borrow_watched().last_applied.as_ref());
             if applied > reach {
-                // Fails only when the replica stops; then there will be no newer one.
+                // The trigger fails only during shutdown, so the error is ignored.
                 let _ = raft.trigger().snapshot().await;
             }
         }
@@ -197,7 +198,7 @@ impl Handler {
         let last = raft.data_metrics().borrow_watched().last_log;
         let metrics = raft.metrics().borrow_watched().clone();
         let last = last.filter(|_| confirmed.is_ok() && metrics.vote == vote);
-        let last = last.ok_or_else(|| Refusal::Unavailable("it does not lead".into()))?;
+        let last = last.ok_or_else(|| Refusal::Unavailable("the node is not the leader".into()))?;
         Ok(Leads {
             vote,
             last,
@@ -205,7 +206,8 @@ impl Handler {
         })
     }
 
-    /// Whether this node holds what another member says that it promised.
+    /// Whether this node still has the votes and acknowledged entries that peer `from` has seen
+    /// from it. If not, the node is fenced.
     fn holds_promised(&self, from: NodeId, promised: &Promised) -> bool {
         let heard = self.doubts.hear(from, promised);
         heard.map_err(|error| self.fatal.raise(error.to_string())) == Ok(Heard::Kept)
@@ -217,7 +219,8 @@ impl Handler {
             || self.successor.is(candidate).await
     }
 
-    /// A node in doubt takes in what a leader sends, and keeps Raft's answer to itself.
+    /// Runs a Raft call but withholds its response if this node is fenced. A fenced node stores the
+    /// leader's entries without acknowledging them.
     async fn acknowledged<T>(&self, taking: impl Future<Output = T>) -> Result<T, Refusal> {
         let before = self.check_undoubted();
         let answer = taking.await;
@@ -226,7 +229,7 @@ impl Handler {
 
     fn check_undoubted(&self) -> Result<(), Refusal> {
         if self.doubts.is_open() {
-            return Err(Refusal::Unavailable("it is in doubt about its promises".into()));
+            return Err(Refusal::Unavailable("the node is fenced because it may have lost a vote or a log entry".into()));
         }
         Ok(())
     }
@@ -241,7 +244,7 @@ impl Handler {
         self.check_undoubted()
     }
 
-    /// `check` gets this node's term.
+    /// Validates a message by calling `check` with this node's term, and records any failure.
     fn believe(
         &self,
         from: NodeId,
@@ -257,20 +260,20 @@ impl Handler {
         self.raft.get().ok_or_else(|| Refusal::Unavailable("the replica is starting".into()))
     }
 
-    /// The connection proves who sends. A member may not send in the name of another, and a fenced
-    /// member not even in its own.
+    /// Checks that the vote in a message belongs to the authenticated sender, and that the sender
+    /// is not blocked for having lost log entries.
     fn check_sender(&self, from: NodeId, vote: &Vote) -> Result<(), Refusal> {
         let claimed = vote.leader_id().voted_for;
         if from.0 != claimed {
-            return Err(Refusal::Denied(format!("node {from} speaks as node {claimed}")));
+            return Err(Refusal::Denied(format!("node {from} claims to be node {claimed}")));
         }
         if self.promises.is_fenced(from) {
-            return Err(Refusal::Denied("it lacks entries that it had acknowledged".into()));
+            return Err(Refusal::Denied("the sender lacks log entries that it had acknowledged".into()));
         }
         Ok(())
     }
 
-    /// One upload on the lane `Snapshot`: written to a temporary file, verified, then installed.
+    /// Receives a snapshot into a temporary file, verifies it and installs it.
     async fn receive_snapshot(
         &self,
         from: NodeId,
@@ -280,7 +283,8 @@ impl Handler {
         let header: SnapshotHeader = decode(&header).map_err(|error| invalid(&error))?;
         self.check_sender(from, &header.vote)?;
         self.believe(from, |own| check_snapshot(&header.vote, &header.meta, own))?;
-        // In doubt it fetches one itself: unacknowledged, this one would come again and again.
+        // A fenced node rejects pushed snapshots: it may not acknowledge them, so the leader would
+        // resend forever. It pulls one instead.
         self.check_undoubted()?;
         let mut newest = self.uploads.newest.subscribe();
         let mut mine = 0;
@@ -301,11 +305,12 @@ impl Handler {
         };
         let (turn, file) = tokio::select! {
             () = superseded => {
-                return Err(Refusal::Unavailable("another snapshot is on its way".into()));
+                return Err(Refusal::Unavailable("a newer snapshot upload replaced this one".into()));
             }
             received = receiving => received?,
         };
-        // From here on it runs to its end, whether or not the sender still waits.
+        // Install in a separate task, so that the installation completes even if the sender
+        // disconnects.
         let handler = self.clone();
         let installing = tokio::spawn(async move {
             let installed = handler.install(&file.path, header).await;
@@ -347,7 +352,7 @@ impl Handler {
         let file = in_background(move || snapshots.verify(&path)).await;
         let file = file.map_err(|error| invalid(&error))?;
         if file.meta != header.meta {
-            return Err(Refusal::Invalid("the snapshot is not what its header says".into()));
+            return Err(Refusal::Invalid("the snapshot does not match its header".into()));
         }
         let meta = file.meta.clone();
         let snapshot = Built { meta, snapshot: file };
@@ -358,7 +363,7 @@ impl Handler {
 fn read_part(snapshots: &SnapshotDirectory, part: Part) -> io::Result<Bytes> {
     let all = snapshots.all();
     let found = all.iter().find(|file| file.meta.last_log_id == part.snapshot);
-    let gone = || io::Error::new(io::ErrorKind::NotFound, "that snapshot is gone");
+    let gone = || io::Error::new(io::ErrorKind::NotFound, "the requested snapshot no longer exists");
     let file = snapshots.disk().open(&found.ok_or_else(gone)?.path)?;
     let rest = file.size()?.saturating_sub(part.offset).min(PART_BYTES);
     let mut bytes = vec![0; usize::try_from(rest).map_err(io::Error::other)?];
@@ -376,7 +381,7 @@ fn encoded<T: Serialize, E: Into<Stopped>>(answered: Result<T, E>) -> Result<Byt
     }
 }
 
-/// Why Raft gave no answer: it has stopped.
+/// The error message of a Raft instance that has stopped.
 struct Stopped(String);
 
 type RaftFatal = openraft::errors::Fatal<TypeConfig>;

@@ -1,12 +1,13 @@
-//! Has a leader send heartbeats at their own pace, and none while no quorum answers.
+//! Sends the leader's heartbeats, and suspends them while no quorum responds.
 //!
-//! openraft forgets a heartbeat that is not answered within its interval, and a leader without answers serves
-//! nothing. Its own interval is therefore as long as elections allow, and the heartbeats that keep followers
-//! from electing somebody else are sent from here, more often.
+//! openraft uses its heartbeat interval as the response timeout too, and a leader that gets no
+//! responses cannot serve requests. That interval is therefore set as long as the election timeout
+//! allows, and this module triggers heartbeats more often.
 //!
-//! Whoever hears a heartbeat votes for nobody else for a while. A leader that reaches a few members only would
-//! so keep them from electing one whom a majority reaches. It falls silent instead, and asks who is there by
-//! messages that bar nobody, until a quorum answers.
+//! A follower that receives a heartbeat denies votes for a while. A leader that reaches only a
+//! minority could thus prevent the election of a better-connected node. Such a leader stops its
+//! heartbeats, and probes the voters with an RPC that does not affect elections until a quorum
+//! responds.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,30 +27,30 @@ pub(crate) struct Heartbeats {
     pub(crate) network: Network,
     pub(crate) contact: Arc<LeaderContact>,
     pub(crate) every: Duration,
-    /// For so long a quorum's last answer keeps a leader in office.
+    /// How long the leader's lease lasts after a quorum last responded.
     pub(crate) lease: Duration,
 }
 
-/// How it stands with this node's leadership.
+/// Whether this node is the leader and, if so, whether it is in contact with a quorum.
 enum Turn {
     Follows,
     Leads,
-    /// No quorum has answered for longer than the lease.
+    /// This node is the leader, but no quorum has responded within the lease.
     Unheard(Voters),
 }
 
-/// Who has to answer: a majority of each of these sets, of which this node may be one.
+/// The voter sets, each of which must supply a majority for a quorum, and this node's own ID.
 struct Voters {
     me: u64,
     sets: Vec<BTreeSet<u64>>,
 }
 
 impl Heartbeats {
-    /// Runs until Raft stops.
+    /// Sends heartbeats whenever this node is the leader, until Raft stops.
     pub(crate) async fn keep(self) {
         let mut ticks = interval(self.every);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        // When this node last had a reason to believe that a quorum hears it.
+        // The last time this node was a follower or reached a quorum with a probe.
         let mut heard = Instant::now();
         loop {
             ticks.tick().await;
@@ -72,7 +73,7 @@ impl Heartbeats {
         }
     }
 
-    /// `None` when Raft has stopped.
+    /// Returns this node's leadership status, or `None` if Raft has stopped.
     fn turn(&self, heard: Instant) -> Option<Turn> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();

@@ -27,17 +27,18 @@ use crate::state::{LogWeight, Store};
 use crate::types::{TypeConfig, index_of};
 
 const ASK_MAX: Duration = Duration::from_millis(250);
-/// Between two calls to each other member, whoever leads.
+/// How often each node pings every other member to keep their connection open.
 const CALL: Duration = Duration::from_secs(2);
 
-/// The log is at rest when it has grown by less than `REST_BYTES` for this long.
+/// The log counts as idle when it has grown by less than `REST_BYTES` for this long.
 const REST: Duration = Duration::from_secs(10);
 const REST_BYTES: u64 = 64 << 10;
 
-/// sled takes some space even when empty; less than this is not worth a snapshot.
+/// The minimum size of sled's files that can trigger a snapshot. sled uses some space even when
+/// empty.
 const TREE_FLOOR: u64 = 16 << 20;
 
-/// However short the disk is, less log than this is not worth a snapshot.
+/// Low disk space never reduces the log size that triggers a snapshot below this value.
 const LOG_FLOOR: u64 = 8 << 20;
 
 pub(crate) struct Housekeeping {
@@ -47,7 +48,7 @@ pub(crate) struct Housekeeping {
     pub(crate) weight: Arc<LogWeight>,
     pub(crate) budget: Arc<DiskBudget>,
     pub(crate) network: Network,
-    /// Held by whoever changes the members.
+    /// The lock that serializes membership changes.
     pub(crate) changing: Arc<Mutex<()>>,
     pub(crate) snapshot_log_bytes: u64,
     pub(crate) interval: Duration,
@@ -78,19 +79,20 @@ impl Housekeeping {
             if self.weight.applied() > rest.1 + REST_BYTES {
                 rest = (Instant::now(), self.weight.applied());
             }
-            // Fails only when Raft has stopped, which the next turn notices.
+            // This fails only if Raft has stopped, which the next iteration detects.
             let _ = self.look_after_the_log(&metrics, rest.0.elapsed() > REST, &mut purge).await;
         }
     }
 
-    /// A leader must know what its voters can store before it accepts a change.
+    /// On the leader, polls the voters' disk status, so that changes that a quorum cannot store are
+    /// rejected.
     fn ask_voters(&self, metrics: &RaftMetrics<TypeConfig>, asking: &mut JoinSet<()>) {
         if !metrics.state.is_leader() {
             return;
         }
         while asking.try_join_next().is_some() {}
         if !asking.is_empty() {
-            // A voter is slow to answer. Ask again at the next turn.
+            // The previous poll is still waiting for a voter. Try again on the next tick.
             return;
         }
         let membership = metrics.membership_config.membership();
@@ -105,8 +107,9 @@ impl Housekeeping {
         }
     }
 
-    /// Followers need one another when their leader is gone, and can make no connection then if their slots are
-    /// away too: each proves who it is with its slot. So it is made while all is well.
+    /// Keeps a connection open to every other member. Followers need these connections to elect a
+    /// new leader, and could not open them during an HSM outage, because the TLS keys are in the
+    /// HSM.
     fn hold_connections(&self, metrics: &RaftMetrics<TypeConfig>) {
         let others = metrics.membership_config.membership().nodes().map(|(node, ())| *node);
         for node in others.filter(|node| *node != metrics.id) {
@@ -115,21 +118,23 @@ impl Housekeeping {
         }
     }
 
-    /// A change of the members is two entries, and a leader that is lost between them leaves a joint
-    /// configuration: it needs the majorities of both halves, and nobody is promoted in it.
+    /// Completes a membership change that a leader failure interrupted between its two log entries.
+    /// Until then the cluster is in a joint configuration, which needs two majorities and allows no
+    /// promotions.
     fn complete_a_change(&self, metrics: &RaftMetrics<TypeConfig>) {
         let halves = metrics.membership_config.membership().get_joint_config().len();
         if halves < 2 || !metrics.state.is_leader() {
             return;
         }
-        // Whoever changes the members ends it.
+        // If the lock is taken, a membership change is running and will leave the joint
+        // configuration itself.
         let Ok(turn) = Arc::clone(&self.changing).try_lock_owned() else { return };
         let raft = self.raft.clone();
         tokio::spawn(async move {
             let nobody = ChangeMembers::AddVoterIds(BTreeSet::new());
             match raft.change_membership(nobody, true).await {
-                Ok(_) => info!("a change of the members that was cut off is complete"),
-                Err(error) => debug!(%error, "the configuration stays joint for now"),
+                Ok(_) => info!("completed an interrupted membership change"),
+                Err(error) => debug!(%error, "cannot leave the joint configuration yet"),
             }
             drop(turn);
         });
@@ -141,22 +146,24 @@ impl Housekeeping {
         at_rest: bool,
         asked: &mut u64,
     ) -> Result<(), openraft::errors::Fatal<TypeConfig>> {
-        // Uses fill the log once they are recorded, and only a purge keeps them going.
+        // With auditing on, every cryptographic operation grows the Raft log. When disk space is
+        // low, keep only one snapshot so that more of the log can be purged.
         let is_audited =
             self.store.read(|view| matches!(model::view::audit_head(view), Ok(Some(_))));
         let is_short =
             is_audited && !self.budget.fits_easily(2 * size_estimate(&self.store.note()));
         let snapshots = Arc::clone(&self.snapshots);
         drop(tokio::task::spawn_blocking(move || snapshots.keep_one(is_short)).await);
-        // A snapshot that would not fit is not begun; it stays due.
+        // If the snapshot would not fit on disk, postpone it to a later tick.
         if self.is_snapshot_due(at_rest) && self.budget.fits(size_estimate(&self.store.note())) {
             self.raft.trigger().snapshot().await?;
         }
         let upto = self.snapshots.purgeable_index().min(self.store.durable_index());
         let purged = index_of(metrics.purged.as_ref());
         if upto > *asked {
-            // openraft purges nothing that it is sending. Whoever is still sent entries from before the
-            // last snapshot takes them more slowly than they come, and the log would grow without end.
+            // openraft does not purge entries that it is still replicating, so a slow follower
+            // could make the log grow without bound. If the previous purge is still pending, switch
+            // such followers to a snapshot.
             if metrics.state.is_leader() && purged < *asked {
                 self.network.cut_below.store(*asked, Ordering::Relaxed);
             }
@@ -168,16 +175,17 @@ impl Housekeeping {
         Ok(())
     }
 
-    /// A snapshot allows purging the log and emptying sled. The limit grows with the last snapshot,
-    /// so that writing snapshots costs little more than writing the log; it is lower when the log
-    /// is at rest, and when the disk is short.
+    /// Whether to build a snapshot, which allows purging the log and emptying sled. The threshold
+    /// grows with the last snapshot's size to bound write amplification. It is lower when the log
+    /// is idle or disk space is low.
     fn is_snapshot_due(&self, at_rest: bool) -> bool {
         let snapshot_bytes = self.snapshots.newest().map_or(0, |file| file.bytes);
         let limit = self.snapshot_log_bytes.max(snapshot_bytes / 2);
         let limit = if at_rest { limit / 8 } else { limit };
         let limit = limit.min((self.budget.room_for_uses() / 4).max(LOG_FLOOR));
         let log = self.weight.since_snapshot();
-        // While the log has hardly grown, a new snapshot would not make sled smaller.
+        // A large sled triggers a snapshot only if the log has also grown. Otherwise the snapshot
+        // would not shrink it.
         let tree_grew = log > limit / 16 && self.store.tree_bytes() > limit.max(TREE_FLOOR);
         log > limit || tree_grew || self.store.has_many_runs()
     }

@@ -1,10 +1,10 @@
-//! Ends a [`Doubt`] without finding out who was right: the node makes good whatever it can have
-//! lost.
+//! Lifts the fence on a node that may have lost votes or log entries. Instead of deciding whether
+//! the loss was real, the node recovers everything it could have lost:
 //!
-//! 1. It asks every other voter. That tells it of each vote that somebody may count on.
-//! 2. It gets the whole log of a leader that has a quorum without it. That log has each entry that
-//!    somebody may count on.
-//! 3. It leaves the terms behind in which it is said to have voted.
+//! 1. It queries every other voter, to learn of each vote that they may rely on.
+//! 2. It catches up with a leader that has a quorum without it. That leader's log has every entry
+//!    that others may rely on.
+//! 3. It advances past all terms in which it reportedly voted.
 
 use std::io;
 use std::sync::Arc;
@@ -28,9 +28,10 @@ use crate::recovery::{Fetcher, OtherMembers, compare};
 use crate::snapshots::{Built, SnapshotDirectory};
 
 const AGAIN: Duration = Duration::from_millis(250);
-/// For the leader to ask its quorum, and to answer.
+/// How long to wait for the leader to confirm its leadership with a quorum and respond.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(2);
-/// For the leader's entries to arrive by themselves. It sends them again after 500 ms at most.
+/// How long to wait for normal replication before fetching a snapshot. The leader resends entries
+/// at least every 500 ms.
 const ENTRIES_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(crate) struct Inquiry {
@@ -42,12 +43,12 @@ pub(crate) struct Inquiry {
     pub(crate) fatal: Fatal,
 }
 
-/// Why a doubt stays.
+/// Why an attempt to lift this node's fence failed.
 #[derive(Debug, Error)]
 enum Unsettled {
     #[error("node {0} does not answer")]
     Silent(NodeId),
-    #[error("no other node leads with a quorum")]
+    #[error("no other node is a leader with a quorum")]
     NoLeader,
     #[error("the log is behind the leader's")]
     Behind,
@@ -66,7 +67,7 @@ impl Inquiry {
                 Err(Unsettled::Confirmed(error)) => return self.fatal.raise(error.to_string()),
                 Err(why) if why.to_string() == logged => {}
                 Err(why) => {
-                    tracing::warn!(%why, "this node stays in doubt");
+                    tracing::warn!(%why, "this node remains fenced");
                     logged = why.to_string();
                 }
             }
@@ -78,7 +79,8 @@ impl Inquiry {
         let answered = compare(&self.doubts, &self.others).await?;
         let Some(doubt) = self.doubts.current() else { return Ok(()) };
         let leads = self.leader().await;
-        // The leader's voters count: this node may have lost the entry that names them.
+        // Prefer the leader's voter list, because this node may have lost the latest membership
+        // entry.
         let own = || {
             self.raft.metrics().borrow_watched().membership_config.voter_ids().map(NodeId).collect()
         };
@@ -93,7 +95,8 @@ impl Inquiry {
         Ok(self.doubts.end(&doubt)?)
     }
 
-    /// What the leader says whom this node follows.
+    /// Asks the current leader to confirm its leadership with a quorum and report the end of its
+    /// log.
     async fn leader(&self) -> Option<Leads> {
         let vote = self.raft.metrics().borrow_watched().vote;
         let leader = self.others.find(NodeId(vote.leader_id().voted_for))?;
@@ -101,8 +104,9 @@ impl Inquiry {
         (vote.committed && leads.vote == vote).then_some(leads)
     }
 
-    /// Without acknowledgements the leader sends no more than the entries that follow the last one
-    /// which was acknowledged. Whatever else is missing comes with a snapshot.
+    /// Catches up with the leader's log, fetching a snapshot if necessary. Replication alone may
+    /// not be enough: a fenced node sends no acknowledgements, so the leader keeps resending the
+    /// same batch.
     async fn catch_up(&self, Leads { vote, last, .. }: &Leads) -> Result<(), Unsettled> {
         let deadline = Instant::now() + ENTRIES_TIMEOUT;
         while Instant::now() < deadline {
@@ -125,14 +129,15 @@ impl Inquiry {
                 .map_err(io::Error::other)
         };
         let installed = installing.await;
-        // An installation renames the file.
+        // Remove the temporary file. It is already gone if the snapshot was installed.
         let snapshots = Arc::clone(&self.snapshots);
         let _ = in_background(move || snapshots.disk().remove(&path)).await;
         installed?;
         if self.durable.holds_durably(last) { Ok(()) } else { Err(Unsettled::Behind) }
     }
 
-    /// Who follows a leader gives no vote in its term or an earlier one.
+    /// Ensures that this node cannot vote again in a term in which it reportedly voted. Following a
+    /// leader of that term or a later one already guarantees this.
     async fn leave_terms_behind(&self, doubt: &Doubt, leads: &Leads) -> io::Result<()> {
         if leads.vote.leader_id().term >= doubt.term {
             return Ok(());

@@ -1,8 +1,8 @@
-//! When a leader was last known to lead, as far as this node can tell.
+//! Tracks when this node last had evidence of a live leader.
 //!
-//! openraft names a leader until the vote changes, even one that died or that this node is cut off
-//! from. Here another node counts as leader only while its messages arrive, and this node only
-//! while a quorum answers it.
+//! openraft keeps reporting a leader until the vote changes, even if that leader is dead or
+//! unreachable. Here a remote leader counts only while its messages arrive, and this node counts as
+//! leader only while a quorum responds to it.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -19,30 +19,30 @@ pub(crate) struct LeaderContact(Mutex<Times>);
 
 #[derive(Debug, Default)]
 struct Times {
-    /// The last message that a node sent as leader.
+    /// The sender and arrival time of the last message from a leader.
     message: Option<(NodeId, Instant)>,
-    /// When any leader was last known to lead.
+    /// The last time this node knew of a live leader.
     led: Option<Instant>,
 }
 
 impl LeaderContact {
-    /// A node sent a message as leader.
+    /// Records that a message has just arrived from leader `from`.
     pub(crate) fn record_message(&self, from: NodeId) {
         self.times().message = Some((from, Instant::now()));
     }
 
-    /// A leader is known to lead now.
+    /// Records that the cluster has a live leader right now.
     pub(crate) fn record_leader(&self) {
         self.times().led = Some(Instant::now());
     }
 
-    /// How long ago any leader was known to lead; `None` if none ever was.
+    /// Returns the time since this node last knew of a live leader, or `None` if it never has.
     pub(crate) fn led_ago(&self) -> Option<Duration> {
         self.times().led.map(|at| at.elapsed())
     }
 
-    /// How long ago the leader that openraft names last showed that it leads; `None` if it never
-    /// did.
+    /// Returns the time since the current leader's last message or, if this node is the leader,
+    /// since a quorum last responded. Returns `None` if there has been no such contact.
     pub(crate) fn silence(&self, metrics: &RaftMetrics<TypeConfig>) -> Option<Duration> {
         let leader = metrics.current_leader?;
         if leader != metrics.id {

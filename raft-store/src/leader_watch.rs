@@ -1,4 +1,4 @@
-//! Publishes who leads in which term, and reports when openraft stops by itself.
+//! Publishes the current leader and term, and raises a fatal error if openraft stops unexpectedly.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -21,19 +21,20 @@ pub(crate) struct LeaderWatch {
     pub(crate) raft: Raft,
     pub(crate) leader: watch::Sender<Leader>,
     pub(crate) contact: Arc<LeaderContact>,
-    /// A leader that shows no sign of leading for this long no longer counts as one.
+    /// After this long without contact, the leader is reported as unknown.
     pub(crate) silence_max: Duration,
-    /// Its notes on the voters' disks follow the configuration and the leadership.
+    /// The disk budget, whose voter list this task updates when membership or leadership changes.
     pub(crate) budget: Arc<DiskBudget>,
     pub(crate) fatal: Fatal,
-    /// Whether the replica is being ended.
+    /// Whether the replica is shutting down.
     pub(crate) ending: Arc<AtomicBool>,
 }
 
 impl LeaderWatch {
     pub(crate) async fn run(self) {
         let mut metrics = self.raft.metrics();
-        // The leader that openraft names, and since when: a new one gets time to send a message.
+        // The leader that openraft reports, and since when. A new leader gets a grace period to
+        // send its first message.
         let mut named = (None, Instant::now());
         loop {
             let (now, running) = {
@@ -62,10 +63,12 @@ impl LeaderWatch {
                 self.contact.record_leader();
             }
             self.leader.send_if_modified(|before| std::mem::replace(before, now) != now);
-            // openraft reports no change while a leader is silent, so look again after a while.
+            // openraft's metrics do not change when a leader goes silent, so also recheck on a
+            // timer.
             match timeout(self.silence_max / 8, metrics.changed()).await {
                 Ok(Ok(())) | Err(_) => {}
-                // openraft tells of every end but a panic.
+                // The metrics channel closed without an error. Outside shutdown, that means
+                // openraft panicked.
                 Ok(Err(_)) => {
                     if !self.ending.load(Ordering::Relaxed) {
                         self.fatal.raise("raft has panicked");

@@ -1,23 +1,23 @@
-//! Consensus and the replicated state behind one facade, [`Replica`].
+//! Raft consensus and storage for the replicated state. The entry point is [`Replica`].
 //!
-//! A replica runs openraft on our own log ([`wal`]). The log is the authority: state = snapshot +
-//! log. sled only caches what changed since the snapshot. Every start checks the snapshot and sled
-//! against a keyed digest of all records, and rebuilds the state if they do not match.
+//! A replica runs openraft on a write-ahead log ([`wal`]). The snapshot and the log are the source
+//! of truth; sled only caches changes since the snapshot. At startup, the snapshot and sled are
+//! checked against a keyed digest of all records, and the state is rebuilt on a mismatch.
 //!
 //! ```text
-//! dir/  LOCK  node.json  doubt.json (while there is one)
+//! dir/  LOCK  node.json  doubt.json (while the node is fenced)
 //!       log/        the log, the vote, the markers            (crate wal)
 //!       state/      CURRENT  OPENING  gen-<n>/                 (sled, one generation in use)
-//!       snapshots/  <index>-<term>.snapshot                    (two, and the one below the state)
+//!       snapshots/  <index>-<term>.snapshot                    (newest two, and the state's base)
 //!       audit/      the leaves of the audit log                (or on a disk of its own)
-//!       quarantine/ damaged files, kept for a person to look at
+//!       quarantine/ corrupt files, kept for an operator to inspect
 //! ```
 //!
-//! Its futures are boxed: an `async fn` is compiled by every crate that polls it, with all of openraft that it
-//! awaits.
+//! Public methods return boxed futures to save compile time: every crate that polls an `async fn`
+//! compiles it again, including the openraft code it awaits.
 //!
-//! Deliberately not here: what the records mean (`domain`), unwrapping anything (this crate cannot
-//! name `crypto` or `hsm`), HTTP, clocks, and retries of proposals whose outcome is unknown.
+//! This crate does not interpret records (see `model`), unwrap keys (it does not depend on `crypto`
+//! or `hsm`), serve HTTP, keep the cluster's clock, or retry proposals whose outcome is unknown.
 
 #![forbid(unsafe_code)]
 

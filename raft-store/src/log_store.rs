@@ -13,16 +13,17 @@ use crate::completion::completion;
 use crate::state::Store;
 use crate::types::{Entry, LogId, Payload, TypeConfig, Vote, log_id};
 
-/// Limits the entries of one message to a peer. A message holds at least one entry.
+/// The size limit for the entries in one `AppendEntries` RPC. A single larger entry is still sent.
 const MESSAGE_BYTES: usize = 1 << 20;
 
-/// Entries read at a time while filling a message.
+/// The number of log entries read at a time when building an `AppendEntries` RPC.
 const READ_STEP: u64 = 64;
 
 #[derive(Clone, Debug)]
 pub(crate) struct LogStore {
     log: wal::Log,
-    /// Checked before each purge. Tests of the log alone have none.
+    /// The state store, whose durable index is checked before each log purge. `None` in tests of
+    /// the log alone.
     store: Option<Arc<Store>>,
 }
 
@@ -31,7 +32,8 @@ impl LogStore {
         Self { log, store }
     }
 
-    /// Refuses to purge entries that sled does not hold durably, whoever asks.
+    /// Ensures that the state is durable up to `upto` before the log is purged that far, flushing
+    /// it if necessary.
     async fn check_held(&self, upto: u64) -> io::Result<()> {
         let Some(store) = &self.store else { return Ok(()) };
         if store.durable_index() < upto {
@@ -40,7 +42,7 @@ impl LogStore {
         let held = store.durable_index();
         if held < upto {
             return Err(io::Error::other(format!(
-                "asked to purge the log up to {upto}, but the state holds only {held} durably"
+                "cannot purge the log up to {upto}: the state is durable only up to {held}"
             )));
         }
         Ok(())

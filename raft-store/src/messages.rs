@@ -1,6 +1,7 @@
-//! The messages between replicas. All of them cross the wire, so their shapes do not change.
+//! The RPC messages between replicas. Different releases exchange them, so their encoding must not
+//! change.
 //!
-//! How they are sent is in [`crate::network`], how they are answered in [`crate::handler`].
+//! The `network` module sends them, and the `handler` module responds.
 
 use model_types::NodeId;
 use openraft::raft::{AppendEntriesRequest, TransferLeaderRequest, VoteRequest};
@@ -9,53 +10,54 @@ use serde::{Deserialize, Serialize};
 use crate::promises::Promised;
 use crate::types::{LogId, SnapshotMeta, TypeConfig, Vote};
 
-/// One request on the lane `Raft`. Append variants only.
+/// A request on the `Raft` channel. Variants are encoded by position, so add new ones only at the
+/// end.
 #[derive(Deserialize, Serialize)]
 pub(crate) enum Message {
     Append(AppendEntriesRequest<TypeConfig>),
     Vote(VoteRequest<TypeConfig>),
     PreVote(VoteRequest<TypeConfig>),
     TransferLeader(TransferLeaderRequest<TypeConfig>),
-    /// Asks for the state of the disk. The answer is a [`Storage`](crate::Storage).
+    /// Requests the receiver's disk status.
     Storage,
-    /// Asks what the sender has promised, as far as the receiver knows. The answer is a
-    /// [`Promised`].
+    /// Asks which votes and acknowledgements the receiver has seen from the sender. The response is
+    /// a [`Promised`].
     Promised,
-    /// Tells the receiver what it has promised. The answer says whether the receiver still holds
-    /// it; if not, the receiver is in doubt.
+    /// Reports the votes and acknowledgements that the sender has seen from the receiver. The
+    /// response says whether the receiver still has them on disk; if not, it fences itself.
     Remind(Promised),
-    /// Asks which snapshot the receiver could send. The answer is an `Option<Offer>`.
+    /// Asks for the metadata and size of the receiver's newest snapshot, if it has one.
     Offer,
-    /// Asks for bytes of that snapshot. An empty answer marks its end.
+    /// Requests a chunk of a snapshot file. An empty response marks the end of the file.
     Part(Part),
-    /// Asks the leader to prove that it leads. The answer is a [`Leads`].
+    /// Asks the leader to confirm its leadership with a quorum.
     Leads,
 }
 
-/// A quorum confirmed this leader after it was asked.
+/// A leader's response once a quorum has freshly confirmed its leadership.
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) struct Leads {
     pub(crate) vote: Vote,
-    /// The end of its log.
+    /// The last entry in the leader's log.
     pub(crate) last: LogId,
     pub(crate) voters: Vec<NodeId>,
 }
 
-/// Precedes the bytes of a snapshot on the lane `Snapshot`.
+/// The header sent before the bytes of a snapshot upload.
 #[derive(Deserialize, Serialize)]
 pub(crate) struct SnapshotHeader {
     pub(crate) vote: Vote,
     pub(crate) meta: SnapshotMeta,
 }
 
-/// A snapshot that a member could send.
+/// Describes a snapshot that a peer can download.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub(crate) struct Offer {
     pub(crate) meta: SnapshotMeta,
     pub(crate) bytes: u64,
 }
 
-/// A part of a snapshot, beginning at `offset`.
+/// A request for the chunk of a snapshot file that starts at `offset`.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 pub(crate) struct Part {
     pub(crate) snapshot: Option<LogId>,

@@ -1,4 +1,4 @@
-//! What is counted and measured of consensus, the log, the state and the disk.
+//! Prometheus metrics for Raft, the write-ahead log, the state and the disk.
 
 use telemetry::{Counter, Each, Gauge, Histogram, Label, Open, buckets};
 
@@ -17,39 +17,40 @@ impl Label for StorageState {
 }
 
 telemetry::label! {
-    /// Where damage was found.
+    /// The kind of data in which corruption was found.
     Damaged in "what" { State = "state", Snapshot = "snapshot", Audit = "audit" }
 }
 
 telemetry::metrics! {
-    /// 1 on the node that leads.
+    /// 1 if this node is the Raft leader, otherwise 0.
     RAFT_LEADER: Gauge = "strongroom_raft_leader";
     /// The Raft term. Every election increases it, so a steady increase is a problem.
     RAFT_TERM: Gauge = "strongroom_raft_term";
     /// The last log entry that this node knows to be committed.
     RAFT_COMMIT_INDEX: Gauge = "strongroom_raft_commit_index";
-    /// The last log entry in the state of this node.
+    /// The index of the last log entry that this node has applied.
     RAFT_APPLIED_INDEX: Gauge = "strongroom_raft_applied_index";
-    /// The log of this node begins after this entry.
+    /// The index of the last entry purged from this node's Raft log.
     RAFT_PURGED_INDEX: Gauge = "strongroom_raft_purged_index";
-    /// Members that this node ignored, while it led, because they had lost entries that they had
-    /// acknowledged.
+    /// Times that this node, as leader, began to ignore a member that had lost acknowledged log
+    /// entries.
     FENCED_MEMBERS: Counter = "strongroom_fenced_members_total";
-    /// Messages of other members that were refused because no correct member sends them.
+    /// Raft messages from other members that were rejected as invalid.
     INCREDIBLE_MESSAGES: Counter = "strongroom_raft_incredible_messages_total";
 
     /// Syncs of the log to disk.
     WAL_SYNCS: Counter = "strongroom_wal_syncs_total";
-    /// The duration of a sync of the log. A change waits for one on a majority of the nodes.
+    /// The duration of an fsync of the Raft log. Every write waits for one on a majority of nodes.
     WAL_SYNC_SECONDS: Histogram = "strongroom_wal_sync_seconds" in buckets::CALLS;
 
     /// The size of the records in the state.
     STATE_BYTES: Gauge = "strongroom_state_bytes";
     /// The size of sled's files, which hold the changes since the newest snapshot.
     STATE_SLED_BYTES: Gauge = "strongroom_state_sled_bytes";
-    /// How often the state was moved to a new snapshot and sled was emptied.
+    /// Times that a new snapshot became the base of the state, which empties sled.
     STATE_REBASES: Counter = "strongroom_state_rebases_total";
-    /// The last log entry in the state on disk. The log is not purged beyond it.
+    /// The index of the last log entry whose effects are synced to disk. The log is not purged
+    /// beyond it.
     STATE_DURABLE_INDEX: Gauge = "strongroom_state_durable_index";
 
     /// The last log entry in the newest snapshot.
@@ -69,18 +70,18 @@ telemetry::metrics! {
     /// Damaged snapshots on this disk, which were moved to the quarantine.
     SNAPSHOT_DAMAGED: Counter = "strongroom_snapshot_damaged_total";
 
-    /// Free space on the disk of `data_dir`, less what the node has written since the last measurement.
+    /// Free space on the disk of `data_dir`, minus the estimated writes since the last measurement.
     STORAGE_FREE_BYTES: Gauge = "strongroom_storage_free_bytes";
-    /// 1 for the present state of the disk: `ok`, `low`, `full`.
+    /// 1 for the current state of the disk: `ok`, `low`, `full`.
     STORAGE_STATE: Each<StorageState, Gauge> = "strongroom_storage_state";
-    /// Changes refused because of a full disk, on this node or on too many voters.
+    /// Changes rejected for lack of disk space on this node or on too many voters.
     STORAGE_REFUSED: Counter = "strongroom_storage_refused_total";
 
-    /// 1 for the way in which the last start found the state: `created`, `whole`, `from_snapshot`,
-    /// `from_log`, `from_peer`.
+    /// 1 for the way the state was recovered at the last startup: `created`, `whole`,
+    /// `from_snapshot`, `from_log`, `from_peer`.
     RECOVERY_PATH: Open<Gauge> = "strongroom_recovery_path" by ["path"];
     /// When all records and snapshots were last checked for damage, in Unix time.
     SCRUB_FINISHED: Gauge = "strongroom_scrub_finished_timestamp_seconds";
-    /// Damage that the daily check of all data found: `state`, `snapshot`, `audit`.
+    /// Corruption found by the daily check of all stored data: `state`, `snapshot`, `audit`.
     SCRUB_DAMAGE: Each<Damaged, Counter> = "strongroom_scrub_damage_total";
 }

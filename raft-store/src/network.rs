@@ -1,7 +1,6 @@
-//! Sends this replica's messages to the other members, over [`peers`].
+//! Sends this replica's Raft RPCs to other members over [`transport`].
 //!
-//! openraft decides what is sent, and when to try again. How messages are answered is in
-//! [`crate::handler`].
+//! openraft decides what to send and when to retry. The `handler` module is the receiving side.
 
 use std::future::Future;
 use std::io;
@@ -40,14 +39,15 @@ use crate::snapshots::{Built, SnapshotDirectory, SnapshotFile};
 use crate::successor::Successor;
 use crate::types::{TypeConfig, Vote};
 
-/// The least time for an append with entries. openraft allows it one heartbeat interval only; a
-/// member with a slower disk would then receive the same entries again and again. A member that is
-/// gone is noticed by its broken connection.
+/// The minimum timeout for an `AppendEntries` RPC that carries entries. openraft allows only one
+/// heartbeat interval, so a follower with a slow disk would be sent the same entries forever. A
+/// dead follower is detected by its broken connection instead.
 const APPEND_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 pub(crate) const PACE: Pace = Pace {
     chunk: Duration::from_secs(10),
-    // The receiver verifies the file, then builds and checks a whole state from it.
+    // The timeout is long because the receiver verifies and installs the whole snapshot before it
+    // responds.
     answer: Duration::from_mins(5),
 };
 
@@ -63,15 +63,17 @@ pub(crate) struct Network {
     pub(crate) disbelief: Arc<Disbelief>,
     pub(crate) successor: Arc<Successor>,
     pub(crate) withdrawn: Arc<AtomicBool>,
-    /// Entries before this index are not sent any more: whoever lacks them gets a snapshot.
+    /// Entries below this index are no longer replicated. A follower that needs them gets a
+    /// snapshot.
     pub(crate) cut_below: Arc<AtomicU64>,
-    /// Whether this node leads, and no quorum answers: see [`crate::heartbeats`].
+    /// Set while this node is a leader that cannot reach a quorum. No heartbeats are sent, so that
+    /// followers can elect another leader.
     pub(crate) silent: Arc<AtomicBool>,
 }
 
 impl Network {
-    /// The state of a member's disk, as the member reports it. `None` also from an earlier version,
-    /// which does not know the question.
+    /// Requests a member's disk status. Returns `None` if the call fails or the member's release
+    /// does not support it.
     pub(crate) async fn ask_storage(&self, target: u64, within: Duration) -> Option<Storage> {
         let connection = Connection { network: self.clone(), target };
         connection.call(&Message::Storage, within).await.ok()
@@ -99,7 +101,7 @@ impl Connection {
         message: &Message,
         within: Duration,
     ) -> CallResult<T> {
-        // A leader in doubt may still name its successor.
+        // A fenced node sends no Raft RPCs, except to transfer its leadership away.
         if !matches!(message, Message::TransferLeader(_)) {
             self.check_undoubted()?;
         }
@@ -113,16 +115,17 @@ impl Connection {
             }
             rpc_error(&error)
         })?;
-        // The peer runs another version: `Unreachable` makes openraft wait before it tries again.
+        // An undecodable response means that the peer runs another version. `Unreachable` makes
+        // openraft back off before retrying.
         decode(&answer).map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))
     }
 
-    /// The fence: fails for a member that lacks what it had acknowledged. Nothing more is sent to
-    /// it, and none of its answers reach Raft, because openraft assumes that no member ever reports
-    /// a conflict below its own acknowledgement (it would repeat the same message without end, or
-    /// panic where assertions are on). What the member acknowledged before still counts, as it does
-    /// for a member that is gone for good. It is told what it lacks, and is in doubt until it has
-    /// that again.
+    /// Fails if the target is blocked because it has lost log entries that it acknowledged.
+    ///
+    /// No Raft traffic is exchanged with a blocked member, because openraft assumes that a follower
+    /// never reports a conflict below its match index (it would retry forever, or fail an
+    /// assertion). Its earlier acknowledgements still count, like those of a dead member. The
+    /// member is told what it lacks, and fences itself until it has recovered those entries.
     async fn check_fence(&self, within: Duration) -> CallResult<()> {
         let (promises, node) = (&self.network.promises, NodeId(self.target));
         if !promises.is_fenced(node) {
@@ -135,7 +138,8 @@ impl Connection {
         Err(self.lost_entries())
     }
 
-    /// Raft takes on the term of an answer, as it does that of a request.
+    /// Rejects a response with an implausibly high term, because Raft adopts terms from responses
+    /// as well as from requests.
     fn believe(&self, told: &Vote, own: &Vote) -> CallResult<()> {
         check_term(told, own.leader_id().term).map_err(|why| {
             self.network.disbelief.record(NodeId(self.target), why);
@@ -148,21 +152,22 @@ impl Connection {
         RPCError::Unreachable(Unreachable::new(&AnyError::error(what)))
     }
 
-    /// A candidate counts its own vote, and a leader its own log.
+    /// Fails if this node is fenced. It must then act neither as candidate nor as leader, because
+    /// both count themselves towards a quorum.
     fn check_undoubted(&self) -> CallResult<()> {
         if self.network.doubts.is_open() {
-            return Err(Unreachable::new(&AnyError::error("this node is in doubt")).into());
+            return Err(Unreachable::new(&AnyError::error("this node is fenced")).into());
         }
         Ok(())
     }
 
     fn address(&self) -> Result<String, Unreachable<TypeConfig>> {
         if self.network.withdrawn.load(Ordering::Relaxed) {
-            return Err(Unreachable::new(&AnyError::error("this node takes part in nothing")));
+            return Err(Unreachable::new(&AnyError::error("this node has withdrawn from Raft")));
         }
         let address = self.network.addresses.peer_address(NodeId(self.target));
         address.ok_or_else(|| {
-            let what = format!("no address is known of node {}", self.target);
+            let what = format!("the address of node {} is unknown", self.target);
             Unreachable::new(&AnyError::error(what))
         })
     }
@@ -178,16 +183,17 @@ impl RaftNetworkV2<TypeConfig> for Connection {
     ) -> CallResult<AppendEntriesResponse<TypeConfig>> {
         if request.entries.is_empty() && self.network.silent.load(Ordering::Relaxed) {
             let what =
-                AnyError::error("no quorum answers this leader, and others may elect another one");
+                AnyError::error("heartbeats are paused because this leader cannot reach a quorum");
             return Err(Unreachable::new(&what).into());
         }
         self.check_fence(option.hard_ttl()).await?;
         let cut_below = self.network.cut_below.load(Ordering::Relaxed);
         if request.entries.last().is_some_and(|last| last.log_id.index() < cut_below) {
-            // After an error openraft decides anew, and sends no entry that it is to purge.
+            // The error makes openraft replan. It then sends a snapshot instead of entries that are
+            // due to be purged.
             tracing::warn!(
                 node = self.target,
-                "a member takes the log too slowly: it gets a snapshot"
+                "a member replicates too slowly: sending a snapshot instead"
             );
             let what = AnyError::error("these entries are about to be purged");
             return Err(NetworkError::new(&what).into());
@@ -197,8 +203,8 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         } else {
             option.hard_ttl().max(APPEND_TIMEOUT_MIN)
         };
-        // Announce as committed only what is durable here: the others record that this node holds
-        // it.
+        // Cap the commit index at this node's durable index, because followers take it as proof
+        // that this node has those entries on disk.
         request.leader_commit = self.network.durable.durable_up_to(request.leader_commit);
         let (vote, before, committed) = (request.vote, request.prev_log_id, request.leader_commit);
         let last = request.entries.last().map(|entry| entry.log_id).or(before);
@@ -209,7 +215,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
             (AppendEntriesResponse::PartialSuccess(taken), _)
                 if !(before..=last).contains(taken) =>
             {
-                let what = AnyError::error("it acknowledges what it was not sent");
+                let what = AnyError::error("the follower acknowledged entries that were not sent");
                 return Err(Unreachable::new(&what).into());
             }
             (AppendEntriesResponse::PartialSuccess(last), _) => {
@@ -223,7 +229,7 @@ impl RaftNetworkV2<TypeConfig> for Connection {
                 tracing::error!(
                     %node,
                     index = before.index(),
-                    "a member lacks an entry that it had acknowledged: its answers are ignored"
+                    "a member lacks an entry that it had acknowledged: ignoring its responses"
                 );
                 return Err(self.lost_entries());
             }
@@ -256,7 +262,8 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         self.check_fence(option.hard_ttl()).await?;
         let answer: VoteResponse<_> = self.call(&Message::Vote(request), option.hard_ttl()).await?;
         self.believe(&answer.vote, &own)?;
-        // Granted or not, the answer names the member's current vote, which is on its disk.
+        // Whether or not the vote was granted, the response carries the vote that the peer has
+        // persisted.
         self.network.promises.voted(node, &answer.vote);
         Ok(answer)
     }
@@ -286,8 +293,8 @@ impl RaftNetworkV2<TypeConfig> for Connection {
         self.check_fence(PACE.chunk).await?;
         let address = self.address()?;
         let last = snapshot.meta.last_log_id;
-        // Held until the file is sent: without a holder it may be truncated piece by piece, to
-        // remove it.
+        // Keep this handle until the upload ends. Otherwise snapshot cleanup may truncate the file
+        // while it is being sent.
         let source = snapshot.snapshot;
         let (snapshots, path) = (Arc::clone(&self.network.snapshots), source.path.clone());
         let file = in_background(move || Stream::over(snapshots.disk().open(&path)?)).await;
@@ -333,7 +340,8 @@ fn chunks(file: Stream) -> impl futures_util::Stream<Item = io::Result<Bytes>> +
     })
 }
 
-/// `Unreachable` makes openraft wait before it tries again; `Network` does not.
+/// Converts a transport error for openraft, which backs off after `Unreachable` but retries
+/// immediately after `Network`.
 fn rpc_error(error: &CallError) -> RPCError<TypeConfig> {
     match error {
         CallError::NotSent(_) | CallError::Refused(_) => {

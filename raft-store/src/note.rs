@@ -1,4 +1,4 @@
-//! The replica's note beside its records: how far the log is applied, and the digest of the
+//! The state machine's metadata: the last applied log ID, the membership, and the digest of all
 //! records.
 
 use serde::{Deserialize, Serialize};
@@ -8,7 +8,7 @@ use crate::damage::Damage;
 use crate::digest::{SetDigest, SetKey};
 use crate::types::{LogId, Membership, index_of};
 
-/// `domain` leaves keys that begin with the byte 0 to this crate.
+/// The sled key of the metadata. Keys that start with a zero byte are reserved for this crate.
 pub(crate) const NOTE_KEY: [u8; 1] = [0];
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -17,7 +17,7 @@ pub(crate) struct Note {
     pub(crate) membership: Membership,
     pub(crate) digest: SetDigest,
     pub(crate) records: u64,
-    /// Of keys and values together.
+    /// The total size of all record keys and values.
     pub(crate) bytes: u64,
 }
 
@@ -35,7 +35,8 @@ impl Note {
         index_of(self.applied.as_ref())
     }
 
-    /// Updates the sums for a record that changes from `before` to `after`.
+    /// Updates the digest, record count and size for a record whose value changes from `before` to
+    /// `after`.
     pub(crate) fn count(
         &mut self,
         key: &SetKey,
@@ -56,7 +57,7 @@ impl Note {
         }
     }
 
-    /// Whether digest, number and size of the records are equal.
+    /// Whether both have the same digest, record count and total size.
     pub(crate) fn sums_to(&self, other: &Self) -> bool {
         (self.digest, self.records, self.bytes) == (other.digest, other.records, other.bytes)
     }
@@ -76,12 +77,12 @@ impl Note {
 
     pub(crate) fn open(key: &SetKey, sealed: &[u8]) -> Result<Self, Damage> {
         let (bytes, tag) =
-            sealed.split_last_chunk::<32>().ok_or_else(|| Damage::new("the note is too short"))?;
+            sealed.split_last_chunk::<32>().ok_or_else(|| Damage::new("the metadata is truncated"))?;
         if key.tag(bytes) != *tag {
-            return Err(Damage::new("the note does not match its tag"));
+            return Err(Damage::new("the metadata's checksum is wrong"));
         }
         let stored: Stored =
-            decode(bytes).map_err(|error| Damage::new(format!("the note: {error}")))?;
+            decode(bytes).map_err(|error| Damage::new(format!("invalid metadata: {error}")))?;
         Ok(Self {
             applied: stored.applied,
             membership: stored.membership,

@@ -1,13 +1,15 @@
-//! A busy leader tells a commit with its next entries, and several commits at once.
+//! Under load, piggybacks commit index updates on the next `AppendEntries` RPC and coalesces them.
 //!
-//! openraft sends each new commit index at once, in a request of its own if no entries wait. Between batches that
-//! follow one another that doubles the requests, and no caller gains from it: the leader answers them.
+//! openraft sends each new commit index immediately, in an empty RPC if no entries are waiting.
+//! With back-to-back batches this doubles the RPC count. Clients gain nothing, because the leader
+//! responds to them.
 //!
-//! To leave such a request out is safe. openraft matches answers with requests by log id, so the answer to the
-//! next one stands for both; that one was made later, and names the same commit or a newer one.
+//! Dropping such an RPC is safe. openraft matches responses by log ID, so the next response covers
+//! both, and the next RPC carries the same or a newer commit index.
 //!
-//! To name an older commit is safe too. The follower then applies several batches in one go, which costs it less.
-//! Heartbeats do not pass here and name the newest commit, so a read barrier brings a follower up to date.
+//! Sending an older commit index is also safe, and lets the follower apply several batches at once,
+//! which is cheaper. Heartbeats bypass this module and carry the newest commit index, so a read
+//! barrier brings followers up to date.
 
 use std::time::Duration;
 
@@ -20,17 +22,17 @@ use crate::types::{Entry, TypeConfig};
 
 type Request = AppendEntriesRequest<TypeConfig>;
 
-/// So many bytes of commands in one request come from many callers.
+/// An RPC with at least this many command bytes indicates that the leader is under load.
 const BUSY_BYTES: usize = 1 << 10;
-/// For the entries that a commit can go with.
+/// How long a commit index update waits for entries to piggyback on.
 const WAIT: Duration = Duration::from_millis(10);
-/// For so long busy requests name the same commit.
+/// Under load, the commit index sent to a follower advances at most once per this interval.
 const SAME_COMMIT: Duration = Duration::from_millis(100);
 
 pub(crate) fn commits(
     requests: impl Stream<Item = Request> + Unpin,
 ) -> impl Stream<Item = Request> {
-    // While requests are busy: the commit that they name, and since when.
+    // Under load, the stream's state holds the commit index being sent and when it last advanced.
     stream::unfold((requests.fuse(), None), |(mut requests, named)| async move {
         let mut request = requests.next().await?;
         if named.is_some()
@@ -57,7 +59,8 @@ mod tests {
     use super::*;
     use crate::types::{Proposal, Vote, index_of, log_id};
 
-    /// Request `n` is made with commit `n` and so many bytes. Returns the commits of those that are sent.
+    /// Feeds in one request per payload size, where request `n` has commit index `n`. Returns the
+    /// commit indexes actually sent.
     async fn sent(made: &[usize], round_trip: Duration) -> Vec<u64> {
         let request = |(commit, &bytes)| Request {
             vote: Vote::new_committed(1, 1),

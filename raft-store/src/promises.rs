@@ -1,14 +1,12 @@
-//! What the other members have promised, as this node observed it: the votes they gave and the
-//! entries they acknowledged.
+//! Records each peer's promises: the votes it cast and the log entries it acknowledged.
 //!
-//! Raft is safe only if a member keeps these promises over every restart. A disk can break them
-//! without a trace: a log that was restored from an older copy, or whose last batch was damaged
-//! before it was marked, looks complete. The other members remember. So a member that starts asks
-//! them ([`crate::recovery`]), and a leader stops trusting a member that lacks what it had
-//! acknowledged (the fence, in [`crate::network`]).
+//! Raft is safe only if promises survive restarts. A disk can lose them silently: a log looks
+//! complete after it was restored from an older copy, or if its last batch was corrupted before the
+//! tail marker covered it. A starting member therefore asks its peers what they have seen from it
+//! ([`crate::recovery`]), and a leader blocks a follower that lacks entries it acknowledged.
 //!
-//! Only promises that were durable at the member when it made them are recorded here. The records
-//! are in memory only: after a restart of all members at once they are gone.
+//! Only promises that were durable on the peer are recorded. They are kept in memory, so they are
+//! lost if all members restart at once.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
@@ -18,15 +16,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::{LogId, Vote};
 
-/// What one member has promised. Crosses the wire: its shape does not change.
+/// The latest vote and acknowledgements seen from one member. Sent between nodes, so its encoding
+/// must not change.
 #[derive(Clone, Copy, Debug, Default, Deserialize, PartialEq, Serialize)]
 pub(crate) struct Promised {
-    /// The last vote that it gave or asked for.
+    /// The last vote that the member cast or requested.
     pub(crate) vote: Option<Vote>,
-    /// The leader that it last followed, and the last entry that it acknowledged to that leader. A
-    /// later leader may truncate that entry.
+    /// The leader that the member last followed, and the last entry it acknowledged to that leader.
+    /// A later leader may truncate the entry.
     pub(crate) accepted: Option<(Vote, LogId)>,
-    /// The last committed entry that it held. No leader may truncate that.
+    /// The last committed entry that the member is known to have stored. No leader may truncate it.
     pub(crate) held: Option<LogId>,
 }
 
@@ -36,7 +35,7 @@ pub(crate) struct Promises(Mutex<BTreeMap<NodeId, Member>>);
 #[derive(Debug, Default)]
 struct Member {
     promised: Promised,
-    /// It lacks entries that it had acknowledged. Its answers are ignored.
+    /// Whether the member's responses are ignored because it has lost entries that it acknowledged.
     fenced: bool,
 }
 
@@ -46,8 +45,8 @@ impl Promises {
         raise_vote(&mut members.entry(by).or_default().promised, vote);
     }
 
-    /// `by` acknowledged everything up to `last` to the leader that `vote` elected. That leader had
-    /// committed everything up to `committed`.
+    /// Records that member `by` acknowledged entries up to `last` to the leader identified by
+    /// `vote`, whose commit position was `committed`.
     pub(crate) fn accepted(
         &self,
         by: NodeId,
@@ -63,18 +62,19 @@ impl Promises {
             Some((leader, before)) if is_same_leader(&leader, vote) => {
                 Some((*vote, before.max(last)))
             }
-            // A late answer to an earlier leader.
+            // Ignore a delayed acknowledgement from an earlier term.
             Some((leader, before)) if leader.leader_id().term > vote.leader_id().term => {
                 Some((leader, before))
             }
             Some(_) | None => Some((*vote, last)),
         };
-        // Both positions are in one leader's log, so the lower one is committed and held.
+        // Both log IDs come from the same leader's log, so the lower one is both committed and
+        // stored on the member.
         let held = committed.map(|committed| committed.min(last));
         promised.held = promised.held.max(held);
     }
 
-    /// `by` called this entry committed, and held it durably when it did.
+    /// Records that member `by` has durably stored this committed entry.
     pub(crate) fn holds(&self, by: NodeId, committed: Option<LogId>) {
         let mut members = self.members();
         let promised = &mut members.entry(by).or_default().promised;
@@ -85,27 +85,30 @@ impl Promises {
         self.members().get(&member).map_or_else(Promised::default, |member| member.promised)
     }
 
-    /// Whether a member that follows this leader may lack this entry without breaking a promise.
+    /// Whether `member` can legitimately lack `entry`: it neither acknowledged it to this leader
+    /// nor stored it as committed.
     pub(crate) fn may_lack(&self, member: NodeId, leader: &Vote, entry: &LogId) -> bool {
         let Promised { accepted, held, .. } = self.of(member);
         let accepted = accepted.filter(|(to, _)| is_same_leader(to, leader)).map(|(_, last)| last);
         accepted.max(held).is_none_or(|last| last.index() < entry.index())
     }
 
-    /// Ignores what the member answers from now on.
+    /// Marks a member that has lost log entries, so that its responses are ignored.
     pub(crate) fn fence(&self, member: NodeId) {
         self.members().entry(member).or_default().fenced = true;
     }
 
-    /// The member compares itself with what it promised.
+    /// Stops ignoring a member, because it is about to check its own disk for lost votes and
+    /// entries.
     pub(crate) fn unfence(&self, member: NodeId) {
         if let Some(member) = self.members().get_mut(&member) {
             member.fenced = false;
         }
     }
 
-    /// The member says that it owes nothing. If an operator decided that, it may lack committed
-    /// entries, and the next leader sends them again.
+    /// Stops ignoring a member that reports no missing data, and forgets its committed position. If
+    /// an operator overrode the member's check, it may still lack committed entries, which the next
+    /// leader resends.
     pub(crate) fn acquit(&self, member: NodeId) {
         if let Some(member) = self.members().get_mut(&member) {
             (member.fenced, member.promised.held) = (false, None);
@@ -162,7 +165,7 @@ mod tests {
         assert!(!promises.may_lack(F, &vote(2, 1), &log_id(2, 7)));
         assert!(promises.may_lack(F, &vote(2, 1), &log_id(2, 8)));
 
-        // Towards a later leader only what is committed still binds it.
+        // Under a new leader, the follower is only required to have the committed entries.
         assert!(promises.may_lack(F, &vote(3, 2), &log_id(2, 7)));
         assert!(!promises.may_lack(F, &vote(3, 2), &log_id(2, 6)));
         promises.accepted(F, &vote(3, 2), Some(log_id(2, 6)), None);

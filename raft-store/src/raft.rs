@@ -1,4 +1,4 @@
-//! openraft as this crate runs it: the instance's type, its configuration, and its terms.
+//! Configures openraft, and provides helpers to read and advance the current term.
 
 use std::io;
 use std::time::Duration;
@@ -17,25 +17,28 @@ pub(crate) type Raft = openraft::Raft<TypeConfig, StateMachine>;
 pub(crate) fn raft_config(config: &Config) -> Result<openraft::Config, OpenError> {
     let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
     let heartbeat = config.heartbeat.max(config.election_min * 19 / 20);
-    // openraft looks at its timers about five times a heartbeat, so it would be late by up to this.
+    // openraft checks its timers about five times per heartbeat interval, so an election can start
+    // up to one tick late.
     let tick = (heartbeat / 5).min(config.election_max.saturating_sub(config.election_min) / 4);
     openraft::Config {
         cluster_name: config.cluster.to_string(),
-        // How long the answer to a heartbeat may take; how often they are sent is in `heartbeats`.
+        // In effect this is the heartbeat response timeout. The `heartbeats` module sets the actual
+        // sending rate.
         heartbeat_interval: millis(heartbeat),
         // Send every heartbeat, so that missing ones mean that the leader is unreachable.
         heartbeat_min_interval: Some(0),
         election_timeout_min: millis(config.election_min),
-        // This is also the leader's lease.
+        // openraft also uses the maximum election timeout as the leader's lease.
         election_timeout_max: millis(config.election_max).saturating_sub(millis(tick)),
         enable_pre_vote: Some(true),
-        // A leader replicates entries before its own disk has them. A leader that was killed may
-        // have lost entries that the others hold; leading again in the same term, it would write
-        // different entries at the same positions.
+        // A restarted leader must win a new election. It replicates entries before syncing them, so
+        // it may have lost some that followers hold, and would write different ones at the same
+        // index and term.
         enable_leader_restore: Some(false),
-        // `LogStore` limits a message by bytes.
+        // The entry limit can be high, because `LogStore` also limits each RPC by size.
         max_payload_entries: 1024,
-        // Housekeeping decides on snapshots and purges, by bytes and by which snapshots are kept.
+        // The housekeeping task triggers snapshots and purges instead, based on log size and the
+        // retained snapshots.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         backoff: "20ms 40ms 80ms ...500ms".into(),
@@ -49,17 +52,20 @@ pub(crate) fn term(raft: &Raft) -> u64 {
     raft.metrics().borrow_watched().current_term
 }
 
-/// `ReadIndex`: acknowledgements of earlier heartbeats do not count.
+/// Options for a strict `ReadIndex` read, which needs a fresh round of heartbeats and does not rely
+/// on a lease.
 pub(crate) fn read_index(within: Duration) -> LinearizerOption {
     LinearizerOption::new(Some(Duration::ZERO), true).with_wait_timeout(within)
 }
 
-/// Durably votes for nobody in this term, unless the node is there already. It gives no vote in
-/// this term or an earlier one afterwards, and leaders of earlier ones step down when they learn it.
+/// Advances to `term`, if not already there, by persisting a vote for a nonexistent node. This node
+/// then grants no vote in that term or an earlier one, and older leaders step down when they learn
+/// of it.
 pub(crate) async fn skip_to_term(raft: &Raft, term: u64) -> io::Result<()> {
-    /// The ids of nodes begin at 1.
+    /// An ID that no node has, because node IDs start at 1.
     const NOBODY: u64 = 0;
-    // Neither a lease nor a longer log stands in the way of this request.
+    // Build the vote request so that neither a leader's lease nor the log up-to-date check can
+    // reject it.
     let (vote, last_log_id) = (Vote::new(term, NOBODY), Some(log_id(term, 0)));
     let request = VoteRequest { vote, last_log_id, leadership_transfer: true };
     raft.vote(request).await.map(drop).map_err(io::Error::other)

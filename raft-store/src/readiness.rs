@@ -1,27 +1,25 @@
-//! Decides when a restarted replica has recovered: it has applied everything that its log held when
-//! it was opened, as far as a leader kept it, and everything that the first leader it heard from
-//! called committed.
+//! Decides when a restarted replica has caught up. It must have applied the log it had at startup
+//! (except truncated entries) and reached the first commit index that a leader sent it.
 //!
-//! Once reached, this holds for good. A replica that falls behind later lags; it does not recover
-//! again.
+//! Once ready, a replica stays ready even if it later falls behind.
 
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 #[derive(Debug)]
 pub(crate) struct Readiness {
-    /// The last index of the log at the start.
+    /// The last log index at startup.
     opened_at: u64,
-    /// The commit index in the first message of a leader.
+    /// The first commit index received from a leader since startup.
     committed: OnceLock<u64>,
     reached: AtomicBool,
 }
 
-/// How far a replica is now.
+/// A replica's current log positions and role.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Progress {
     pub(crate) applied: u64,
-    /// The last index of the log now: a leader may have truncated what was never committed.
+    /// The current last log index. It decreases if a leader truncates uncommitted entries.
     pub(crate) last: u64,
     pub(crate) leads: bool,
 }
@@ -31,7 +29,7 @@ impl Readiness {
         Self { opened_at, committed: OnceLock::new(), reached: AtomicBool::new(false) }
     }
 
-    /// A leader sent its commit index. Only the first one counts.
+    /// Records a leader's commit index as the catch-up target. Only the first call has an effect.
     pub(crate) fn record_commit(&self, committed: u64) {
         let _ = self.committed.set(committed);
     }
@@ -40,8 +38,7 @@ impl Readiness {
         if self.reached.load(Ordering::Relaxed) {
             return true;
         }
-        // No leader writes to this node while it leads, and its own log holds all that is
-        // committed.
+        // A leader receives no commit index and needs none: its own log has every committed entry.
         let committed = match self.committed.get() {
             Some(committed) => *committed,
             None if now.leads => 0,

@@ -1,8 +1,5 @@
-//! Starts a replica: recovers its files, compares it with the other members, then runs Raft.
-//!
-//! A [`Recovered`] replica is between the first two steps. Its records can be read, so the node
-//! knows its peers, and it answers what other members ask before *they* start. It neither votes nor
-//! acknowledges anything until the comparison has succeeded.
+//! Starts a replica in three steps: recover its files, ask the peers whether it has lost votes or
+//! log entries, and run Raft.
 
 use std::sync::{Arc, Mutex, OnceLock};
 
@@ -34,6 +31,10 @@ use crate::runtime::RaftRuntime;
 use crate::scrub::{Scrub, scrub_leaves};
 use crate::state::{LogWeight, State, StateMachine};
 
+/// A replica whose files are recovered but which does not vote or acknowledge entries yet.
+///
+/// Its records can be read, so the node can find its peers, and it responds to the queries that
+/// peers make during their own startup.
 pub struct Recovered {
     config: Config,
     others: OtherMembers,
@@ -55,7 +56,7 @@ impl Replica {
         Ok(created.start().await?.0)
     }
 
-    /// Starts a replica from its directory, or reports why it may not start.
+    /// Recovers and starts the replica stored in the configured directory.
     pub async fn open(
         config: Config,
         peers: Peers,
@@ -80,7 +81,7 @@ impl Recovered {
         })
     }
 
-    /// Recovers a replica from its directory, or reports why it may not start.
+    /// Recovers the replica stored in the configured directory, without starting Raft.
     pub fn open(
         config: Config,
         peers: Peers,
@@ -94,22 +95,24 @@ impl Recovered {
         })
     }
 
-    /// The node mounts this in its `transport::Service`, best before [`Recovered::start`].
+    /// Returns the handler for peer RPCs. Serve it before calling `start`, so that peers that are
+    /// also starting get responses.
     pub fn handler(&self) -> Handler {
         self.handler.clone()
     }
 
-    /// The records as they were recovered.
+    /// Returns read access to the recovered records.
     pub fn state(&self) -> State {
         State(Arc::clone(&self.opened.store))
     }
 
-    /// Raft's own runtime. Serve the peers on it, so that heartbeats do not wait behind the API.
+    /// Returns Raft's dedicated runtime. Serve peer connections on it, so that API load does not
+    /// delay heartbeats.
     pub fn runtime(&self) -> Handle {
         self.runtime.handle()
     }
 
-    /// Asks the other members what this node promised them, checks that it still holds that, and
+    /// Checks with the peers that this node has not lost a vote or an acknowledged entry, then
     /// starts Raft.
     pub fn start(self) -> BoxFuture<'static, Result<(Replica, RecoveryReport), OpenError>> {
         Box::pin(async move {
@@ -118,7 +121,8 @@ impl Recovered {
             let durable = DurableState::new(log.clone(), Arc::clone(&store));
             let budget = Arc::clone(&handler.budget);
             let OtherMembers { peers, addresses, .. } = others.clone();
-            // On Raft's runtime, because the connections opened for it stay there.
+            // Query the peers on Raft's runtime, because connections stay on the runtime that
+            // opened them.
             let (doubts, asked) = (Arc::clone(&handler.doubts), others.clone());
             let compare = async move { recovery::compare(&doubts, &asked).await };
             let compared = runtime.handle().spawn(compare).await;
@@ -160,7 +164,8 @@ impl Recovered {
             let _ = handler.raft.set(raft.clone());
 
             let (leader_sender, leader) = watch::channel(None);
-            // The leader's lease, and then the longest time until somebody starts an election.
+            // The longest time until an election starts: the leader's lease plus the maximum
+            // election timeout.
             let election_time = config.election_max * 2;
             let leader_watch = LeaderWatch {
                 raft: raft.clone(),
@@ -308,8 +313,8 @@ fn publish(report: &RecoveryReport) {
     tracing::info!(?report, "the replica is recovered");
 }
 
-/// Recovery writes markers and may rebuild a state. It does not begin on a full disk, because a
-/// write that fails halfway looks like damage.
+/// Fails if the disk is too full for recovery, which writes markers and may rebuild the state. A
+/// half-finished write would look like corruption.
 fn check_free_space(config: &Config) -> Result<(), OpenError> {
     const PART_OF_RESERVE: u64 = 32;
     let (dir, needed) = (config.dir.clone(), config.reserve_bytes / PART_OF_RESERVE);

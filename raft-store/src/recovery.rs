@@ -1,12 +1,11 @@
-//! From the files of a stopped, killed or damaged replica to one that may start.
+//! Recovers a replica's files after a shutdown, a crash or corruption.
 //!
-//! In this order:
-//! 1. No other process uses the directory, and it belongs to this replica.
-//! 2. The log and the vote are whole; otherwise the node does not start.
-//! 3. Damaged snapshots go to the quarantine.
-//! 4. The state is whole and reaches the log, or is rebuilt ([`rebuild`]).
-//! 5. No two members that can be reached know of a promise that this node has lost
-//!    ([`compare()`]).
+//! 1. Lock the directory and check that it belongs to this replica.
+//! 2. Verify the log and the vote. The node does not start if they are corrupt.
+//! 3. Move corrupt snapshots to the quarantine directory.
+//! 4. Verify the state, and [`rebuild`] it if it is corrupt or ends before the log begins.
+//! 5. Query the reachable peers. The node does not start if two of them report that it has lost a
+//!    vote or an acknowledged entry.
 
 mod compare;
 mod fetch;
@@ -38,7 +37,7 @@ use crate::metrics::{WAL_SYNC_SECONDS, WAL_SYNCS};
 use crate::snapshots::{Origin, SnapshotDirectory};
 use crate::state::{Generations, Loaded, Store, Unreadable, View};
 
-/// The parts of a recovered replica.
+/// The open log, state and snapshots of a recovered replica.
 pub(crate) struct Opened {
     pub(crate) lock: File,
     pub(crate) log: wal::Log,
@@ -52,7 +51,7 @@ pub(crate) fn create(config: &Config, fatal: &Fatal) -> Result<Opened, OpenError
     let log = wal::Log::create(&config.dir.join("log"), log_options(config))?;
     let (generations, snapshots) = open_directories(config)?;
     let loaded = rebuild::empty(&generations)?;
-    // Last, because from then on the directory holds a replica.
+    // Write `node.json` last, because its presence marks the replica as fully created.
     Identity::of(config).write(config)?;
     let report = RecoveryReport {
         path: RecoveryPath::Created,
@@ -148,9 +147,9 @@ pub(crate) fn open_directories(
     Ok((generations.map_err(OpenError::io(state))?, snapshots))
 }
 
-/// Nothing is applied before the log holds it durably, so a state beyond the end of the log means
-/// that the log has lost entries. The exception is a crash between the installation of a leader's
-/// snapshot and the purge that follows it.
+/// Fails if the state is ahead of the log. Entries are applied only once durable, so this means
+/// that the log has lost entries. The exception is a crash between installing a snapshot and the
+/// purge that follows.
 fn check_reach(
     loaded: &Loaded,
     snapshots: &SnapshotDirectory,
@@ -176,10 +175,10 @@ fn open_store(
         Unreadable::Newer(newer) => OpenError::Format { dir: config.dir.clone(), newer },
         Unreadable::Broken(broken) => OpenError::NoState { why: broken.to_string() },
     })?;
-    // Make the state durable before the log relies on it.
+    // Sync the state now, because the log may later be purged up to its index.
     let synced = generations.sync(loaded.number, &loaded.tree);
     synced.map_err(OpenError::io(generations.path(loaded.number)))?;
-    // openraft installs such a snapshot at its start.
+    // If a snapshot is newer than the state, openraft installs it at startup.
     let is_behind = snapshots.newest().is_some_and(|file| file.index() > loaded.note.index());
     let surplus = if is_behind { Surplus::Kept } else { Surplus::Cut };
     let leaves = LeafStore::open(config, &View::of(&loaded), surplus)

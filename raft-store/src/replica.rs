@@ -1,7 +1,7 @@
-//! The facade: one replica of the cluster's state.
+//! The public handle to one replica of the cluster's state.
 //!
-//! What callers ask of it is in the files of `replica/`. How a replica starts is in
-//! [`crate::recovered`].
+//! The submodules implement reads, proposals, membership changes, leadership transfer and export.
+//! The `startup` module opens a replica.
 
 mod export;
 mod handover;
@@ -41,7 +41,8 @@ use crate::status::{Role, StateDigest, Status};
 use crate::subscribers::{Subscriber, Subscribers};
 use crate::types::{TypeConfig, index_of};
 
-/// One replica. Clones share it; it ends with [`Replica::stop`] or with the last clone.
+/// A shared handle to a running replica. The replica stops on [`Replica::stop`] or when the last
+/// clone is dropped.
 #[derive(Clone)]
 pub struct Replica(pub(crate) Arc<Inner>);
 
@@ -55,56 +56,61 @@ pub(crate) struct Inner {
     pub(crate) handler: Handler,
     pub(crate) leader: watch::Receiver<Leader>,
     pub(crate) subscribers: Subscribers,
-    /// How long it takes to notice that nobody leads and to elect another leader.
+    /// The time needed to detect a leader failure and elect a new leader.
     pub(crate) election_time: Duration,
-    /// Held during a transfer of the leadership: one at a time.
+    /// Serializes leadership transfers.
     pub(crate) transferring: Arc<tokio::sync::Mutex<()>>,
-    /// Shared by the proposals in flight. A transfer lets them finish, so that no outcome is unknown.
+    /// Each proposal in flight holds a read lock. A leadership transfer takes the write lock, so
+    /// that proposals finish first and have a known outcome.
     pub(crate) proposing: Arc<tokio::sync::RwLock<()>>,
-    /// Held during a change of the members, whose two entries belong together.
+    /// Serializes membership changes, each of which writes two log entries.
     pub(crate) changing: Arc<tokio::sync::Mutex<()>>,
     pub(crate) fatal: Fatal,
     pub(crate) recovery: RecoveryReport,
     pub(crate) runtime: RaftRuntime,
-    /// Held as long as anything here may write to the directory; released last.
+    /// The lock file of the data directory. It is released last, after all writers have stopped.
     pub(crate) lock: Mutex<Option<File>>,
 }
 
 impl Replica {
-    /// The node mounts this in its `transport::Service`, for the lanes `Raft` and `Snapshot`.
+    /// Returns the handler for peer RPCs on the `Raft` and `Snapshot` channels.
     pub fn handler(&self) -> Handler {
         self.0.handler.clone()
     }
 
-    /// Has somebody told what is applied from here on.
+    /// Registers a subscriber to be notified of every change applied from now on.
     pub fn subscribe(&self, subscriber: Arc<dyn Subscriber>) {
         self.0.subscribers.add(subscriber);
     }
 
-    /// Read access to the records, for code that exists before this handle or outlives it.
+    /// Returns a read-only handle to the records, which can outlive this `Replica`.
     pub fn state(&self) -> State {
         State(Arc::clone(&self.0.store))
     }
 
+    /// Returns a handle to this node's audit log files.
     pub fn audit(&self) -> AuditFiles {
         AuditFiles(Arc::clone(&self.0.store))
     }
 
-    /// Measures the disk of the audit files.
+    /// Measures the disk space available to the audit files.
     pub fn audit_room(&self) -> io::Result<AuditRoom> {
         self.0.budget.audit_room(size_estimate(&self.0.store.note()))
     }
 
-    /// Whether this node's disk and those of a quorum have room for the records of uses.
+    /// Whether this node and a quorum have disk space for the audit records of cryptographic
+    /// operations.
     pub fn has_room_for_uses(&self) -> bool {
         self.0.budget.has_room_for_uses()
     }
 
-    /// Raft's own runtime. Serve the peers on it, so that heartbeats do not wait behind the API.
+    /// Returns Raft's dedicated runtime. Serve peer connections on it, so that API load does not
+    /// delay heartbeats.
     pub fn runtime(&self) -> Handle {
         self.0.runtime.handle()
     }
 
+    /// Returns this replica's current role, log positions, membership and disk status.
     pub fn status(&self) -> Status {
         let metrics = self.0.raft.metrics().borrow_watched().clone();
         let note = self.0.store.note();
@@ -152,9 +158,9 @@ impl Replica {
         }
     }
 
-    /// Whether this replica has applied everything that its log held at the start, as far as a
-    /// leader kept it, and everything that the first leader it heard from called committed. Once
-    /// true, it stays true.
+    /// Whether this replica has caught up since startup: it has applied its own log (except
+    /// truncated entries) and reached the first commit index that a leader sent. Once true, it
+    /// stays true.
     pub fn is_recovered(&self) -> bool {
         self.0.handler.readiness.is_reached(Progress {
             applied: self.0.store.note().index(),
@@ -163,7 +169,8 @@ impl Replica {
         })
     }
 
-    /// The names of the damaged files in the quarantine. They stay until a person removes them.
+    /// Lists the corrupt files in the quarantine directory. They stay there until an operator
+    /// removes them.
     pub fn quarantined(&self) -> Vec<String> {
         self.0.snapshots.quarantined()
     }
@@ -179,42 +186,45 @@ impl Replica {
         self.0.leader.clone()
     }
 
-    /// How long ago some leader was known; `None` if there was none since the start.
+    /// Returns the time since this node last knew of a live leader, or `None` if it has seen none
+    /// since startup.
     pub fn led_ago(&self) -> Option<Duration> {
         self.0.handler.contact.led_ago()
     }
 
-    /// Whether some leader was known within the last `span`: an election is no outage.
+    /// Whether this node knew of a live leader within the last `span`. Use this to distinguish a
+    /// brief election from an outage.
     pub fn was_led_within(&self, span: Duration) -> bool {
         self.led_ago().is_some_and(|ago| ago < span)
     }
 
-    /// Whether this node may start an election by itself: a node that could not serve should not.
-    /// Either way it votes for others, and may be told to lead.
+    /// Sets whether this node may start elections. Disable this while it cannot serve requests. It
+    /// still votes and accepts leadership transfers.
     pub fn may_campaign(&self, yes: bool) {
         self.0.raft.runtime_config().elect(yes);
     }
 
-    /// Has this replica take part in nothing any more: it neither votes nor acknowledges, and sends
-    /// nothing. For good, until the process ends.
+    /// Stops participating in Raft until the process exits. The replica no longer votes,
+    /// acknowledges entries or sends RPCs.
     pub fn withdraw(&self) {
         self.0.handler.withdrawn.store(true, Ordering::Relaxed);
     }
 
-    /// Why this node neither votes nor acknowledges, while that is so.
+    /// Watches whether this node is fenced (barred from voting and acknowledging entries), and why.
     pub fn watch_doubt(&self) -> watch::Receiver<Option<Doubt>> {
         self.0.handler.doubts.watch()
     }
 
-    /// Ends the doubt on an operator's word, and returns whose word is overruled. The node still gives
-    /// no vote in the terms that it was told of.
+    /// Lifts the fence at an operator's request, and returns the peer whose data-loss report was
+    /// overruled. The node still never votes again in the reported terms.
     pub fn end_doubt(&self) -> BoxFuture<'_, io::Result<Option<NodeId>>> {
         Box::pin(async move {
             let (raft, doubts) = (&self.0.raft, &self.0.handler.doubts);
             let mut overruled = None;
             while let Some(doubt) = doubts.current() {
                 doubts.overrule(doubt.by);
-                // Past the present term too: its leader may count on entries that are not here.
+                // Skip the current term too, because its leader may rely on entries that this node
+                // has lost.
                 skip_to_term(raft, doubt.term.max(term(raft)) + 1).await?;
                 doubts.end(&doubt)?;
                 overruled = Some(doubt.by);
@@ -228,23 +238,23 @@ impl Replica {
         Box::pin(async move {
             self.0.store.leaves().close();
             if let Err(error) = self.0.raft.shutdown().await {
-                tracing::warn!(%error, "raft did not end by itself");
+                tracing::warn!(%error, "Raft did not shut down cleanly");
             }
             if let Err(error) = self.0.store.flush().await {
-                tracing::warn!(%error, "the state was not flushed; the log has it");
+                tracing::warn!(%error, "the state was not flushed; it will be replayed from the log");
             }
             let inner = Arc::clone(&self.0);
             let closed = tokio::task::spawn_blocking(move || {
                 inner.store.close();
                 let closed = inner.log.clone().close();
-                // A snapshot that is being built is written to its end. Wait for it before another
-                // process may use the directory.
+                // A snapshot build cannot be cancelled. Wait for it before releasing the directory
+                // to other processes.
                 inner.runtime.join();
                 closed
             });
             match closed.await {
                 Ok(Ok(())) => {}
-                Ok(Err(error)) => tracing::warn!(%error, "the log was not closed in order"),
+                Ok(Err(error)) => tracing::warn!(%error, "the log was not closed cleanly"),
                 Err(error) => tracing::warn!(%error, "the log was not closed"),
             }
             self.0.end();
@@ -257,7 +267,7 @@ impl Replica {
         self.0.fatal.raised().await
     }
 
-    /// Ends everything as a killed process would: nothing is flushed, no peer is told.
+    /// Simulates a crash: stops without flushing the state or notifying peers.
     #[cfg(test)]
     pub(crate) fn abandon(self) {
         self.0.runtime.join();
@@ -266,7 +276,8 @@ impl Replica {
         self.0.end();
     }
 
-    /// The term in which this node leads as far as it knows; otherwise the leader, if one is known.
+    /// Returns the current term if this node believes it is the leader. Otherwise the error holds
+    /// the known leader, if any.
     fn leading(&self) -> Result<u64, Option<NodeId>> {
         let metrics = self.0.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -277,8 +288,8 @@ impl Replica {
         Err(leader.filter(|leader| *leader != self.0.node))
     }
 
-    /// The leader that openraft refers to, unless it is this node: a leader without a lease names
-    /// itself.
+    /// Returns the leader hint from an openraft error, unless it is this node. A leader whose lease
+    /// has expired reports itself.
     fn other_leader(&self, forward: &ForwardToLeader<TypeConfig>) -> Option<NodeId> {
         forward.leader_id.map(NodeId).filter(|leader| *leader != self.0.node)
     }

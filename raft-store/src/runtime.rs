@@ -1,4 +1,4 @@
-//! The replica's own runtime: its threads send heartbeats on time, however busy the API is.
+//! A dedicated Tokio runtime for Raft, so that heartbeats go out on time however busy the API is.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,7 +12,8 @@ const THREADS: usize = 2;
 /// How long [`RaftRuntime::join`] waits for tasks that still write files.
 const JOIN_MAX: Duration = Duration::from_secs(10);
 
-/// Dropping it ends the threads without waiting for them: asynchronous code must not block.
+/// Owns Raft's runtime. Dropping it shuts the threads down without waiting, so it is safe to drop
+/// in async code.
 #[derive(Debug)]
 pub(crate) struct RaftRuntime {
     runtime: Mutex<Option<Runtime>>,
@@ -35,7 +36,7 @@ impl RaftRuntime {
         self.handle.clone()
     }
 
-    /// True from when its tasks are ended.
+    /// Returns a flag that is set when the runtime begins to shut down.
     pub(crate) fn ending(&self) -> Arc<AtomicBool> {
         Arc::clone(&self.ending)
     }
@@ -46,8 +47,7 @@ impl RaftRuntime {
         }
     }
 
-    /// Returns when none of its tasks runs any more, or after `JOIN_MAX`: a task may still be
-    /// building a snapshot.
+    /// Shuts the runtime down, waiting up to `JOIN_MAX` for running tasks such as a snapshot build.
     pub(crate) fn join(&self) {
         if let Some(runtime) = self.take() {
             #[expect(clippy::disallowed_methods, reason = "it is joined on the spot")]

@@ -1,10 +1,9 @@
-//! Rereads everything, slowly, to find damage to data that is not in use: the records against their
-//! digest, the snapshots against their checksums, the audit files against their hashes.
+//! A background scrubber that slowly rereads the records, snapshots and audit files to find
+//! corruption in rarely used data.
 //!
-//! A damaged snapshot goes to the quarantine, and a new one is built. A damaged state, or the
-//! snapshot below it, cannot be repaired while Raft runs: the state is marked as damaged and the
-//! process stops. The next start rebuilds it and counts the damage like any other
-//! ([`crate::recovery`]).
+//! A corrupt snapshot is quarantined and a new one is built. The state and its base snapshot cannot
+//! be repaired while Raft runs, so the state is marked corrupt and the process stops. The next
+//! startup rebuilds it as after any other corruption ([`crate::recovery`]).
 
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -19,19 +18,19 @@ use crate::raft::Raft;
 use crate::snapshots::{Quarantined, SnapshotDirectory, SnapshotFile};
 use crate::state::Store;
 
-/// Records of the state read in one step. Of a snapshot, a step reads one chunk.
+/// The number of state records checked per scrub step. Snapshots are checked one chunk per step.
 const STEP_RECORDS: usize = 256;
 
 pub(crate) struct Scrub {
     pub(crate) raft: Raft,
     pub(crate) store: Arc<Store>,
     pub(crate) snapshots: Arc<SnapshotDirectory>,
-    /// How long one pass over everything takes.
+    /// The target duration of one full scrub.
     pub(crate) interval: Duration,
 }
 
 impl Scrub {
-    /// Runs until the state is found damaged, or Raft has stopped.
+    /// Scrubs repeatedly until the state is found corrupt or Raft stops.
     pub(crate) async fn run(self) {
         loop {
             let pause = self.pause();
@@ -50,7 +49,7 @@ impl Scrub {
                 tracing::error!(%path, %why, "a snapshot is damaged");
                 SCRUB_DAMAGE[Damaged::Snapshot].inc();
                 if found == Quarantined::InUse {
-                    self.store.condemn(&format!("the snapshot below it: {why}"));
+                    self.store.condemn(&format!("its base snapshot is corrupt: {why}"));
                     return;
                 }
                 if self.raft.trigger().snapshot().await.is_err() {
@@ -62,8 +61,8 @@ impl Scrub {
         }
     }
 
-    /// The pause between two steps, so that all of them take the interval. The start has just read
-    /// everything, so the first step also waits.
+    /// Returns the delay before each step that spreads one scrub over the configured interval. The
+    /// first step waits too, because startup has just verified everything.
     fn pause(&self) -> Duration {
         let of_state = 1 + self.store.note().records / STEP_RECORDS as u64;
         let of_files: usize =
@@ -103,7 +102,8 @@ impl Scrub {
     }
 }
 
-/// Reading is all it takes: a stretch that does not verify becomes a hole.
+/// Scrubs the audit files by reading them. A read marks any leaves that fail verification as
+/// missing.
 pub(crate) async fn scrub_leaves(files: AuditFiles, interval: Duration) {
     loop {
         let mut left = files.kept();

@@ -1,7 +1,7 @@
-//! Creates a replica from records: the first member of a cluster that succeeds another.
+//! Creates the first replica of a restored cluster from records that the caller supplies.
 //!
-//! Its first state is a snapshot, its log begins after that, and its only member is the node in its
-//! configuration. The caller decides what the records say.
+//! The records are written as a snapshot, the log starts after it, and the configured node is the
+//! only member.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,21 +17,20 @@ use crate::recovery::{Identity, lock_empty_dir, log_options, open_directories};
 use crate::snapshots::{SnapshotDirectory, SnapshotFile, SnapshotWriter};
 use crate::types::{Membership, SnapshotMeta, Vote, log_id};
 
-/// Records read at a time.
+/// The number of records read per scan.
 const PAGE: usize = 1_024;
 
-/// What was written to the disk.
+/// The record count, size and digest of a newly seeded replica.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Seeded {
     pub records: u64,
     pub bytes: u64,
-    /// 64 hexadecimal digits.
+    /// The digest of all records, as 64 hexadecimal digits.
     pub digest: String,
 }
 
-/// Creates a replica in an empty directory. Its state at this position of the log is `base` with
-/// the changes applied. The replica exists only once this returns; what a crash leaves behind is
-/// none.
+/// Creates a replica in an empty directory, whose state at the given log position is `base` with
+/// `changes` applied. Files left by a crash during this call are not recognized as a replica.
 pub fn seed_replica(
     config: &Config,
     (term, index): (u64, u64),
@@ -50,7 +49,7 @@ pub fn seed_replica(
     })();
     let seeded = seeded.map_err(OpenError::io(&config.dir))?;
     begin_log(config, term, index)?;
-    // Last, because from then on the directory holds a replica.
+    // Write `node.json` last, because its presence marks the replica as fully created.
     Identity::of(config).write(config)?;
     Ok(seeded)
 }
@@ -76,7 +75,7 @@ fn write_snapshot(
     snapshots.add(&snapshots.verify(&temporary)?)
 }
 
-/// The log continues where the state ends, in a term in which nobody has voted for another node.
+/// Creates an empty log that starts after `index`, with a vote for this node in `term`.
 fn begin_log(config: &Config, term: u64, index: u64) -> Result<(), OpenError> {
     let log = wal::Log::create(&config.dir.join("log"), log_options(config))?;
     let purged = wal::Purged { index, term, note: Vec::new() };
@@ -93,7 +92,8 @@ fn written(done: oneshot::Receiver<io::Result<()>>) -> io::Result<()> {
     done.blocking_recv().map_err(io::Error::other)?
 }
 
-/// The records with the changes applied, in order, a page at a time. A page may be empty.
+/// Yields the records of `base` with `changes` applied, in key order and in pages. A page may be
+/// empty.
 fn changed<'a>(
     base: &'a impl Records,
     changes: &'a Changes,

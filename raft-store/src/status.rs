@@ -1,4 +1,4 @@
-//! What a replica reports about itself.
+//! The status that a replica reports about itself.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::disk_budget::Storage;
 use crate::recovery::RecoveryReport;
 
+/// A replica's Raft role.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
@@ -18,14 +19,15 @@ pub enum Role {
     Stopped,
 }
 
-/// Two replicas with equal indexes must have equal values.
+/// A digest of all records at a log index. Replicas at the same index must have the same digest.
 #[derive(Clone, Debug, Eq, PartialEq, Serialize)]
 pub struct StateDigest {
     pub index: u64,
-    /// 64 hexadecimal digits.
+    /// The digest as 64 hexadecimal digits.
     pub value: String,
 }
 
+/// A replica's role, log positions, membership and disk status.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Status {
     pub id: NodeId,
@@ -40,19 +42,19 @@ pub struct Status {
     /// The log is purged up to and including this index.
     pub purged_index: u64,
     pub snapshot_index: u64,
-    /// One set, or the two halves of a joint configuration.
+    /// The voter set, or both the old and the new set during joint consensus.
     pub voters: Vec<BTreeSet<NodeId>>,
     pub learners: BTreeSet<NodeId>,
-    /// On the leader: up to which index each member's log is known to match.
+    /// Each member's match index. Set only on the leader.
     pub replication: Option<BTreeMap<NodeId, u64>>,
     pub millis_since_quorum_ack: Option<u64>,
     pub state_digest: StateDigest,
     pub state_records: u64,
     pub state_bytes: u64,
     pub storage: Storage,
-    /// On the leader: what the other voters report of their disks.
+    /// The disk status that each other voter reported. Filled only on the leader.
     pub storage_of: BTreeMap<NodeId, Storage>,
     pub recovery: RecoveryReport,
-    /// When a pass over all records last found them whole, in seconds of Unix time.
+    /// The Unix time in seconds at which a scrub last found all records intact.
     pub scrubbed_at: Option<u64>,
 }

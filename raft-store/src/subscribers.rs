@@ -1,22 +1,25 @@
-//! Who is told what was applied: on every node, whoever proposed it and whether or not that one still waits.
+//! Notifies subscribers of applied changes. This happens on every node, whether or not the proposer
+//! is still waiting.
 
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use model::{Change, Receipt, Touched};
 
-/// Called by the thread that applies the log, in the order of the log, when the records have changed and
-/// before the proposer is answered. It must be quick, and must not wait.
+/// Receives applied changes in log order, after the records are updated and before the proposer
+/// gets its response. Callbacks run on the state machine's thread, so they must be fast and must
+/// not block.
 pub trait Subscriber: Send + Sync {
     fn applied(&self, _change: &Change, _receipt: &Receipt) {}
 
-    /// What became of keys, whichever change did it.
+    /// Called with the keys whose records a batch of log entries wrote, whatever the kind of
+    /// change.
     fn touched(&self, _keys: &[Touched]) {}
 
-    /// A bundle of leaves of the audit log, from this index on. Told before the records change.
+    /// Called with new audit leaves and the index of the first one, before the records are updated.
     fn appended(&self, _first: u64, _leaves: &[u8]) {}
 
-    /// The state is that of a snapshot now: anything may have changed.
+    /// Called after a snapshot has replaced the state, so any record may have changed.
     fn replaced(&self);
 }
 

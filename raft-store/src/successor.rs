@@ -1,7 +1,7 @@
-//! Whom the leader named to lead after it.
+//! Remembers the target of a leadership transfer.
 //!
-//! A candidate that says "the leadership is transferred to me" gets votes under the leader's lease.
-//! openraft takes the candidate's word for that.
+//! A vote request flagged as a transfer is granted even during the leader's lease. openraft trusts
+//! that flag, so this module checks that the leader really chose the candidate.
 
 use std::time::Duration;
 
@@ -11,17 +11,19 @@ use tokio::time::timeout;
 
 use crate::types::{TypeConfig, Vote};
 
-/// From this format on a transfer counts only for the candidate that was named.
+/// From this state format version on, only the candidate that the leader chose may claim a
+/// leadership transfer.
 pub(crate) const SUCCESSOR_FORMAT: u16 = 4;
-/// The leader tells all voters at once, so the candidate's request may overtake its message.
+/// How long a voter waits for the leader's transfer announcement, which can arrive after the
+/// target's vote request.
 const OVERTAKEN: Duration = Duration::from_millis(100);
 
-/// Holds the vote that the successor is going to ask for.
+/// Holds the vote that the target of a leadership transfer is expected to request.
 #[derive(Debug, Default)]
 pub(crate) struct Successor(watch::Sender<Option<Vote>>);
 
 impl Successor {
-    /// `request` is from the present leader.
+    /// Records the target of a leadership transfer. `request` must come from the current leader.
     pub(crate) fn name(&self, request: &TransferLeaderRequest<TypeConfig>) {
         let term = request.from_leader().leader_id().term + 1;
         self.0.send_replace(Some(Vote::new(term, *request.to_node_id())));

@@ -1,8 +1,9 @@
-//! Reads a stopped replica for a cluster that lost its quorum: its state and its whole log.
+//! Reads the state and the whole log of a stopped replica, to recover a cluster that has lost its
+//! quorum.
 //!
-//! Entries after the last one known to be committed may have been acknowledged by the lost members,
-//! so adopting all of them loses least. The replica itself is not changed: those entries are laid
-//! over its state, not applied to it.
+//! Entries past the known commit index may have been committed by the lost members, so including
+//! all of them loses the least data. They are overlaid in memory, and the replica's stored state is
+//! not changed.
 
 use std::fs::File;
 use std::io;
@@ -23,7 +24,8 @@ use crate::recovery::{self, Opened};
 use crate::state::{Overlay, Store, decide};
 use crate::types::{LogId, index_of, term_of};
 
-/// A replica that takes part in nothing. Its directory stays locked as long as this exists.
+/// A stopped replica opened for disaster recovery, without running Raft. Its directory stays locked
+/// until this is dropped.
 #[derive(Debug)]
 pub struct Survivor {
     store: Arc<Store>,
@@ -35,7 +37,7 @@ pub struct Survivor {
 }
 
 impl Survivor {
-    /// Recovers the replica as a start would, and reads the rest of its log.
+    /// Runs normal startup recovery, then evaluates all unapplied log entries in memory.
     pub fn open(config: &Config) -> Result<Self, OpenError> {
         let Opened { lock, log, store, .. } =
             recovery::open(config, &Fatal::new(), &recovery::no_peers)?;
@@ -47,7 +49,7 @@ impl Survivor {
         };
         let decided = read().map_err(OpenError::io(&config.dir))?;
         if let Some((head, leaves)) = &decided.leaves {
-            // In memory only.
+            // This only buffers the audit leaves in memory; the files are not changed.
             store.leaves().append(head, leaves);
         }
         let known: Option<LogId> =
@@ -65,7 +67,7 @@ impl Survivor {
         term_of(self.note.applied.as_ref())
     }
 
-    /// This node knows of no higher term.
+    /// Returns the highest term in this replica's vote or log.
     pub fn term(&self) -> u64 {
         let vote = self.log.state().vote.and_then(|vote| decode::<crate::types::Vote>(&vote).ok());
         vote.map_or(0, |vote| vote.leader_id().term).max(self.last_term())
@@ -76,13 +78,14 @@ impl Survivor {
         self.committed.min(self.last_index())
     }
 
-    /// The voters as of its last entry: one set, or the two halves of a joint configuration.
+    /// Returns the voters as of the last log entry: one set, or two during joint consensus.
     pub fn voters(&self) -> Vec<Vec<NodeId>> {
         let halves = self.note.membership.membership().get_joint_config();
         halves.iter().map(|half| half.iter().copied().map(NodeId).collect()).collect()
     }
 
-    /// With the leaves of its whole log, and their range: its state knows of fewer.
+    /// Returns the audit files and the range of their leaves, including the leaves of unapplied log
+    /// entries.
     pub fn audit(&self) -> Result<(AuditFiles, Range<u64>), Broken> {
         let files = AuditFiles(Arc::clone(&self.store));
         let all =
@@ -94,7 +97,7 @@ impl Survivor {
     pub fn close(self) {
         self.store.close();
         if let Err(error) = self.log.close() {
-            tracing::warn!(%error, "the log was not closed in order");
+            tracing::warn!(%error, "the log was not closed cleanly");
         }
     }
 }

@@ -7,7 +7,8 @@ use openraft::type_config::alias;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 openraft::declare_raft_types!(
-    /// One leader per term, so that term and index identify an entry, as in the log's files.
+    /// openraft's type configuration. It uses standard Raft's single leader per term, so term and
+    /// index identify an entry, as the log files require.
     pub(crate) TypeConfig:
         D = Proposal,
         R = Reply,
@@ -24,11 +25,12 @@ pub(crate) type Membership = alias::StoredMembershipOf<TypeConfig>;
 pub(crate) type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 pub(crate) type Payload = openraft::EntryPayload<Proposal, u64, ()>;
 
-/// A command as `domain` encodes it. It stays encoded in the log and on its way to the peers.
+/// An encoded `model::Command`. It is stored and replicated as opaque bytes.
 #[derive(Clone, PartialEq)]
 pub(crate) struct Proposal(pub(crate) Vec<u8>);
 
-/// The outcome of applying an entry; Raft's own entries have none. Then the leaf that records it.
+/// The outcome of applying a log entry (`None` for Raft's internal entries) and the index of its
+/// audit leaf.
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) struct Reply(pub(crate) Option<model::Outcome>, pub(crate) Option<u64>);
 
@@ -36,12 +38,13 @@ pub(crate) fn log_id(term: u64, index: u64) -> LogId {
     LogId::new_term_index(term, index)
 }
 
-/// The index of a log position; 0 where there is none. Only the founder's first entry has this index, too.
+/// Returns the index of a log ID, or 0 for `None`. The only real entry at index 0 is the one that
+/// bootstraps the cluster.
 pub(crate) fn index_of(position: Option<&LogId>) -> u64 {
     position.map_or(0, LogId::index)
 }
 
-/// The term of a log position; 0 means none.
+/// Returns the term of a log ID, or 0 for `None`.
 pub(crate) fn term_of(position: Option<&LogId>) -> u64 {
     position.map_or(0, |id| **id.committed_leader_id())
 }
@@ -58,7 +61,8 @@ impl fmt::Display for Proposal {
     }
 }
 
-// As bytes, not as a sequence of numbers: each entry is encoded for the log and once per peer.
+// Serialize as a byte string, which is faster than a sequence of `u8`. Each entry is encoded once
+// for the log and once per peer.
 impl Serialize for Proposal {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_bytes(&self.0)

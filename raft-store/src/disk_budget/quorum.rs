@@ -1,14 +1,15 @@
-//! What the voters report of their disks, and which state a quorum of them has.
+//! Tracks the disk space that voters report, so that the leader knows whether a quorum can store a
+//! write.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::state::{Storage, StorageState};
 
-/// Kept on the leader; empty on other nodes.
+/// The disk status that each voter last reported to the leader. Empty on other nodes.
 #[derive(Debug, Default)]
 pub(crate) struct Voters {
     me: u64,
-    /// One set, or the two halves of a joint configuration.
+    /// The voter set, or both the old and the new set during joint consensus.
     halves: Vec<BTreeSet<u64>>,
     reported: BTreeMap<u64, Storage>,
 }
@@ -29,7 +30,8 @@ impl Voters {
         self.reported.insert(node, storage);
     }
 
-    /// The node refused entries for lack of space. Its next report says how much it has.
+    /// Marks a voter's disk as full after the voter rejected entries for lack of space. Its next
+    /// status report supplies the exact figure.
     pub(crate) fn report_full(&mut self, node: u64) {
         self.report(node, Storage { state: StorageState::Full, free_bytes: 0 });
     }
@@ -38,14 +40,15 @@ impl Voters {
         &self.reported
     }
 
-    /// Whether a majority of each half has such a disk, counted as in [`Voters::quorum`].
+    /// Whether the disks of a majority in every voter set satisfy the predicate. This node and
+    /// voters that have not reported count as satisfying it.
     pub(crate) fn is_quorum(&self, such: impl Fn(&Storage) -> bool) -> bool {
         let counts = |node: &&u64| **node == self.me || self.reported.get(node).is_none_or(&such);
         self.halves.iter().all(|half| half.iter().filter(counts).count() > half.len() / 2)
     }
 
-    /// The best state that a majority of each half has at least. A node that has not reported
-    /// counts as `Ok`. So does this node: its own disk is checked by the caller.
+    /// Returns the best disk state that a majority in every voter set reaches. Voters that have not
+    /// reported count as `Ok`, and so does this node, whose disk the caller checks.
     pub(crate) fn quorum(&self) -> StorageState {
         let of_half = |half: &BTreeSet<u64>| {
             let mut states: Vec<StorageState> = half
@@ -76,7 +79,8 @@ mod tests {
             (vec![vec![1, 2, 3]], vec![(2, Full), (3, Full)], Full),
             (vec![vec![1, 2]], vec![(2, Low)], Low),
             (vec![vec![1, 2, 3], vec![1, 4, 5]], vec![(4, Full), (5, Low)], Low),
-            // Ignored: the disks of learners, and a report about this node itself.
+            // Disk reports from learners (4, 5) and about the leader itself (1) do not affect the
+            // quorum.
             (vec![vec![1, 2, 3]], vec![(4, Full), (5, Full), (1, Full), (2, Full)], Ok),
         ] {
             let mut voters = Voters::default();

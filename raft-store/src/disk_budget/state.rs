@@ -1,8 +1,8 @@
-//! What a node reports of its disk.
+//! Types that describe a node's free disk space.
 
 use serde::{Deserialize, Serialize};
 
-/// The state of a disk. Ordered from bad to good.
+/// How full a disk is. Variants are ordered from worst to best.
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StorageState {
@@ -23,14 +23,14 @@ impl StorageState {
     }
 }
 
-/// What a node reports about its disk. Crosses the wire.
+/// A node's disk status. It is sent between nodes, so its encoding must not change.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, Serialize, Deserialize)]
 pub struct Storage {
     pub state: StorageState,
     pub free_bytes: u64,
 }
 
-/// The disk of the audit files, in bytes.
+/// Free, total and reserved bytes on the disk that holds the audit files.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct AuditRoom {
     pub free: u64,

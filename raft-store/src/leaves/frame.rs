@@ -1,4 +1,5 @@
-//! A stretch in a file. A segment's file is frames in any order, with gaps between them.
+//! The on-disk frame that holds one batch of audit leaves. A segment file contains frames in any
+//! order, possibly with gaps between them.
 //!
 //! ```text
 //! magic 8 | first leaf 8 | end 8 | bytes of the body 8 | root before 32 | root after 32 | CRC-32C 4
@@ -12,14 +13,15 @@ use wal::DataFile;
 
 use super::stretch::Stretch;
 
-/// No text can contain it: it is not UTF-8.
+/// Marks the start of a frame. It is invalid UTF-8, so it cannot occur in text inside an audit
+/// leaf.
 const MAGIC: &[u8; 8] = b"\xffSRAUD\xfe\x01";
 const HEADER_BYTES: usize = 100;
-/// Read at once in search of the next frame.
+/// The number of bytes read at a time when searching for the next frame.
 const SEARCHED_BYTES: usize = 4 << 10;
 pub(super) const BODY_MAX: usize = 1 << 20;
 
-/// The header of a frame, and its place.
+/// A parsed frame header and its offset in the file.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Frame {
     pub(super) first: u64,
@@ -47,15 +49,16 @@ impl Frame {
         Ok(Self { first, end, before, after, offset, body_bytes })
     }
 
-    /// All frames whose headers are whole, and that are not cut off.
+    /// Returns all frames in the file that have a valid header and are not truncated.
     pub(super) fn scan(file: &dyn DataFile) -> io::Result<Vec<Self>> {
         let (size, mut frames) = (file.size()?, Self::headers(file, 0)?);
         frames.retain(|frame| frame.behind() <= size);
         Ok(frames)
     }
 
-    /// Where frames can be added, if those before `known` are whole. A scan would step over any that
-    /// lay where a frame that was cut off says that its body is.
+    /// Returns the offset at which new frames can be appended, given that the file is intact up to
+    /// `known`. The offset lies past the declared end of any truncated frame, because a scan would
+    /// skip frames written inside it.
     pub(super) fn free_from(file: &dyn DataFile, known: u64) -> io::Result<u64> {
         Ok(Self::headers(file, known)?
             .iter()
@@ -68,7 +71,7 @@ impl Frame {
         while offset + HEADER_BYTES as u64 <= size {
             let mut header = [0; HEADER_BYTES];
             if file.read_exact_at(&mut header, offset).is_err() {
-                // A bad sector costs the frames in it.
+                // Skip an unreadable sector. Only the frames in that sector are lost.
                 offset = (offset + 1).next_multiple_of(SEARCHED_BYTES as u64);
                 continue;
             }
@@ -99,7 +102,8 @@ impl Frame {
         is_whole.then_some(Self { first, end, before, after, offset, body_bytes })
     }
 
-    /// `None` if it can not be read, or does not hash to what the header says.
+    /// Reads the frame's audit leaves. Returns `None` if they are unreadable or do not match the
+    /// Merkle roots in the header.
     pub(super) fn read(&self, file: &dyn DataFile, segment: u64) -> Option<Stretch> {
         let mut body = vec![0; self.body_bytes];
         file.read_exact_at(&mut body, self.offset + HEADER_BYTES as u64).ok()?;
@@ -114,7 +118,7 @@ impl Frame {
             .then_some(stretch)
     }
 
-    /// The offset of what follows it.
+    /// Returns the file offset just past this frame.
     pub(super) fn behind(&self) -> u64 {
         self.offset + (HEADER_BYTES + self.body_bytes) as u64
     }

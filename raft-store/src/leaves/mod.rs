@@ -1,16 +1,18 @@
-//! The leaves of the audit log on this node's disk. Here they are bytes and hashes: nothing is decoded.
+//! Stores the leaves of the audit log on disk, as opaque bytes with their Merkle hashes.
 //!
 //! ```text
-//! audit/  <first leaf, 16 hex>.leaves   a whole segment
+//! audit/  <first leaf, 16 hex>.leaves   a complete segment
 //!         <first leaf, 16 hex>.piece    the newest segment, or one with holes
-//!         <first leaf, 16 hex>.idx      what a search knows of a segment; made again when it is missing
+//!         <first leaf, 16 hex>.idx      the segment's search index, rebuilt if missing
 //! ```
 //!
-//! The files are lazily durable, like the state, and are synced before it: audit files >= state >= purged
-//! log. A start cuts them to the size that the state names, and the log tells the rest again.
+//! Like the state, the files are synced lazily, but always first: audit files >= state >= purged
+//! log. At startup they are truncated to the size recorded in the state, and replaying the Raft log
+//! regenerates the rest.
 //!
-//! Merkle hashes are the checksums, and the state has those that they must lead to. What does not verify is
-//! a hole: it is never served, stops nothing, and is filled from another member.
+//! The Merkle hashes serve as checksums, and the state holds the trusted roots. Leaves that fail
+//! verification become a hole. A hole is never served, does not stop the node, and is refilled from
+//! another member.
 
 mod frame;
 mod segment;

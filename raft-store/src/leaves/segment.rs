@@ -1,4 +1,5 @@
-//! The frames of one segment that are believed: which leaves they cover, and whether they fit together.
+//! An in-memory index of the frames in one audit segment: which leaves they cover, and whether
+//! their Merkle roots form a chain.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -7,7 +8,8 @@ use merkle_log::Hash;
 
 use super::frame::Frame;
 
-/// Ordered by their ends. They may overlap: leaves are written again after a crash.
+/// The frames of an audit segment, sorted by last leaf. They may overlap, because leaves are
+/// rewritten after a crash.
 #[derive(Debug, Default)]
 pub(super) struct Frames(pub(super) Vec<Frame>);
 
@@ -21,8 +23,9 @@ impl Frames {
         later.iter().find(|frame| frame.first <= leaf).copied()
     }
 
-    /// Drops the frames of another history: those that do not lead to the trusted root at this size, or to
-    /// the frame that follows them. A frame before a hole stands on its own hashes until the hole is filled.
+    /// Drops frames that belong to a different audit log, because their final Merkle root matches
+    /// neither the trusted root nor the start of the next frame. A frame just before a gap cannot
+    /// be checked this way, and is kept until the gap is filled.
     pub(super) fn link(&mut self, trusted: Option<(u64, Hash)>) {
         let (mut roots, mut has_forked) = (BTreeMap::from_iter(trusted), false);
         self.0.reverse();
@@ -37,7 +40,7 @@ impl Frames {
         self.0.reverse();
     }
 
-    /// The parts of the range that no frame covers, in order.
+    /// Returns the ranges of leaf indexes that no frame covers, in ascending order.
     pub(super) fn holes(&self, Range { start, mut end }: Range<u64>) -> Vec<Range<u64>> {
         let mut holes = Vec::new();
         for frame in self.0.iter().rev() {

@@ -1,4 +1,5 @@
-//! The directory of segments. A segment is known by its first leaf.
+//! Manages the directory of audit segment files. Each segment is identified by the index of its
+//! first leaf.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -19,17 +20,19 @@ const WHOLE: &str = "leaves";
 const PIECE: &str = "piece";
 const SIDECAR: &str = "idx";
 
-/// Whole segments whose frames stay in memory, 24 KiB each.
+/// The maximum number of complete segments whose frame headers are cached, at 24 KiB each.
 const LOADED_MAX: usize = 32;
-/// A write after a sync begins in a new block, so that it can not tear what is durable.
+/// The disk block size. The first write after a sync starts in a new block, so that a torn write
+/// cannot corrupt synced data.
 const BLOCK_BYTES: u64 = 4_096;
 
-/// What becomes of leaves in the files that the state does not know of.
+/// What to do at startup with audit leaves on disk that are newer than the state machine.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Surplus {
-    /// The log tells them again.
+    /// Discard the extra leaves. Replaying the Raft log regenerates them.
     Cut,
-    /// A newer snapshot is about to replace the state, and nothing would tell them again.
+    /// Keep the extra leaves. A newer snapshot is about to be installed, so log replay will not
+    /// regenerate them.
     Kept,
 }
 
@@ -37,18 +40,19 @@ pub(crate) enum Surplus {
 pub(super) struct Segments {
     pub(super) files: Arc<dyn Files>,
     pub(super) dir: PathBuf,
-    /// Leaves in a segment.
+    /// The number of audit leaves per segment.
     pub(super) width: u64,
-    /// Their frames are read when they are needed.
+    /// The complete segments, by first leaf index. Their frame headers are loaded on demand.
     whole: BTreeMap<u64, Option<Frames>>,
     loaded: VecDeque<u64>,
     pieces: BTreeMap<u64, Frames>,
-    /// Files that were written since the last sync, and where the next frame goes.
+    /// The files written since the last sync, each with the offset for its next frame.
     unsynced: BTreeMap<u64, (Arc<dyn DataFile>, u64)>,
 }
 
 impl Segments {
-    /// Takes the first `size` leaves. `trusted` gives the end of a segment and its root there.
+    /// Opens the segment files for an audit log of `size` leaves. `trusted` maps a segment to its
+    /// end index and the trusted Merkle root at that index.
     pub(super) fn open(
         files: Arc<dyn Files>,
         dir: PathBuf,
@@ -90,7 +94,8 @@ impl Segments {
         Ok(all)
     }
 
-    /// A piece may not have been synced, so all of it is verified.
+    /// Loads an incomplete segment file. Every frame is verified, because the file may not have
+    /// been synced.
     fn load_piece(
         &mut self,
         segment: u64,
@@ -105,7 +110,7 @@ impl Segments {
         {
             used = frame.behind();
             let Some(stretch) = frame.read(&*file, segment) else { continue };
-            // The state may have become durable in the middle of a frame.
+            // The audit log size recorded in the state may fall in the middle of a frame.
             if frame.end > size {
                 if stretch.tree_before(size).root() != root {
                     continue;
@@ -115,7 +120,8 @@ impl Segments {
             frames.add(frame);
         }
         frames.link(trusted);
-        // With holes, what follows may be all that is left of them.
+        // Truncate only if no leaves are missing. Otherwise the rest of the file may hold their
+        // last remains.
         if surplus == Surplus::Cut && frames.holes(segment..size).is_empty() {
             file.give_back(used)?;
         }
@@ -123,7 +129,8 @@ impl Segments {
         Ok(())
     }
 
-    /// The stretch with this leaf. `root` is that of its segment, if that is complete.
+    /// Reads the batch that contains `leaf`. If the segment is complete, `root` is its trusted
+    /// Merkle root.
     pub(super) fn read(&mut self, leaf: u64, root: Option<Hash>) -> io::Result<Option<Stretch>> {
         let segment = self.segment_of(leaf);
         let kind = if self.whole.contains_key(&segment) { WHOLE } else { PIECE };
@@ -176,12 +183,13 @@ impl Segments {
         if is_whole { Ok(()) } else { self.damaged(segment) }
     }
 
-    /// Its name tells the next start that it has holes.
+    /// Reports a corrupt segment, and renames its file so that the next startup knows it is
+    /// incomplete.
     fn damaged(&mut self, segment: u64) -> io::Result<()> {
         SCRUB_DAMAGE[Damaged::Audit].inc();
         tracing::error!(
             segment,
-            "leaves of the audit log are damaged: another member is asked for them"
+            "leaves of the audit log are damaged and will be fetched from another member"
         );
         if self.whole.contains_key(&segment) {
             self.files.rename(&self.path(segment, WHOLE), &self.path(segment, PIECE))?;
@@ -190,7 +198,8 @@ impl Segments {
         Ok(())
     }
 
-    /// `after` is the root of the segment's tree behind the stretch.
+    /// Appends a batch of leaves to its segment file. `after` is the segment's Merkle root
+    /// including the batch.
     pub(super) fn write(&mut self, stretch: &Stretch, after: Hash) -> io::Result<()> {
         let segment = self.segment_of(stretch.first);
         if self.whole.contains_key(&segment) {
@@ -200,7 +209,8 @@ impl Segments {
             Some(open) => open.clone(),
             None => self.open_piece(segment)?,
         };
-        // Also if the write fails: the next one then takes its place.
+        // Record the offset first, so that if this write fails the next one overwrites the partial
+        // frame.
         self.unsynced.insert(segment, (Arc::clone(&file), offset));
         let frame = Frame::write(&*file, offset, stretch, after)?;
         self.unsynced.insert(segment, (file, frame.behind()));
@@ -212,7 +222,7 @@ impl Segments {
             frames.link(None);
             self.damaged(segment)?;
         }
-        // Else open files would pile up.
+        // Syncing closes the files, which bounds the number of open descriptors.
         if self.unsynced.len() > 2 { self.sync() } else { Ok(()) }
     }
 
@@ -236,7 +246,8 @@ impl Segments {
             return Ok(());
         }
         for (segment, (file, _)) in self.unsynced.clone() {
-            // A second sync would report success wrongly, so this must not pass for a lack of room.
+            // Hide the error kind, so that callers do not retry as they would for a full disk. A
+            // repeated fsync would falsely report success.
             file.sync_data().map_err(io::Error::other)?;
             if self.pieces.contains_key(&segment)
                 && self.holes(segment..segment + self.width).is_empty()
@@ -254,7 +265,7 @@ impl Segments {
         Ok(())
     }
 
-    /// What is known to be missing of a range, in order.
+    /// Returns the parts of `range` whose leaves are known to be missing, in ascending order.
     pub(super) fn holes(&self, range: Range<u64>) -> Vec<Range<u64>> {
         let (mut holes, none) = (Vec::<Range<u64>>::new(), Frames::default());
         let segments = (range.start / self.width..range.end.div_ceil(self.width))
@@ -275,7 +286,7 @@ impl Segments {
         self.whole.keys().take(1).chain(self.pieces.keys().take(1)).min().copied()
     }
 
-    /// Removes the segments that end at this leaf or before it.
+    /// Deletes the segment files whose leaves all have an index below `leaf`.
     pub(super) fn remove_below(&mut self, leaf: u64) -> io::Result<()> {
         while let Some(segment) = self.oldest().filter(|oldest| oldest + self.width <= leaf) {
             for kind in [SIDECAR, PIECE, WHOLE] {
@@ -288,14 +299,16 @@ impl Segments {
         Ok(())
     }
 
-    /// Has the headers of whole segments read, and compared with the state, again.
+    /// Drops the cached frame headers of complete segments, so that the next read loads and
+    /// verifies them again.
     pub(super) fn unload(&mut self) {
         for segment in self.loaded.drain(..) {
             self.whole.entry(segment).and_modify(|frames| *frames = None);
         }
     }
 
-    /// Its checksum begins with the segment's root, so that it passes for no other segment.
+    /// Reads a segment's search index file. Its checksum covers the segment's Merkle root, so a
+    /// file from another segment is rejected.
     pub(super) fn sidecar(&self, segment: u64, root: &Hash) -> Option<Vec<u8>> {
         let file = read(&*self.files, &self.path(segment, SIDECAR)).ok()?;
         let (bytes, sum) = file.split_last_chunk()?;

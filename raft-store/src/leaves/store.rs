@@ -1,4 +1,5 @@
-//! The tail and the segments as one.
+//! Combines the newest audit leaves, which are in memory, and the segment files on disk into one
+//! store.
 
 use std::io;
 use std::ops::Range;
@@ -17,21 +18,22 @@ use super::stretch::Stretch;
 use super::tail::Tail;
 use crate::config::Config;
 
-/// Between two attempts to write to a full disk.
+/// The delay between attempts to write to a full disk.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Why leaves are not served, or not taken.
+/// An error from reading or storing audit leaves.
 #[derive(Debug, thiserror::Error)]
 pub enum Unheld {
     #[error("this node does not have leaf {0} of the audit log")]
     Missing(u64),
     #[error("the leaves from {0} on do not hash to this node's audit log")]
     Foreign(u64),
-    #[error("the audit files: {0}")]
+    #[error("cannot access the audit files: {0}")]
     Io(#[from] io::Error),
 }
 
-/// Looks up the hashes that the state has: those of segments, and above.
+/// Looks up a trusted Merkle hash in the replicated state, which stores those of whole segments and
+/// larger subtrees.
 pub(crate) type Roots<'a> = &'a dyn Fn(Subtree) -> Option<Hash>;
 
 pub(crate) fn is_full(error: &io::Error) -> bool {
@@ -44,7 +46,7 @@ pub(crate) fn root_in(records: &impl Records, subtree: Subtree) -> Option<Hash> 
 
 #[derive(Debug)]
 pub(crate) struct LeafStore {
-    /// Locked before `tail`, and never while the records are.
+    /// Lock order: take this lock before `tail`, and never while holding the state's lock.
     segments: Mutex<Segments>,
     tail: Mutex<Tail>,
     is_closing: AtomicBool,
@@ -61,7 +63,8 @@ impl LeafStore {
         Ok(Self { segments: segments.into(), tail: tail.into(), is_closing: false.into() })
     }
 
-    /// Returns the index of the first, and the bytes that were appended since the start, before and after.
+    /// Buffers new audit leaves. Returns the index of the first one, and their byte range within
+    /// everything appended since startup.
     pub(crate) fn append(&self, head: &AuditHead, leaves: &[u8]) -> (u64, Range<u64>) {
         let mut tail = self.tail();
         let (first, before) = (tail.size, tail.bytes);
@@ -69,7 +72,8 @@ impl LeafStore {
         (first, before..tail.bytes)
     }
 
-    /// Goes on behind the head of a snapshot. What lies between is a hole.
+    /// Continues the audit log at the size recorded in a newly installed snapshot. The skipped
+    /// leaves are treated as missing.
     pub(crate) fn resume(&self, records: &impl Records) -> io::Result<()> {
         self.sync()?;
         let mut segments = self.segments();
@@ -78,7 +82,7 @@ impl LeafStore {
         Ok(())
     }
 
-    /// Moves the closed stretches from memory to the files.
+    /// Writes the finished batches of leaves from memory to their segment files, without syncing.
     pub(crate) fn write(&self) -> io::Result<()> {
         let closed = self.tail().closed.len();
         for _ in 0..closed {
@@ -90,8 +94,8 @@ impl LeafStore {
         Ok(())
     }
 
-    /// Makes all leaves durable. On a full disk it waits for room: the state must not get ahead of them, and
-    /// the node must not end.
+    /// Makes all audit leaves durable. On a full disk it waits for space, because the state must
+    /// not become durable before the leaves, and a full disk must not stop the node.
     pub(crate) fn sync(&self) -> io::Result<()> {
         self.tail().close();
         loop {
@@ -104,12 +108,12 @@ impl LeafStore {
         }
     }
 
-    /// From now on nobody waits for room.
+    /// Begins shutdown: from now on `sync` fails on a full disk instead of waiting for space.
     pub(crate) fn close(&self) {
         self.is_closing.store(true, Ordering::Relaxed);
     }
 
-    /// The verified stretch that has this leaf.
+    /// Returns the verified batch that contains `leaf`, from memory or from disk.
     pub(crate) fn stretch(&self, leaf: u64, roots: Roots<'_>) -> Result<Stretch, Unheld> {
         let recent = self.tail().with(leaf);
         let stored = || {
@@ -119,7 +123,8 @@ impl LeafStore {
         recent.map_or_else(stored, Ok)
     }
 
-    /// Keeps leaves from elsewhere, if they lead to a hash that is trusted here.
+    /// Stores leaves from a peer or an archive, after verifying them against a locally trusted
+    /// Merkle hash.
     pub(crate) fn fill(&self, stretch: &Stretch, roots: Roots<'_>) -> Result<(), Unheld> {
         let (first, end) = (stretch.first, stretch.end());
         let (size, newest) = {
@@ -148,7 +153,7 @@ impl LeafStore {
         Ok(self.segments().write(stretch, trusted)?)
     }
 
-    /// Makes durable what is in the files.
+    /// Syncs the segment files, without writing the leaves that are still in memory.
     pub(crate) fn sync_files(&self) -> io::Result<()> {
         self.segments().sync()
     }
@@ -159,7 +164,7 @@ impl LeafStore {
         segments.holes(range.start..end)
     }
 
-    /// The first leaf of the oldest segment that has a file.
+    /// Returns the index of the first leaf in the oldest segment file.
     pub(crate) fn oldest(&self) -> Option<u64> {
         self.segments().oldest()
     }
@@ -187,7 +192,8 @@ impl LeafStore {
 
     fn segments(&self) -> MutexGuard<'_, Segments> {
         let mut segments = self.segments.lock().unwrap_or_else(PoisonError::into_inner);
-        // It is known only from the first leaf on, and `apply` must not wait for this lock.
+        // The segment size is unknown until the first leaf is applied. It is copied here because
+        // the state machine must not wait for the `segments` lock.
         segments.width = 1 << self.tail().level;
         segments
     }

@@ -1,31 +1,34 @@
-//! Neighbouring leaves of one segment, with what is needed to verify them.
+//! A batch of consecutive audit leaves, with the Merkle hashes needed to verify them.
 
 use std::ops::Range;
 
 use merkle_log::{Frontier, bundle};
 use serde::{Deserialize, Serialize};
 
-/// Whoever trusts the root of the segment's tree behind these leaves can verify them, and then trusts the
-/// tree before them. So leaves are copied from the newest to the oldest.
+/// Consecutive audit leaves from one segment.
+///
+/// A trusted Merkle root at the end of the batch verifies both the leaves and the root at its
+/// start. Batches are therefore copied from newest to oldest.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Stretch {
     pub first: u64,
-    /// The tree of the leaves of the segment before `first`.
+    /// The Merkle frontier of the segment's leaves that precede this batch.
     pub before: Frontier,
     pub bundle: Vec<u8>,
 }
 
 impl Stretch {
-    /// With their indexes.
+    /// Iterates over the leaves and their indexes in the audit log.
     pub fn leaves(&self) -> impl Iterator<Item = (u64, &[u8])> {
         (self.first..u64::MAX).zip(bundle::leaves(&self.bundle))
     }
 
+    /// Returns the index after the last leaf.
     pub fn end(&self) -> u64 {
         self.first + self.leaves().count() as u64
     }
 
-    /// Those of its leaves that are in the range.
+    /// Trims the batch to the leaves whose indexes are in `range`.
     #[must_use]
     pub fn within(self, range: &Range<u64>) -> Self {
         if range.start <= self.first && self.end() <= range.end {
@@ -42,6 +45,7 @@ impl Stretch {
         }
     }
 
+    /// Returns the segment's Merkle frontier just before leaf `end`.
     pub fn tree_before(&self, end: u64) -> Frontier {
         let mut tree = self.before.clone();
         self.leaves().take_while(|(index, _)| *index < end).for_each(|(_, leaf)| tree.push(leaf));

@@ -1,4 +1,5 @@
-//! The newest leaves, in memory until the flusher has written them: `apply` touches no file.
+//! Buffers the newest audit leaves in memory until the flusher thread writes them, so that applying
+//! a log entry writes no files.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -11,15 +12,15 @@ use super::stretch::Stretch;
 
 #[derive(Debug)]
 pub(super) struct Tail {
-    /// A segment has 2^this leaves.
+    /// The base-2 logarithm of the number of leaves per segment.
     pub(super) level: u32,
     pub(super) size: u64,
-    /// Of the leaves of the newest segment.
+    /// The Merkle frontier of the newest segment.
     pub(super) tree: Frontier,
     open: Stretch,
-    /// Each with the root behind it.
+    /// Finished batches waiting to be written, each with the segment's Merkle root at its end.
     pub(super) closed: VecDeque<(Arc<Stretch>, Hash)>,
-    /// Of all leaves that were appended.
+    /// The total size of all leaves appended to this buffer.
     pub(super) bytes: u64,
 }
 
@@ -31,11 +32,12 @@ impl Tail {
         Self { level, size, tree, open, closed: VecDeque::new(), bytes: 0 }
     }
 
-    /// `apply` has hashed this bundle into `head`, which also knows the tree at the end of the last tile. Only the
-    /// ends of other stretches have their leaves hashed again.
+    /// Appends leaves that the state machine has already hashed into `head`, splitting them into
+    /// batches. The Merkle root at the last tile boundary is taken from `head`; other batch
+    /// boundaries require hashing the leaves again.
     pub(super) fn extend(&mut self, head: &AuditHead, leaves: &[u8]) {
         self.level = head.segment_level;
-        // With segments of 65,536 a stretch is a tile.
+        // With 65,536 leaves per segment, each batch is one Merkle tile of 256 leaves.
         let height = self.level / 2;
         let (mut unhashed, mut count) = (bundle::leaves(leaves), 0);
         for leaf in bundle::leaves(leaves) {

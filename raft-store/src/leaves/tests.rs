@@ -1,4 +1,5 @@
-//! The audit files against the leaves that `apply` made: after a cut, after damage, and filled from a liar.
+//! Tests that the audit files serve only correct leaves after truncation, after corruption, and
+//! when a peer sends forged data.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -26,7 +27,8 @@ struct Scene {
 }
 
 impl Scene {
-    /// With no files yet. Logs of different names differ from their first leaf on.
+    /// Builds an audit log of `size` leaves in memory, without files. Logs with different names
+    /// differ from the first leaf on.
     fn new(name: &str, size: usize) -> Self {
         let first = commands::initialise();
         let switch = || SwitchFormat { to: model::AUDIT_FORMAT }.into();
@@ -81,7 +83,8 @@ impl Scene {
         store.fill(stretch, &|subtree| root_in(&self.records, subtree))
     }
 
-    /// Each leaf is served right, or is shown as a hole.
+    /// Returns the indexes of unreadable leaves. Asserts that the store reports exactly those as
+    /// missing and returns all others correctly.
     fn missing(&self, store: &LeafStore) -> Vec<u64> {
         let mut missing = Vec::new();
         for (index, leaf) in (0..).zip(&self.leaves) {
@@ -159,7 +162,7 @@ fn another_history_is_taken_neither_from_a_peer_nor_from_the_disk() {
     assert_eq!(joiner.missing(&joiner.open()), (0..16).collect::<Vec<_>>());
 }
 
-/// A file of which these bytes can not be read.
+/// A file that fails every read that overlaps the given byte range.
 #[derive(Debug)]
 struct BadSector(fs::File, Range<u64>);
 

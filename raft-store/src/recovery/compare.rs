@@ -1,11 +1,11 @@
-//! Before a replica takes part, it asks the other members what it has promised them.
+//! Asks the peers which votes and acknowledgements they have seen from this node, to detect a disk
+//! that was rolled back.
 //!
-//! If its own log lacks any of that, the disk was put back to an older state, or the member is
-//! wrong. On the word of one member the node starts in [doubt](crate::doubt); on that of two it does
-//! not start.
+//! A peer can be wrong, so the node starts fenced if one peer reports a loss, and fails to start if
+//! two do.
 //!
-//! Members that cannot be reached are not waited for, because a node must be able to start alone.
-//! What only they know remains unknown.
+//! Unreachable peers are skipped, because a node must be able to start alone. A loss that only they
+//! know of goes undetected.
 
 use std::time::Duration;
 
@@ -18,11 +18,12 @@ use crate::messages::Message;
 use crate::promises::Promised;
 use crate::recovery::others::OtherMembers;
 
-/// For all answers together; the members are asked at once. A running peer answers within a round
-/// trip.
+/// How long to wait for the peers, which are queried in parallel. A running peer responds within
+/// one round trip.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Returns the members that answered.
+/// Checks this node's disk against each reachable peer's record of its votes and acknowledgements.
+/// Returns the peers that responded.
 pub(crate) async fn compare(
     doubts: &Doubts,
     others: &OtherMembers,
@@ -43,9 +44,9 @@ pub(crate) async fn compare(
                 compared.push(node);
             }
             Ok((node, Err(why))) => {
-                tracing::debug!(%node, %why, "a member did not say what this node had promised it");
+                tracing::debug!(%node, %why, "a member did not respond to the check for lost votes and entries");
             }
-            Err(error) => tracing::warn!(%error, "a member could not be asked"),
+            Err(error) => tracing::warn!(%error, "failed to query a member"),
         }
     }
     compared.sort_unstable();

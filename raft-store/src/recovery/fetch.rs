@@ -1,9 +1,9 @@
-//! Fetches a snapshot from a peer, for a node whose state is lost and whose snapshots do not reach
-//! its log.
+//! Downloads a snapshot from a peer when the state is lost and all local snapshots end before the
+//! log begins.
 //!
-//! A member's snapshot holds committed entries only, so a node may use it before it takes part. The
-//! node asks for it in parts: it sets the pace itself, and resumes where a connection broke. The
-//! file is verified before it is used.
+//! A snapshot holds only committed entries, so it is safe to use before Raft starts. The node pulls
+//! it in chunks at its own pace, resumes after a broken connection, and verifies the file before
+//! use.
 
 use std::io::{self, Write};
 use std::time::Duration;
@@ -22,34 +22,34 @@ use crate::recovery::others::{OtherMember, OtherMembers};
 use crate::snapshots::{SnapshotDirectory, SnapshotFile};
 use crate::types::index_of;
 
-/// How long the node keeps asking before it gives up: the other members may be starting as well.
+/// How long to keep asking peers for a snapshot. They may still be starting up themselves.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 const OFFER_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const PART_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often in a row one part is requested again.
+/// The maximum number of consecutive retries for one snapshot chunk.
 const RETRIES_MAX: u32 = 10;
 
-/// Why there is no snapshot from another member.
+/// An error from fetching a snapshot from a peer.
 #[derive(Debug, Error)]
 pub(crate) enum FetchError {
-    #[error("no other member was asked")]
+    #[error("no download from another member was attempted")]
     NotAsked,
-    #[error("no other member is known here")]
+    #[error("this node knows no other member")]
     NoMember,
-    #[error("no other member has one that does")]
+    #[error("no other member offered a recent enough snapshot")]
     NoneReaches,
-    #[error("the one of node {node} could not be fetched: {source}")]
+    #[error("the snapshot of node {node} could not be fetched: {source}")]
     Download { node: NodeId, source: DownloadError },
-    #[error("the one that was fetched could not be kept: {0}")]
+    #[error("the fetched snapshot could not be stored: {0}")]
     NotKept(io::Error),
 }
 
 #[derive(Debug, Error)]
 pub(crate) enum DownloadError {
-    #[error("it ends early")]
+    #[error("the file is truncated")]
     Short,
-    #[error("it is not what was offered")]
+    #[error("the file does not match the offered snapshot")]
     Other,
     #[error(transparent)]
     Call(#[from] CallError),
@@ -59,12 +59,13 @@ pub(crate) enum DownloadError {
 
 pub(crate) struct Fetcher {
     pub(crate) others: OtherMembers,
-    /// The connections opened here stay on this runtime.
+    /// The runtime that runs the download and keeps the connections it opens.
     pub(crate) runtime: Handle,
 }
 
 impl Fetcher {
-    /// Puts a snapshot that reaches `index` into the directory, or says why there is none. Blocks.
+    /// Downloads a snapshot that includes log entry `index` into the snapshot directory. Blocks the
+    /// calling thread.
     pub(crate) fn fetch(
         &self,
         snapshots: &SnapshotDirectory,
@@ -75,7 +76,7 @@ impl Fetcher {
         snapshots.add(&found).map(drop).map_err(FetchError::NotKept)
     }
 
-    /// A verified snapshot that reaches `index`, in a temporary file.
+    /// Downloads a snapshot that includes log entry `index` into a temporary file, and verifies it.
     pub(crate) async fn fetch_from(
         &self,
         others: &[OtherMember],
@@ -94,7 +95,7 @@ impl Fetcher {
                 match self.download(&other, &offer, snapshots).await {
                     Ok(found) => return Ok(found),
                     Err(source) => {
-                        tracing::warn!(%node, error = %source, "a snapshot was not fetched");
+                        tracing::warn!(%node, error = %source, "failed to fetch a snapshot");
                         why = FetchError::Download { node, source };
                     }
                 }
@@ -104,7 +105,8 @@ impl Fetcher {
         Err(why)
     }
 
-    /// Newest first.
+    /// Asks the peers for snapshots that include log entry `index`, and returns their offers,
+    /// newest first.
     async fn offers(&self, others: &[OtherMember], index: u64) -> Vec<(OtherMember, Offer)> {
         let mut asked = JoinSet::new();
         for other in others.iter().cloned() {

@@ -1,5 +1,5 @@
-//! `node.json`: whose replica a directory holds. It is written last when a replica is created, so a
-//! directory without it holds none.
+//! `node.json` records which cluster and node a data directory belongs to. It is written last when
+//! a replica is created, so a directory without it holds no replica.
 
 use std::path::Path;
 
@@ -9,7 +9,8 @@ use crate::config::Config;
 use crate::error::OpenError;
 use crate::files::write_durably;
 
-/// Written once. Unknown fields are refused, as in every stored format.
+/// The contents of `node.json`, which never change. Unknown fields are rejected, as in every stored
+/// format.
 #[derive(Debug, Deserialize, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Identity {
@@ -40,7 +41,8 @@ impl Identity {
         struct Versioned {
             format: u32,
         }
-        // Checked first, because a newer format may have other fields.
+        // Check the version before parsing the rest, because a newer format may have different
+        // fields.
         if let Ok(Versioned { format }) = serde_json::from_slice(found)
             && format > self.format
         {
@@ -49,7 +51,7 @@ impl Identity {
         }
         let foreign = |what: String| OpenError::Foreign { dir: dir.to_path_buf(), what };
         let found: Self = serde_json::from_slice(found)
-            .map_err(|error| foreign(format!("node.json can not be read: {error}")))?;
+            .map_err(|error| foreign(format!("cannot parse node.json: {error}")))?;
         if found != *self {
             return Err(foreign(format!("found {found:?}, expected {self:?}")));
         }

@@ -1,4 +1,4 @@
-//! Questions to the other members, outside of Raft.
+//! A client for the RPCs that recovery sends to peers outside the Raft protocol.
 
 use std::io;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use crate::codec::{decode, encode};
 use crate::config::Addresses;
 use crate::messages::Message;
 
-/// Why a member gave no answer that this one understands.
+/// An RPC to a peer failed, or its response could not be decoded.
 #[derive(Debug, Error)]
 pub(crate) enum AskError {
     #[error(transparent)]

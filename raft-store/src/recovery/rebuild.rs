@@ -1,7 +1,7 @@
-//! Opens the state, or rebuilds it if it is damaged or does not reach the log.
+//! Opens the state, or rebuilds it if it is corrupt or ends before the log begins.
 //!
-//! A rebuild begins with the newest snapshot on this node that reaches the log; without one, with
-//! the whole log, or with a snapshot of another member. The damaged state goes to the quarantine.
+//! A rebuild starts from the newest local snapshot that leaves no gap before the log. Failing that,
+//! it replays the whole log or fetches a peer's snapshot. The corrupt state is quarantined.
 
 use std::io;
 use std::time::Duration;
@@ -13,18 +13,20 @@ use crate::recovery::report::RecoveryPath;
 use crate::snapshots::{SnapshotDirectory, SnapshotFile};
 use crate::state::{Generations, Loaded, Unopened};
 
-/// A second damage within this time is not put down to chance.
+/// A second corruption within this period is treated as a hardware fault, and the node does not
+/// start.
 const DAMAGE_SPAN: Duration = Duration::from_hours(1);
 
-/// Fetches a snapshot that reaches this index from another member into the directory.
+/// A callback that downloads a peer's snapshot that includes the given log index.
 pub(crate) type Fetch<'a> = &'a dyn Fn(&SnapshotDirectory, u64) -> Result<(), FetchError>;
 
-/// A [`Fetch`] for recovery without peers.
+/// A snapshot download callback that always fails, for recovery without peers.
 pub(crate) fn no_peers(_: &SnapshotDirectory, _: u64) -> Result<(), FetchError> {
     Err(FetchError::NotAsked)
 }
 
-/// The state, how it was found, and why it was put into the quarantine, if it was.
+/// Opens or rebuilds the state. Also returns how it was recovered and, after a rebuild, what was
+/// wrong with the old state.
 pub(super) fn open_state(
     generations: &Generations,
     snapshots: &SnapshotDirectory,
@@ -33,9 +35,9 @@ pub(super) fn open_state(
 ) -> Result<(Loaded, RecoveryPath, Option<String>), OpenError> {
     let purged = log.state().purged.map_or(0, |purged| purged.index);
     let current = match generations.current() {
-        // Everything that the file says can be found without it.
+        // A corrupt `CURRENT` file is not fatal, because the state can be rebuilt without it.
         Err(error) if error.kind() == io::ErrorKind::InvalidData => {
-            tracing::error!(%error, "the state's own pointer is damaged");
+            tracing::error!(%error, "the file state/CURRENT is damaged");
             None
         }
         current => current.map_err(OpenError::io(generations.path(0)))?,
@@ -44,7 +46,7 @@ pub(super) fn open_state(
     let exists = generations.exists(number);
     let found = match current {
         Some(current) if exists => generations.open(&current, snapshots),
-        Some(_) | None => Err(Unopened::Damaged(Damage::new("there is no generation"))),
+        Some(_) | None => Err(Unopened::Damaged(Damage::new("the state directory is missing"))),
     };
     let why = match found {
         Ok(loaded) if loaded.note.index() >= purged => {
@@ -53,14 +55,14 @@ pub(super) fn open_state(
         }
         Ok(loaded) => {
             let applied = loaded.note.index();
-            format!("it ends at {applied}, but the log is purged up to {purged}")
+            format!("the state ends at index {applied}, but the log is purged up to {purged}")
         }
         Err(Unopened::Damaged(damage)) => damage.to_string(),
         Err(Unopened::Marker(error)) => return Err(OpenError::io(generations.path(0))(error)),
     };
-    tracing::error!(generation = number, %why, "the state is damaged and will be built anew");
-    // If the generation is gone, an interrupted start has moved it to the quarantine: that is the
-    // same damage, not a second one.
+    tracing::error!(generation = number, %why, "the state is damaged and will be rebuilt");
+    // If the state's directory is gone, an interrupted startup has already quarantined it. Do not
+    // count that as a second corruption.
     if exists {
         if generations.quarantined_within(DAMAGE_SPAN) > 0 {
             let quarantine = generations.quarantine_dir().to_path_buf();
@@ -73,7 +75,7 @@ pub(super) fn open_state(
     Ok((loaded, path, Some(why)))
 }
 
-/// A new, empty state, in use.
+/// Creates an empty state and makes it the current one.
 pub(super) fn empty(generations: &Generations) -> Result<Loaded, OpenError> {
     let path = generations.path(0);
     let made = generations.empty();
@@ -95,8 +97,8 @@ fn rebuild(
     if purged == 0 {
         return Ok((empty(generations)?, RecoveryPath::FromLog));
     }
-    let why = format!("{why}; no snapshot here reaches the log, which begins after {purged}");
-    tracing::warn!(%why, "the others are asked for a snapshot");
+    let why = format!("{why}; no local snapshot covers the log entries purged up to {purged}");
+    tracing::warn!(%why, "requesting a snapshot from the other members");
     let fetched = fetch(snapshots, purged);
     fetched.map_err(|error| OpenError::NoState { why: format!("{why}, and {error}") })?;
     match from_snapshots(generations, snapshots, log, purged)? {
@@ -112,8 +114,8 @@ fn from_snapshots(
     purged: u64,
 ) -> Result<Option<Loaded>, OpenError> {
     for snapshot in snapshots.all().into_iter().filter(|snapshot| snapshot.index() >= purged) {
-        // The snapshot may come from another member, fetched by this start or by an interrupted
-        // one.
+        // Check the snapshot against the local log, because it may have been fetched from a peer,
+        // now or during an interrupted startup.
         check_agreement(&snapshot, log)?;
         match generations.over(&snapshot) {
             Ok(loaded) => {
@@ -123,15 +125,15 @@ fn from_snapshots(
             }
             Err(error) => {
                 let path = snapshot.path.display();
-                tracing::error!(%path, %error, "the state can not be built from a snapshot");
+                tracing::error!(%path, %error, "cannot rebuild the state from this snapshot");
             }
         }
     }
     Ok(None)
 }
 
-/// A snapshot holds committed entries only. If this log has another entry at the snapshot's last
-/// index, the end of the log was never committed, and openraft cannot start from that.
+/// Fails if the log has a different term at the snapshot's last index. The log then ends in
+/// uncommitted entries that conflict with the snapshot, and openraft cannot start from that.
 fn check_agreement(snapshot: &SnapshotFile, log: &wal::Log) -> Result<(), OpenError> {
     let Some(last) = snapshot.meta.last_log_id else { return Ok(()) };
     let found = log.read(last.index()..=last.index());
@@ -139,6 +141,6 @@ fn check_agreement(snapshot: &SnapshotFile, log: &wal::Log) -> Result<(), OpenEr
     if found.iter().all(|entry| entry.term == **last.committed_leader_id()) {
         return Ok(());
     }
-    let why = "the end of the log contradicts what the others have committed".into();
+    let why = "the end of the log conflicts with the committed entries in the snapshot".into();
     Err(OpenError::NoState { why })
 }

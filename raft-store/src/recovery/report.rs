@@ -1,36 +1,37 @@
-//! How a start found the replica's files.
+//! Describes how a replica's files were recovered at startup.
 
 use model_types::NodeId;
 use serde::{Deserialize, Serialize};
 
-/// Where the state came from. Crosses the wire between members: append variants only.
+/// How the state was recovered at startup. Sent between nodes, so add new variants only at the end.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum RecoveryPath {
     /// The replica is new.
     Created,
-    /// The state was whole.
+    /// The stored state was intact.
     Whole,
-    /// From a snapshot on this node and the log after it.
+    /// The state was rebuilt from a local snapshot and the log entries after it.
     FromSnapshot,
-    /// From the whole log.
+    /// The state was rebuilt by replaying the whole log.
     FromLog,
-    /// From a snapshot of another member and the log after it.
+    /// The state was rebuilt from a peer's snapshot and the log entries after it.
     FromPeer,
 }
 
+/// The findings of recovery at startup.
 #[derive(Clone, Debug, Eq, PartialEq, Serialize)]
 pub struct RecoveryReport {
     pub path: RecoveryPath,
-    /// Why the state was put into the quarantine, if it was.
+    /// If the old state was corrupt and had to be quarantined, the reason.
     pub quarantined: Option<String>,
     /// Bytes of an unfinished write, removed from the end of the log.
     pub trimmed_log_bytes: u64,
-    /// The last index in the state; the log goes on to `last_log_index`.
+    /// The last log index applied to the recovered state.
     pub applied_index: u64,
     pub last_log_index: u64,
-    /// The members that said what this node had promised them.
+    /// The peers that responded when this node checked for lost votes and log entries.
     pub compared_with: Vec<NodeId>,
-    /// The member on whose word this node started in doubt.
+    /// The peer whose report of lost data caused this node to start fenced.
     pub doubted_by: Option<NodeId>,
 }

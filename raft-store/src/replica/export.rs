@@ -1,4 +1,4 @@
-//! Snapshots on request: for an operator, and as the content of a backup.
+//! Builds snapshots on demand, for operators and for backups.
 
 use std::io;
 use std::time::Duration;
@@ -33,7 +33,8 @@ impl Replica {
                 if Instant::now() >= deadline {
                     return Err(SnapshotError::Timeout);
                 }
-                // openraft ignores this while it builds another snapshot, so the loop asks again.
+                // openraft ignores the trigger while another snapshot is being built, so the loop
+                // repeats it.
                 let triggered = self.0.raft.trigger().snapshot().await;
                 triggered.map_err(|_| SnapshotError::Stopped)?;
                 let again = deadline.min(Instant::now() + RETRY_INTERVAL);

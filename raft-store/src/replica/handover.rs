@@ -1,8 +1,8 @@
-//! Transfers the leadership to another voter, and takes it back if that voter does not lead.
+//! Transfers leadership to another voter, and reclaims it if the transfer fails.
 //!
-//! From the moment openraft's leader names its successor it refuses every proposal and sends no
-//! heartbeats, so nobody leads until the successor is elected. If it never is, this node must end
-//! that state itself.
+//! Once a transfer starts, openraft rejects proposals and stops heartbeats, so the cluster has no
+//! leader until the target is elected. If that never happens, this node must start an election
+//! itself.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,9 +22,8 @@ use crate::replica::Replica;
 use crate::types::{Vote, index_of};
 
 impl Replica {
-    /// Transfers the leadership to another voter, and returns when that voter leads. Proposals are
-    /// refused meanwhile. If the transfer fails, this node leads on, or whoever was elected
-    /// instead.
+    /// Transfers leadership to voter `to` and waits until it is elected. Proposals are rejected
+    /// meanwhile. If the transfer fails, this node or another one becomes the leader.
     pub fn transfer_leader(
         &self,
         to: NodeId,
@@ -48,7 +47,8 @@ impl Replica {
             if !handover.wait_for_successor(deadline).await {
                 return Err(TransferError::Timeout);
             }
-            // Runs to its end even if the caller stops waiting: half a transfer leaves no leader.
+            // Use a separate task so that the transfer completes even if the caller gives up. A
+            // half-finished transfer leaves no leader.
             let transfer = self.0.runtime.handle().spawn(async move {
                 let outcome = handover.run().await;
                 drop(turn);
@@ -67,16 +67,16 @@ struct Handover {
     raft: Raft,
     leader: watch::Receiver<Leader>,
     proposing: Arc<RwLock<()>>,
-    /// How long it takes to notice that nobody leads and to elect another leader.
+    /// The time needed to detect a leader failure and elect a new leader.
     election_time: Duration,
-    /// The term in which this node leads.
+    /// This node's term as leader when the transfer began.
     term: u64,
     to: NodeId,
 }
 
 impl Handover {
-    /// Waits until the successor answers and has everything the log held at the time of the call: a
-    /// successor that lags declines.
+    /// Waits until the transfer target is responsive and has replicated the log as of this call. A
+    /// lagging target would decline the transfer.
     async fn wait_for_successor(&self, deadline: Instant) -> bool {
         const RETRY_INTERVAL: Duration = Duration::from_millis(5);
         let give_up = deadline.min(Instant::now() + self.election_time);
@@ -101,7 +101,8 @@ impl Handover {
     }
 
     async fn run(mut self) -> Result<(), TransferError> {
-        // Proposals that come meanwhile wait, and are then refused.
+        // Let proposals in flight finish. New ones wait on the lock, and are rejected once the
+        // transfer starts.
         let quiet = timeout(self.election_time / 2, self.proposing.write()).await;
         let triggered = self.raft.trigger().transfer_leader(self.to.0).await;
         drop(quiet);
@@ -110,7 +111,7 @@ impl Handover {
         if leader.is_none() {
             tracing::warn!(
                 to = %self.to,
-                "the leadership was not taken over: this node takes it back"
+                "the leadership was not taken over: this node starts an election to reclaim it"
             );
             self.take_back().await?;
             leader = self.next_leader().await?;
@@ -125,7 +126,7 @@ impl Handover {
         }
     }
 
-    /// The leader of a later term, if one is elected in time.
+    /// Waits for a leader to be elected in a later term. Returns `None` on timeout.
     async fn next_leader(&mut self) -> Result<Option<NodeId>, TransferError> {
         let term = self.term;
         let later = self.leader.wait_for(|leader| leader.is_some_and(|(now, _)| now > term));
@@ -136,8 +137,8 @@ impl Handover {
         }
     }
 
-    /// Votes for the successor, which did not ask for it: that ends this node's term. Then asks the
-    /// other voters for theirs. The successor never learns of the vote, so it is not elected by it.
+    /// Aborts a stalled transfer. This node steps down by voting for the target in the next term,
+    /// then starts an election. The target never learns of that vote, so cannot win with it.
     async fn take_back(&self) -> Result<(), TransferError> {
         let last_log_id = self.raft.data_metrics().borrow_watched().last_log;
         let vote = Vote::new(self.term + 1, self.to.0);

@@ -1,4 +1,4 @@
-//! Changing who belongs to the cluster and who votes.
+//! Raft membership changes: adding, promoting and removing nodes.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::error::MembershipError;
 use crate::replica::Replica;
 
 impl Replica {
-    /// Makes this replica a cluster of one, and returns when it leads.
+    /// Bootstraps a single-node cluster and waits until this replica is its leader.
     pub fn initialise(&self) -> BoxFuture<'_, Result<(), MembershipError>> {
         Box::pin(async move {
             let members = BTreeSet::from([self.0.node.0]);
@@ -25,12 +25,12 @@ impl Replica {
             let leads = self.0.raft.wait(Some(Duration::from_secs(10)));
             let leads =
                 leads.state(ServerState::Leader, "a cluster of one elects its member").await;
-            leads.map(drop).map_err(|_| MembershipError::Unknown("it does not lead yet"))
+            leads.map(drop).map_err(|_| MembershipError::Unknown("this node is not the leader yet"))
         })
     }
 
-    /// Replicates the log to a node that does not vote. The node needs an address and a place in
-    /// the roster first. Adding it again changes nothing.
+    /// Adds a non-voting member. The node must already have a known address and be allowed to
+    /// connect. Adding it again has no effect.
     pub fn add_learner(
         &self,
         node: NodeId,
@@ -72,27 +72,28 @@ impl Replica {
         Box::pin(async move {
             let set = BTreeSet::from([node.0]);
             if self.status().voters.iter().any(|half| half.contains(&node)) {
-                // Without `retain`, so that it does not become a learner.
+                // Pass `retain = false`, so that the removed voter does not stay on as a learner.
                 return self.change(ChangeMembers::RemoveVoters(set), false, deadline).await;
             }
             self.change(ChangeMembers::RemoveNodes(set), true, deadline).await
         })
     }
 
-    /// Runs to its end even if the caller stops waiting: an unfinished change leaves a joint
-    /// configuration.
+    /// Runs a membership change to completion even if the caller stops waiting, so that the cluster
+    /// is not left in a joint configuration.
     async fn change(
         &self,
         members: ChangeMembers<u64, ()>,
         retain: bool,
         deadline: Instant,
     ) -> Result<u64, MembershipError> {
-        // May use the reserve: the change is small, and may be what frees disk space.
+        // Membership changes may use the reserved disk space: they are small, and may be needed to
+        // free space.
         if self.leading().is_ok() && !self.0.budget.admit_change(true, 0) {
             return Err(MembershipError::Refused("the disk is full".into()));
         }
         let turn = timeout_at(deadline, Arc::clone(&self.0.changing).lock_owned()).await;
-        let turn = turn.map_err(|_| MembershipError::Refused("another change goes on".into()))?;
+        let turn = turn.map_err(|_| MembershipError::Refused("another change of membership is in progress".into()))?;
         let raft = self.0.raft.clone();
         let change = self.0.runtime.handle().spawn(async move {
             let changed = raft.change_membership(members, retain).await;

@@ -1,7 +1,7 @@
-//! Proposing a command: from an encoded command to what applying it answered.
+//! Proposes a command to Raft and returns the result of applying it.
 //!
-//! Retries only what is definitely not in the log. What to do about an unknown outcome is the
-//! caller's decision.
+//! A proposal is retried only if it was definitely not appended. The caller decides how to handle
+//! an unknown outcome.
 
 use std::time::Duration;
 
@@ -17,19 +17,20 @@ use crate::error::ProposeError;
 use crate::replica::Replica;
 use crate::types::{CommittedLeader, Proposal};
 
-/// A command that is in the log of a quorum and was applied here.
+/// The result of a command that was committed and then applied on this node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Committed {
     pub index: u64,
     pub term: u64,
     pub outcome: Outcome,
-    /// The leaf of the audit log that records it.
+    /// The index of the audit leaf that records the command.
     pub leaf: Option<u64>,
 }
 
-/// Why one attempt failed.
+/// Why one attempt to propose a command failed.
 enum Refused {
-    /// Definite: this node leads, but no quorum has confirmed that lately.
+    /// This node is the leader but no quorum has confirmed that recently. The command was not
+    /// appended.
     NoLease,
     Final(ProposeError),
 }
@@ -51,8 +52,8 @@ impl Replica {
         self.propose_in_term(term, command, deadline).await
     }
 
-    /// As [`Replica::propose`], but only if this node still leads in `term`, the term in which the
-    /// command was decided.
+    /// Like [`Replica::propose`], but fails unless this node is still the leader of `term`, the
+    /// term in which the caller read the state to build the command.
     pub fn propose_in_term(
         &self,
         term: u64,
@@ -62,7 +63,8 @@ impl Replica {
         Box::pin(async move {
             const RETRY_INTERVAL: Duration = Duration::from_millis(5);
             let proposal = Proposal(command.to_bytes());
-            // A follower cannot judge the quorum's disk space; it reports `NotLeader` below.
+            // Only the leader checks disk space. On a follower, the proposal fails with `NotLeader`
+            // below.
             let (budget, is_record) = (&self.0.budget, command.change.is_record());
             let admits = || {
                 (!is_record || budget.has_room_for_uses())
@@ -76,7 +78,8 @@ impl Replica {
             }
             let _proposing = self.0.proposing.read().await;
             loop {
-                // Read before the attempt: a quorum may answer right after the refusal.
+                // Check for a newly elected leader before proposing, because a quorum may confirm
+                // it just after the proposal is rejected.
                 let new = self.is_new();
                 match self.propose_once(term, proposal.clone(), deadline).await {
                     // A newly elected leader accepts nothing until a quorum has answered it.
@@ -101,7 +104,7 @@ impl Replica {
         let committed = async {
             let write = self.0.raft.write(proposal).responder(responder);
             let queued = write.with_leader(CommittedLeader::from(term)).await;
-            // Raft's queue is closed: the command was not taken.
+            // Raft's input queue is closed, so the command was definitely not appended.
             queued.map_err(|_| ProposeError::Stopped)?;
             answer.await.map_err(|_| ProposeError::Unknown("the replica stopped"))
         };
@@ -114,8 +117,8 @@ impl Replica {
                 outcome: response.data.0.expect("a command has an outcome"),
                 leaf: response.data.1,
             }),
-            // openraft answers this only before it appends; afterwards it answers
-            // `LogEntryDiscarded`.
+            // openraft returns `ForwardToLeader` only before appending the entry. Afterwards it
+            // returns `LogEntryDiscarded`.
             Err(ClientWriteError::ForwardToLeader(forward)) => {
                 Err(if matches!(forward.reason, ForwardReason::LeaseExpired) {
                     Refused::NoLease
@@ -129,11 +132,11 @@ impl Replica {
             Err(
                 ClientWriteError::ChangeMembershipError(_)
                 | ClientWriteError::PreconditionFailed(_),
-            ) => Err(ProposeError::Unknown("raft answered for another request").into()),
+            ) => Err(ProposeError::Unknown("Raft returned an unexpected error").into()),
         }
     }
 
-    /// Whether this node leads and no quorum has answered it yet.
+    /// Whether this node is a newly elected leader that no quorum has acknowledged yet.
     fn is_new(&self) -> bool {
         let metrics = self.0.raft.metrics();
         let metrics = metrics.borrow_watched();

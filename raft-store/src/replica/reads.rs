@@ -1,4 +1,4 @@
-//! Reading the records: with a barrier for linearizable reads, or as they are here.
+//! Local reads of the replicated state, and the barrier that makes them linearizable.
 
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
@@ -11,8 +11,8 @@ use crate::replica::Replica;
 use crate::state::View;
 
 impl Replica {
-    /// Proves that this node leads at some moment after the call, and waits until everything that
-    /// was committed before is applied here. Reads after it are linearizable.
+    /// Confirms this node's leadership with a quorum (`ReadIndex`) and waits until all previously
+    /// committed entries are applied. Reads made afterwards are linearizable.
     pub fn barrier(&self, deadline: Instant) -> BoxFuture<'_, Result<u64, BarrierError>> {
         Box::pin(async move {
             let within = deadline.saturating_duration_since(Instant::now());
@@ -31,7 +31,7 @@ impl Replica {
         })
     }
 
-    /// Waits until everything up to `index` is applied here, whoever leads.
+    /// Waits until this node has applied the log up to `index`. Works on followers too.
     pub async fn applied(&self, index: u64, deadline: Instant) -> Result<(), BarrierError> {
         let mut metrics = self.0.raft.metrics();
         while self.0.store.note().index() < index {
@@ -41,19 +41,18 @@ impl Replica {
         Ok(())
     }
 
-    /// Reads the records at one point in time. Nothing is applied while `look` runs. Calling `read`
-    /// inside `look` can deadlock.
+    /// Runs the closure on a consistent view of the records. No entries are applied meanwhile.
+    /// Nested calls can deadlock.
     pub fn read<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> T {
         self.0.store.read(look)
     }
 
-    /// Reads the records and returns the term with the result, if this node leads as far as it
-    /// knows and has applied everything that was acknowledged before its term.
+    /// Reads the records and also returns the term, if this node believes it is the leader and has
+    /// applied all entries of earlier terms.
     ///
-    /// This alone proves nothing: another node may lead by now and have acknowledged changes that
-    /// are missing here. But then nothing that is proposed from now on is committed in this term.
-    /// So a caller that decides on this read and passes the term to [`Replica::propose_in_term`]
-    /// needs no barrier.
+    /// The read can be stale if another leader has been elected, but then no new proposal can
+    /// commit in the returned term. A caller that passes the term to [`Replica::propose_in_term`]
+    /// therefore needs no read barrier.
     pub fn read_leading<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> Option<(u64, T)> {
         let term = self.leading().ok()?;
         self.0.store.read_if_applied_in(term, look).map(|result| (term, result))

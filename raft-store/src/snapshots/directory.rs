@@ -1,5 +1,5 @@
-//! The directory of snapshots: keeps the two newest that were verified, and the one below the
-//! state.
+//! Manages the snapshot directory. It retains the two newest verified snapshots, and the base
+//! snapshot that the live state reads from.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,8 @@ use crate::metrics::SNAPSHOT_DAMAGED;
 use crate::snapshots::format::{self, Contents, Origin, read_chunk, read_ends};
 use crate::types::{SnapshotMeta, TypeConfig, index_of};
 
-/// The log is purged only up to the older one, so that one snapshot may turn out unreadable.
+/// The number of snapshots to retain. The log is purged only up to the older one, so that losing
+/// either is recoverable.
 const KEPT: usize = 2;
 
 /// A snapshot that was verified. Hold a clone of this while reading from its file.
@@ -27,7 +28,7 @@ pub(crate) struct SnapshotFile {
     pub(crate) contents: Arc<Contents>,
 }
 
-/// A snapshot as openraft passes it on.
+/// openraft's snapshot type: metadata plus the snapshot file.
 pub(crate) type Built = SnapshotOf<TypeConfig, SnapshotFile>;
 
 #[derive(Debug)]
@@ -37,21 +38,21 @@ pub(crate) struct SnapshotDirectory {
     quarantine: PathBuf,
     origin: Origin,
     key: SetKey,
-    /// Ascending by index.
+    /// The retained snapshots, in ascending order of log index.
     files: Mutex<Vec<SnapshotFile>>,
-    /// The snapshot below the state. It is kept even when newer ones exist.
+    /// The snapshot that the live state reads from. It is retained even when newer ones exist.
     base: Mutex<Option<PathBuf>>,
     temporaries: AtomicU64,
     kept: AtomicUsize,
 }
 
-/// What became of a damaged snapshot.
+/// The result of trying to quarantine a corrupt snapshot.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Quarantined {
-    /// It had already been replaced by a newer one.
+    /// The snapshot had already been deleted in favour of a newer one.
     AlreadyRemoved,
     Moved,
-    /// It stays where it is, because the state is built on it.
+    /// The snapshot was not moved, because the live state reads from it.
     InUse,
 }
 
@@ -85,13 +86,14 @@ impl SnapshotDirectory {
         for name in disk.list(&dir)? {
             let path = dir.join(&name);
             if path.extension().is_none_or(|extension| extension != "snapshot") {
-                // Left by an interrupted upload or build.
+                // Delete temporary files left by an interrupted upload or build.
                 disk.remove(&path)?;
                 continue;
             }
             match SnapshotFile::verify(&*disk, &path, origin, &key) {
                 Ok(file) => files.push(file),
-                // Written by a newer program: it is whole, and must stay for that program.
+                // A snapshot from a newer release is not corrupt. Fail, and leave it in place for
+                // that release.
                 Err(error) if error.kind() == io::ErrorKind::Unsupported => {
                     return Err(io::Error::new(error.kind(), format!("{name}: {error}")));
                 }
@@ -115,7 +117,7 @@ impl SnapshotDirectory {
         self.origin
     }
 
-    /// The names of everything in the quarantine: snapshots and states.
+    /// Lists the corrupt snapshots and state directories that have been quarantined.
     pub(crate) fn quarantined(&self) -> Vec<String> {
         let mut names = self.disk.list(&self.quarantine).unwrap_or_default();
         names.sort();
@@ -129,33 +131,34 @@ impl SnapshotDirectory {
     /// Opens the newest snapshot. As long as the [`SnapshotFile`] is held, the stream can be read
     /// to its end, even if the snapshot is removed meanwhile.
     pub(crate) fn open_newest(&self) -> io::Result<Option<(SnapshotFile, Stream)>> {
-        // `remove_outdated` takes a file out of this list, under the same lock, before it removes
-        // it.
+        // Holding the lock keeps the file from being deleted before it is opened: `remove_outdated`
+        // must first take it off this list.
         let files = self.files();
         let open =
             |file: &SnapshotFile| Ok((file.clone(), Stream::over(self.disk.open(&file.path)?)?));
         files.last().map(open).transpose()
     }
 
-    /// Newest first.
+    /// Returns all retained snapshots, newest first.
     pub(crate) fn all(&self) -> Vec<SnapshotFile> {
         self.files().iter().rev().cloned().collect()
     }
 
-    /// The log up to here is not needed to rebuild the state, even if one snapshot is lost.
+    /// Returns the index up to which the log can be purged while still allowing a rebuild from the
+    /// oldest retained snapshot.
     pub(crate) fn purgeable_index(&self) -> u64 {
         let files = self.files();
         files.iter().rev().nth(self.kept.load(Ordering::Relaxed) - 1).map_or(0, SnapshotFile::index)
     }
 
-    /// While the disk is short the older snapshot goes, and the log up to the newer one. Should that one be
-    /// damaged, the state must come from another member.
+    /// Retains one snapshot instead of two while disk space is low, which also lets more of the log
+    /// be purged. If that snapshot is then corrupted, the state must be fetched from a peer.
     pub(crate) fn keep_one(&self, is_short: bool) {
         self.kept.store(if is_short { 1 } else { KEPT }, Ordering::Relaxed);
         self.remove_outdated();
     }
 
-    /// A new path for a file in the making. The next start removes what is left there.
+    /// Returns a unique path for a temporary file. Leftover files are deleted at the next startup.
     pub(crate) fn temporary_path(&self) -> PathBuf {
         let number = self.temporaries.fetch_add(1, Ordering::Relaxed);
         self.dir.join(format!("aside-{number}.tmp"))
@@ -180,8 +183,8 @@ impl SnapshotDirectory {
         }
     }
 
-    /// Moves a damaged snapshot to the quarantine. The one below the state stays: then the state
-    /// itself is damaged.
+    /// Moves a corrupt snapshot to the quarantine directory, unless the live state reads from it.
+    /// In that case the state itself is corrupt.
     pub(crate) fn quarantine(&self, damaged: &SnapshotFile) -> Quarantined {
         let base = self.base.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let mut files = self.files();
@@ -193,7 +196,7 @@ impl SnapshotDirectory {
         }
         files.retain(|file| file.path != damaged.path);
         if let Err(error) = move_to_quarantine(self.disk(), &damaged.path, &self.quarantine) {
-            tracing::warn!(path = %damaged.path.display(), %error, "a damaged snapshot stays");
+            tracing::warn!(path = %damaged.path.display(), %error, "cannot quarantine a damaged snapshot");
         }
         Quarantined::Moved
     }
@@ -223,13 +226,14 @@ impl SnapshotDirectory {
         Ok(file)
     }
 
-    /// Sets the snapshot that the state is built on from now on.
+    /// Records which snapshot the live state reads from, so that it is not deleted.
     pub(crate) fn set_base(&self, base: Option<PathBuf>) {
         *self.base.lock().unwrap_or_else(PoisonError::into_inner) = base;
         self.remove_outdated();
     }
 
-    /// Removing a large file takes a while, so it happens outside the lock.
+    /// Deletes snapshots that are no longer retained. Deleting a large file is slow, so it happens
+    /// outside the lock.
     fn remove_outdated(&self) {
         let base = self.base.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let gone = {
@@ -244,18 +248,20 @@ impl SnapshotDirectory {
         };
         for file in gone {
             if let Err(error) = self.remove(&file) {
-                tracing::warn!(path = %file.path.display(), %error, "an old snapshot stays");
+                tracing::warn!(path = %file.path.display(), %error, "cannot delete an old snapshot");
             }
         }
     }
 
-    /// `file` is no longer in the list, so only those who hold a clone of it can still read it.
+    /// Deletes a snapshot that is already off the list, so that it can gain no new readers.
     fn remove(&self, file: &SnapshotFile) -> io::Result<()> {
         if Arc::strong_count(&file.contents) > 1 {
-            // Readers keep the open file.
+            // The snapshot is still being read. Unlink it without truncating, so that open handles
+            // stay valid.
             return self.disk.remove(&file.path);
         }
-        // Renamed first, so that a start never finds a partly removed snapshot under its name.
+        // Rename before truncating, so that a crash cannot leave a partial file under a snapshot's
+        // name.
         let temporary = self.temporary_path();
         self.disk.rename(&file.path, &temporary)?;
         self.disk.sync_dir(&self.dir)?;

@@ -1,13 +1,14 @@
-//! The file format of a snapshot.
+//! The snapshot file format.
 //!
 //! ```text
 //! "SRSNAP01"  then blocks:  kind u8 | length u32 | crc32c of kind, length and body u32 | body
-//! header      what it is a snapshot of: cluster, lineage, last log id, membership
+//! header      cluster, lineage, last log id, membership
 //! chunk ...   records in the order of their keys
 //! footer      how many records and bytes, the digest of their set, SHA-256 of the file up to here
 //! ```
-//! Numbers are little-endian, bodies are a format byte and postcard. A file without its footer, or
-//! with anything after it, is no snapshot.
+//!
+//! Numbers are little-endian. Each body is a version byte followed by postcard. A file is invalid
+//! if the footer is missing or is followed by more data.
 
 use std::io::{self, BufReader, Read, Write};
 use std::path::Path;
@@ -32,19 +33,20 @@ const FOOTER: u8 = 3;
 
 const HEAD_BYTES: usize = 9;
 
-/// Chunks that were read and wait to be summed.
+/// How many chunks the reading thread may queue for the thread that computes the digest.
 const CHUNKS_AHEAD: usize = 16;
 
 /// Records in the order of their keys.
 pub(crate) type Chunk = Vec<Record>;
 
-/// Records in one chunk. Looking up one record reads its whole chunk.
+/// The number of records per chunk. Looking up one record reads its whole chunk.
 pub(crate) const CHUNK_RECORDS: usize = 64;
 
-/// A chunk's records have a few KiB each at most, so a block of this size is damaged.
+/// A larger block is treated as corrupt, since a chunk holds 64 records of at most a few KiB each.
 const BLOCK_BYTES_MAX: u32 = 64 << 20;
 
-/// The position of a chunk in its file, so that one record can be found without reading all of it.
+/// An index entry with a chunk's first key and file position, so that a lookup reads only that
+/// chunk.
 #[derive(Clone, Debug)]
 pub(crate) struct Place {
     pub(crate) first: Box<[u8]>,
@@ -54,12 +56,12 @@ pub(crate) struct Place {
     pub(crate) ordinal: u64,
 }
 
-/// What verifying a snapshot found in it.
+/// The chunk index and record totals, collected while verifying a snapshot.
 #[derive(Debug, Default)]
 pub(crate) struct Contents {
-    /// In the order of the keys, like the chunks themselves.
+    /// One index entry per chunk, in key order.
     pub(crate) places: Vec<Place>,
-    /// Only digest, records and bytes are set.
+    /// The digest, count and size of the snapshot's records. The other fields are unset.
     pub(crate) sums: Note,
     last: Vec<u8>,
 }
@@ -114,7 +116,7 @@ impl SnapshotWriter {
         Ok(writer)
     }
 
-    /// The next records, in the order of their keys.
+    /// Appends records, which must be in ascending key order.
     pub(crate) fn records(&mut self, records: &[Record]) -> io::Result<()> {
         for chunk in records.chunks(CHUNK_RECORDS) {
             for (name, value) in chunk {
@@ -125,12 +127,13 @@ impl SnapshotWriter {
         Ok(())
     }
 
-    /// The sums of what was written: only digest, records and bytes are set.
+    /// Returns the digest, count and size of the records written so far. The other fields are
+    /// unset.
     pub(crate) fn sums(&self) -> &Note {
         &self.sums
     }
 
-    /// Writes the footer and makes the content durable. The name of the file is not durable yet.
+    /// Writes the footer and syncs the file's contents, but not its directory entry.
     pub(crate) fn finish(mut self) -> io::Result<()> {
         let footer = Footer {
             records: self.sums.records,
@@ -152,18 +155,18 @@ impl SnapshotWriter {
     }
 }
 
-/// Reads a snapshot from front to end, checking as it goes. It is known to be whole only once its
-/// footer was read.
+/// Reads and verifies a snapshot sequentially. The snapshot is known to be intact only after the
+/// footer has been read.
 #[derive(Debug)]
 pub(crate) struct SnapshotReader<R = BufReader<Stream>> {
     source: R,
     hash: Sha256,
     origin: Origin,
     meta: SnapshotMeta,
-    /// The key of the last record. Keys ascend.
+    /// The last key read, used to check that keys ascend.
     last: Vec<u8>,
     footer: Option<Footer>,
-    /// Where the next block begins.
+    /// The file offset of the next block.
     at: u64,
 }
 
@@ -171,14 +174,15 @@ impl SnapshotReader {
     pub(crate) fn open(files: &dyn Files, path: &Path, origin: Origin) -> io::Result<Self> {
         let reader = Self::new(Stream::buffered(files, path)?)?;
         if reader.origin != origin {
-            return Err(damaged("it is of another cluster"));
+            return Err(damaged("the snapshot belongs to another cluster"));
         }
         Ok(reader)
     }
 }
 
 impl<R: Read> SnapshotReader<R> {
-    /// Accepts a snapshot of any cluster; see [`Self::origin`]. The source should be buffered.
+    /// Reads a snapshot's header, without checking which cluster it belongs to. `source` should be
+    /// buffered.
     pub(crate) fn new(mut source: R) -> io::Result<Self> {
         let mut magic = [0; 8];
         source.read_exact(&mut magic)?;
@@ -191,11 +195,11 @@ impl<R: Read> SnapshotReader<R> {
             return Err(io::Error::new(io::ErrorKind::Unsupported, what));
         }
         if magic != *MAGIC {
-            return Err(damaged("it is no snapshot of a format that this program reads"));
+            return Err(damaged("the file is not a snapshot in a supported format"));
         }
         let mut hash = Sha256::new_with_prefix(MAGIC);
         let (HEADER, body) = block(&mut source, &mut hash)? else {
-            return Err(damaged("it does not begin with a header"));
+            return Err(damaged("the snapshot header is missing"));
         };
         let Header { origin, meta } = decode(&body)?;
         let at = (MAGIC.len() + HEAD_BYTES + body.len()) as u64;
@@ -210,7 +214,7 @@ impl<R: Read> SnapshotReader<R> {
         &self.meta
     }
 
-    /// `None` until the last chunk was read.
+    /// Returns the footer, or `None` until all chunks have been read.
     pub(crate) fn footer(&self) -> Option<&Footer> {
         self.footer.as_ref()
     }
@@ -229,19 +233,19 @@ impl<R: Read> SnapshotReader<R> {
             (FOOTER, body) => {
                 let footer: Footer = decode(&body)?;
                 if footer.sha256 != sha256 {
-                    return Err(damaged("its hash does not match"));
+                    return Err(damaged("the snapshot's hash does not match"));
                 }
                 if self.source.read(&mut [0])? != 0 {
-                    return Err(damaged("bytes follow its end"));
+                    return Err(damaged("the snapshot has trailing bytes"));
                 }
                 self.footer = Some(footer);
                 Ok(None)
             }
-            _ => Err(damaged("it has a block of an unknown kind")),
+            _ => Err(damaged("the snapshot has a block of an unknown kind")),
         }
     }
 
-    /// The next records, in ascending order.
+    /// Reads the next chunk of records, checking that their keys ascend.
     pub(crate) fn next_chunk(&mut self) -> io::Result<Option<Chunk>> {
         let Some((_, body)) = self.next_body()? else { return Ok(None) };
         let chunk: Chunk = decode(&body)?;
@@ -250,11 +254,11 @@ impl<R: Read> SnapshotReader<R> {
     }
 }
 
-/// Refuses a repeated key, which would count twice but be stored once, and keys that begin with the
-/// byte 0, which belong to the replica itself.
+/// Checks that keys strictly ascend, since a duplicate would be counted twice but stored once. Also
+/// rejects keys that start with a zero byte, which are reserved for metadata.
 fn follow(last: &mut Vec<u8>, name: &[u8]) -> io::Result<()> {
     if *name <= **last || name[0] == 0 {
-        return Err(damaged("its records are not in their order"));
+        return Err(damaged("the snapshot's records are out of order"));
     }
     last.clear();
     last.extend_from_slice(name);
@@ -286,7 +290,8 @@ pub(crate) fn verify(
     key: &SetKey,
 ) -> io::Result<(SnapshotMeta, Contents)> {
     let mut reader = SnapshotReader::open(files, path, origin)?;
-    // Half of the work is the hash of the file, the other half the digest of its records.
+    // Use two threads, because hashing the file and computing the record digest take about equally
+    // long.
     let contents = std::thread::scope(|scope| {
         let (give, take) = sync_channel::<(u64, Vec<u8>)>(CHUNKS_AHEAD);
         let summing = std::thread::Builder::new().spawn_scoped(scope, move || {
@@ -297,7 +302,8 @@ pub(crate) fn verify(
         let read = loop {
             match reader.next_body() {
                 Ok(Some(body)) => {
-                    // The summing thread has found damage; its error is returned below.
+                    // Sending fails if the digest thread has found corruption. Its error is
+                    // returned below.
                     if give.send(body).is_err() {
                         break Ok(());
                     }
@@ -307,11 +313,11 @@ pub(crate) fn verify(
             }
         };
         drop(give);
-        let summed = summing.join().map_err(|_| io::Error::other("summing panicked"))?;
+        let summed = summing.join().map_err(|_| io::Error::other("the digest thread panicked"))?;
         read.and(summed)
     })?;
     if !reader.footer().is_some_and(|footer| footer.sums(&contents.sums)) {
-        return Err(damaged("its records do not sum to its digest"));
+        return Err(damaged("its records do not match its digest"));
     }
     Ok((reader.meta, contents))
 }
@@ -346,7 +352,7 @@ pub(crate) fn read_chunk(file: &dyn DataFile, place: &Place) -> io::Result<Vec<u
     Ok(body)
 }
 
-/// Rereads and checks what comes before and after the chunks.
+/// Rereads and verifies a snapshot's header and footer.
 pub(crate) fn read_ends(
     files: &dyn Files,
     path: &Path,
@@ -358,11 +364,11 @@ pub(crate) fn read_ends(
     let mut end = reader.source.into_inner();
     end.skip_to(contents.places.last().map_or(reader.at, after));
     let (FOOTER, body) = block(&mut end, &mut Sha256::new())? else {
-        return Err(damaged("it does not end with a footer"));
+        return Err(damaged("the snapshot footer is missing"));
     };
     let footer: Footer = decode(&body)?;
     if !footer.sums(&contents.sums) || end.read(&mut [0])? != 0 {
-        return Err(damaged("its footer does not match its records"));
+        return Err(damaged("the snapshot footer does not match the records"));
     }
     Ok(())
 }
@@ -379,7 +385,7 @@ pub(crate) fn records(body: &[u8]) -> Records<'_> {
 
 pub(crate) struct Records<'a> {
     rest: &'a [u8],
-    /// `None` after damage.
+    /// The number of records left in the chunk, or `None` if the chunk is corrupt.
     left: Option<usize>,
 }
 
@@ -399,7 +405,7 @@ impl<'a> Iterator for Records<'a> {
         if record.is_none() {
             self.rest = &[];
         }
-        Some(record.ok_or_else(|| damaged("a chunk does not parse")))
+        Some(record.ok_or_else(|| damaged("a chunk is malformed")))
     }
 }
 

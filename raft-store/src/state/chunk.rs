@@ -1,4 +1,5 @@
-//! A chunk of a layer in memory. It is parsed once, so that a lookup is a binary search.
+//! A chunk of sorted records held in memory. It is parsed once, so that each lookup is a binary
+//! search.
 
 use std::io;
 use std::ops::Range;
@@ -8,7 +9,7 @@ use crate::snapshots::{CHUNK_RECORDS, records};
 #[derive(Debug)]
 pub(super) struct Chunk {
     body: Vec<u8>,
-    /// Where the name and the value of each record are in the body.
+    /// The byte ranges of each record's key and value within `body`.
     spans: Vec<[Range<usize>; 2]>,
 }
 
@@ -26,12 +27,12 @@ impl Chunk {
         Ok(Self { body, spans })
     }
 
-    /// Names and values, in order.
+    /// Iterates over the chunk's keys and values in key order.
     pub(super) fn records(&self) -> impl Iterator<Item = (&[u8], &[u8])> {
         self.spans.iter().map(|[name, value]| (self.at(name), self.at(value)))
     }
 
-    /// The number of the record in this chunk, and its value.
+    /// Looks up `key`, and returns the record's position in the chunk and its value.
     pub(super) fn find(&self, key: &[u8]) -> Option<(u64, &[u8])> {
         let number = self.spans.binary_search_by(|[name, _]| self.at(name).cmp(key)).ok()?;
         Some((number as u64, self.at(&self.spans[number][1])))

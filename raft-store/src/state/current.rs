@@ -1,11 +1,12 @@
-//! The content of the file `CURRENT`: the generation in use and the snapshot below it.
+//! The `CURRENT` file, which names the active sled directory (the generation) and its base
+//! snapshot.
 
 use std::fmt;
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Current {
     pub(crate) number: u64,
-    /// The file name of the snapshot that the generation builds on.
+    /// The file name of the base snapshot. sled stores only the changes made since that snapshot.
     pub(crate) base: Option<String>,
 }
 

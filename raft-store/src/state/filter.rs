@@ -14,7 +14,7 @@ const SET_A_KEY: u64 = 5;
 pub(super) struct Filter(Vec<u64>);
 
 impl Filter {
-    /// Sized for this many keys.
+    /// Creates a Bloom filter sized for `keys` keys.
     pub(super) fn new(keys: usize) -> Self {
         Self(vec![0; (keys * BITS_A_KEY).div_ceil(64).max(1)])
     }
@@ -32,7 +32,8 @@ impl Filter {
     fn bits(&self, key: &[u8]) -> impl Iterator<Item = usize> + use<> {
         let bits = self.0.len() as u64 * 64;
         let hash = FixedState::default().hash_one(key);
-        // Any number of hashes from two halves of one (Kirsch and Mitzenmacher, 2006).
+        // Derive all hash functions from the two halves of one hash (Kirsch and Mitzenmacher,
+        // 2006).
         let (start, step) = (hash & u64::from(u32::MAX), hash >> 32 | 1);
         (0..SET_A_KEY).map(move |turn| {
             let bit = start.wrapping_add(turn.wrapping_mul(step)) % bits;

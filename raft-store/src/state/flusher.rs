@@ -11,14 +11,15 @@ use tokio::sync::oneshot;
 
 #[derive(Debug)]
 pub(super) enum Request {
-    /// Much of the state is in memory only.
+    /// Flush the state in the background, because a lot of unsynced data has accumulated.
     Write,
-    /// Leaves of the audit log wait in memory; nothing need be synced.
+    /// Write the buffered audit leaves to their files, without syncing.
     Leaves,
     Flush(oneshot::Sender<io::Result<()>>),
 }
 
-/// Runs until the sender is dropped, or `flush` returns `None`: the store is gone.
+/// Starts the flusher thread. It exits when the sender is dropped, or when `flush` returns `None`
+/// because the store was dropped.
 pub(super) fn start(
     flush: impl Fn(&Request) -> Option<io::Result<()>> + Send + 'static,
     requests: Receiver<Request>,

@@ -1,8 +1,7 @@
-//! A past moment of the records, readable while they change.
+//! A point-in-time view of the records that stays readable while the state changes.
 //!
-//! Its layers are never written to, except for the bits that hide records, and of those it has its
-//! own copy. So reading takes no lock, and writers neither wait for it nor have to keep anything
-//! for it.
+//! The on-disk layers are immutable, and the view has its own copy of their deletion bitmaps.
+//! Reading it takes no lock and puts no burden on writers.
 
 use model::{Broken, Record};
 
@@ -13,19 +12,19 @@ use crate::state::recent::Recent;
 
 #[derive(Debug)]
 pub(crate) struct Frozen {
-    /// As of that moment.
+    /// The state's metadata when the view was taken.
     pub(crate) note: Note,
-    /// The generation that was in use.
+    /// The number of the sled directory that was active when the view was taken.
     pub(super) generation: u64,
-    /// The last run at that moment. Later changes are in later runs, or in none yet.
+    /// The number of the last sorted run that had been flushed when the view was taken.
     pub(super) run: u32,
     pub(super) layers: Vec<Layer>,
-    /// What was in no run yet.
+    /// A copy of the changes that had not been flushed yet.
     pub(super) recent: Recent,
 }
 
 impl Frozen {
-    /// All records of that moment, in order.
+    /// Iterates over all records of the view in key order.
     pub(crate) fn records(&self) -> impl Iterator<Item = Result<Record, Broken>> {
         let mut sources: Sources<'_> = vec![Box::new(self.recent.from(&[]).map(Ok))];
         for layer in &self.layers {

@@ -1,9 +1,9 @@
-//! sled's directories: one in use, others being built or left over.
+//! Manages the numbered sled directories, called generations, that store the state.
 //!
-//! A generation is a directory of sled and, usually, the snapshot below it; sled then holds only
-//! what changed since that snapshot. A new generation never touches the files of the one it
-//! replaces. The file `CURRENT` names the generation in use and its snapshot, and is replaced by a
-//! rename. A damaged generation is moved to the quarantine, not deleted.
+//! A generation usually has a base snapshot, and sled holds only the changes since. A new
+//! generation never modifies the files of the one it replaces. The `CURRENT` file names the active
+//! generation and its snapshot, and is replaced atomically. A corrupt generation is quarantined,
+//! not deleted.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -23,14 +23,15 @@ use crate::state::current::Current;
 use crate::state::layer::Layer;
 use crate::state::loaded::Loaded;
 
-/// sled releases its lock a moment after a database is dropped.
+/// How long to wait for sled's file lock, which is released shortly after a database is dropped.
 const LOCK_WAIT: Duration = Duration::from_secs(3);
 
-/// How often in a row the process may die while opening a generation before the generation counts
-/// as damaged. Single deaths may have other causes: a memory limit, a probe.
+/// After this many consecutive crashes while opening a sled directory, it is treated as corrupt. A
+/// few crashes can have other causes, such as a memory limit or a liveness probe.
 const DEATHS_MAX: u32 = 20;
 
-/// A file in a generation that was found damaged while in use. It holds the reason.
+/// The marker file written to a sled directory that was found corrupt while in use. It contains the
+/// reason.
 const CONDEMNED: &str = "CONDEMNED";
 
 #[derive(Debug)]
@@ -40,18 +41,19 @@ pub(crate) struct Generations {
     quarantine: PathBuf,
     cache_bytes: u64,
     key: SetKey,
-    /// The number of the next new generation.
+    /// The number to give the next sled directory.
     next: AtomicU64,
 }
 
-/// Why a generation was not opened.
+/// An error from opening the state's sled directory.
 #[derive(Debug, Error)]
 pub(crate) enum Unopened {
-    /// The generation is damaged. Nothing was changed except what sled itself repaired.
+    /// The stored state is corrupt. No files were modified, except by sled's own recovery.
     #[error("{0}")]
     Damaged(Damage),
-    /// The generation itself may be whole.
-    #[error("OPENING can not be written: {0}")]
+    /// The marker file that counts open attempts could not be updated. The state itself may be
+    /// intact.
+    #[error("cannot write the file state/OPENING: {0}")]
     Marker(io::Error),
 }
 
@@ -78,36 +80,38 @@ impl Generations {
         self.dir.join(format!("gen-{number:06}"))
     }
 
-    /// Whether there is any file of this generation.
+    /// Whether the sled directory with this number exists and is not empty.
     pub(crate) fn exists(&self, number: u64) -> bool {
         self.disk.list(&self.path(number)).is_ok_and(|names| !names.is_empty())
     }
 
-    /// The generation in use, if there ever was one.
+    /// Reads the `CURRENT` file, which names the active sled directory. Returns `None` if there is
+    /// no such file.
     pub(crate) fn current(&self) -> io::Result<Option<Current>> {
         let text = match read(&*self.disk, &self.dir.join("CURRENT")) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
             text => text?,
         };
         let current = Current::parse(&text);
-        let current = current.ok_or_else(|| damaged("CURRENT names no generation"))?;
-        // This generation may be in the quarantine. A new one must not get its number.
+        let current = current.ok_or_else(|| damaged("the file state/CURRENT is malformed"))?;
+        // Never reuse the number in `CURRENT`, even if its directory has been quarantined.
         self.next.fetch_max(current.number + 1, Ordering::Relaxed);
         Ok(Some(current))
     }
 
-    /// Makes this the generation in use.
+    /// Activates a sled directory by atomically rewriting the `CURRENT` file.
     pub(crate) fn switch(&self, current: &Current) -> io::Result<()> {
         let text = current.to_string();
         write_durably(&*self.disk, &self.dir.join("CURRENT"), text.as_bytes())
     }
 
-    /// Makes the next start treat this generation as damaged, whatever it looks like then.
+    /// Marks a sled directory as corrupt, so that the next startup rebuilds it even if it passes
+    /// verification.
     pub(crate) fn condemn(&self, number: u64, why: &str) -> io::Result<()> {
         write_durably(&*self.disk, &self.path(number).join(CONDEMNED), why.as_bytes())
     }
 
-    /// Opens a generation and checks all of it.
+    /// Opens a sled directory and its base snapshot, and verifies all records.
     pub(crate) fn open(
         &self,
         current: &Current,
@@ -121,9 +125,9 @@ impl Generations {
         let deaths = read(&*self.disk, &marker).map_or(0, |text| number_in(&text).unwrap_or(0));
         if deaths >= DEATHS_MAX {
             return Err(Unopened::Damaged(Damage::new(format!(
-                "the process died {deaths} times in a row while opening it, though nothing in it \
-                 was found damaged; if something ended the process (a memory limit, an impatient \
-                 probe), that is the cause"
+                "the process died {deaths} times in a row while opening it, although no \
+                 corruption was found. Check whether a memory limit or a liveness probe is \
+                 killing the process"
             ))));
         }
         let text = format!("{}\n", deaths + 1);
@@ -140,10 +144,10 @@ impl Generations {
     }
 
     fn base(&self, name: &str, snapshots: &SnapshotDirectory) -> Result<Layer, Damage> {
-        let missing = || Damage::new("the snapshot below it is damaged or missing");
+        let missing = || Damage::new("its base snapshot is damaged or missing");
         let snapshot = snapshots.find(name).ok_or_else(missing)?;
         Layer::snapshot(&*self.disk, snapshot)
-            .map_err(|error| Damage::new(format!("the snapshot below it: {error}")))
+            .map_err(|error| Damage::new(format!("cannot open its base snapshot: {error}")))
     }
 
     fn open_tree(&self, number: u64) -> Result<sled::Db, Damage> {
@@ -153,7 +157,8 @@ impl Generations {
             .path(&path)
             .cache_capacity(self.cache_bytes)
             .mode(sled::Mode::HighThroughput)
-            // The flusher thread flushes instead: sled's own does not report errors.
+            // Disable sled's background flush, which does not report errors. The flusher thread
+            // does the job.
             .flush_every_ms(None);
         let deadline = Instant::now() + LOCK_WAIT;
         loop {
@@ -170,12 +175,12 @@ impl Generations {
         }
     }
 
-    /// An empty generation, not yet in use.
+    /// Creates a sled directory for an empty state, without activating it.
     pub(crate) fn empty(&self) -> io::Result<Loaded> {
         self.make(None, Note::default())
     }
 
-    /// A generation on top of this snapshot, with its content; durable, not yet in use.
+    /// Creates and syncs a sled directory that uses `snapshot` as its base, without activating it.
     pub(crate) fn over(&self, snapshot: &SnapshotFile) -> io::Result<Loaded> {
         let base = Layer::snapshot(&*self.disk, snapshot.clone())?;
         let note = Note {
@@ -187,7 +192,8 @@ impl Generations {
     }
 
     fn make(&self, base: Option<Layer>, note: Note) -> io::Result<Loaded> {
-        // Two may be built at a time: a snapshot may be installed while another one is built.
+        // Allocate the number atomically, because a snapshot installation and a snapshot build can
+        // get here concurrently.
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let tree = self.open_tree(number).map_err(|damage| io::Error::other(damage.to_string()))?;
         tree.insert(NOTE_KEY, note.seal(&self.key)).map_err(io::Error::other)?;
@@ -204,7 +210,7 @@ impl Generations {
         self.disk.sync_dir(&self.dir)
     }
 
-    /// Moves a damaged generation to the quarantine, for a person to look at.
+    /// Moves a corrupt sled directory to the quarantine directory for an operator to inspect.
     pub(crate) fn quarantine(&self, number: u64) -> io::Result<()> {
         make_dir(&*self.disk, &self.quarantine)?;
         let name = format!("state-{}-gen-{number:06}", unix_seconds());
@@ -218,7 +224,7 @@ impl Generations {
         self.disk.sync_dir(&self.quarantine)
     }
 
-    /// How many generations were quarantined within the last `span`.
+    /// Counts the sled directories that were quarantined within the last `span`.
     pub(crate) fn quarantined_within(&self, span: Duration) -> usize {
         let now = unix_seconds();
         let at = |name: String| -> Option<u64> {
@@ -236,12 +242,12 @@ impl Generations {
         &self.quarantine
     }
 
-    /// Errors are ignored: a generation that is left over does no harm.
+    /// Deletes a sled directory. Errors are ignored, because a leftover directory is harmless.
     pub(crate) fn remove(&self, number: u64) {
         let _ = self.disk.remove_dir_all(&self.path(number));
     }
 
-    /// Removes what an interrupted rebuild or an earlier run left.
+    /// Deletes all sled directories except `current`, such as those left by an interrupted rebuild.
     pub(crate) fn remove_others(&self, current: u64) {
         let keep = self.path(current);
         for name in self.disk.list(&self.dir).unwrap_or_default() {

@@ -1,9 +1,9 @@
-//! Records that are never rewritten: a snapshot, or a run in sled.
+//! An immutable layer of sorted records, as in an LSM tree: either a snapshot file or a sorted run
+//! in sled.
 //!
-//! Both are sorted and divided into chunks, so they can be read in place. A record that was changed
-//! or removed since is hidden, by one bit each. These bits are not stored; opening the generation
-//! determines them again. Every chunk of a snapshot is checked whenever it is read from the disk;
-//! sled checks its own.
+//! Layers are divided into chunks and read in place. A bitmap hides records that were later
+//! overwritten or deleted. It is not persisted, but rebuilt when the state is opened. Snapshot
+//! chunks are verified on every disk read; sled verifies its own data.
 
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -15,14 +15,14 @@ use crate::snapshots::{CHUNK_RECORDS, Place, SnapshotFile, read_chunk};
 use crate::state::chunk::Chunk;
 use crate::state::run::{self, Contents};
 
-/// Chunks of a snapshot and of a run that are cached in memory, each in the slot of its number.
+/// The sizes of the direct-mapped chunk caches for a snapshot and for a sorted run.
 const SNAPSHOT_SLOTS: usize = 256;
 const RUN_SLOTS: usize = 64;
-/// Records that a scan reads from a layer first, before it is known how many it needs; each further
-/// step reads twice as many.
+/// The number of records that a scan first reads from a layer. Each further read doubles it.
 const FIRST_STEP: usize = 8;
 
-/// A clone keeps showing the records that are visible now.
+/// Immutable sorted records, with a bitmap that hides the superseded ones. A clone gets its own
+/// bitmap, so later changes do not affect it.
 #[derive(Clone, Debug)]
 pub(crate) struct Layer {
     body: Arc<Body>,
@@ -69,8 +69,8 @@ impl Layer {
         Ok(Self { body: Arc::new(Body { source, records, recent }), hidden: vec![0; words] })
     }
 
-    /// Copies a run into another sled database, under another number, and calls `each` with every
-    /// name in it, including the names of removed records.
+    /// Copies this sorted run into another sled database as run `number`. Calls `each` with every
+    /// key, including deleted keys.
     pub(super) fn copy_to(
         &self,
         tree: &sled::Db,
@@ -78,7 +78,7 @@ impl Layer {
         each: impl FnMut(&[u8]) -> Result<(), Broken>,
     ) -> Result<Self, Broken> {
         let Source::Run { tree: from, number: run, contents } = &self.body.source else {
-            return Err(Broken("a snapshot is not copied".into()));
+            return Err(Broken("only a sorted run can be copied, not a snapshot".into()));
         };
         let copied = run::copy((from, *run), (tree, number), each);
         copied.map_err(|Broken(why)| self.body.broken(&io::Error::other(why)))?;
@@ -86,12 +86,12 @@ impl Layer {
             .map_err(|error| self.body.broken(&error))
     }
 
-    /// Hides what `other` hides. Both layers have the same records.
+    /// Copies the bitmap of superseded records from `other`, which must contain the same records.
     pub(super) fn hide_as(&mut self, other: &Self) {
         self.hidden.clone_from(&other.hidden);
     }
 
-    /// The file, if the layer is a snapshot.
+    /// Returns the snapshot file behind this layer, or `None` if the layer is stored in sled.
     pub(crate) fn file(&self) -> Option<&SnapshotFile> {
         match &self.body.source {
             Source::Snapshot { snapshot, .. } => Some(snapshot),
@@ -103,13 +103,13 @@ impl Layer {
         self.body.places()
     }
 
-    /// The number of records that are not hidden.
+    /// Counts the records that have not been overwritten or deleted.
     pub(super) fn shown(&self) -> u64 {
         let hidden: u64 = self.hidden.iter().map(|word| u64::from(word.count_ones())).sum();
         self.body.records - hidden
     }
 
-    /// Hides the record of this key, if there is one.
+    /// Marks the record with this key as superseded, if the layer has one.
     pub(super) fn hide_named(&mut self, key: &[u8]) -> Result<(), Broken> {
         if let Some(found) = self.find(key)? {
             self.hide(found.ordinal);
@@ -127,7 +127,7 @@ impl Layer {
         self.hidden[word] & bit != 0
     }
 
-    /// The record of this key, if it is not hidden.
+    /// Looks up `key`, ignoring a record that has since been overwritten or deleted.
     pub(super) fn find(&self, key: &[u8]) -> Result<Option<Found>, Broken> {
         if let Source::Run { contents, .. } = &self.body.source
             && !contents.filter.may_hold(key)
@@ -141,8 +141,8 @@ impl Layer {
         Ok((!self.is_hidden(ordinal)).then(|| Found { ordinal, value: value.to_vec() }))
     }
 
-    /// The visible records whose key begins with `prefix` and is not before `start`, in order. The
-    /// caller takes at most `wanted` of them, fewer if other layers have some.
+    /// Iterates in key order over the live records with `prefix`, starting at key `start`. `wanted`
+    /// is the most that the caller will consume, and limits the first read.
     pub(super) fn from<'a>(
         &'a self,
         prefix: &'a [u8],
@@ -170,8 +170,7 @@ impl Layer {
         })
     }
 
-    /// Up to `limit` visible records whose key begins with `prefix` and is not before `start`, in
-    /// order.
+    /// Returns up to `limit` live records with `prefix`, in key order, starting at key `start`.
     fn scan(&self, prefix: &[u8], start: &[u8], limit: usize) -> Result<Vec<Record>, Broken> {
         let mut found = Vec::new();
         let places = self.places();
@@ -194,7 +193,7 @@ impl Layer {
         Ok(found)
     }
 
-    /// All visible records, in order. Each chunk is read once and not cached.
+    /// Iterates over all live records in key order, bypassing the chunk cache.
     pub(super) fn all(&self) -> impl Iterator<Item = Result<Record, Broken>> + '_ {
         let mut next = 0;
         let chunks = std::iter::from_fn(move || {
@@ -219,7 +218,8 @@ impl Layer {
         Ok(shown)
     }
 
-    /// This chunk, or the next one with a visible record: there may be many without.
+    /// Returns the first chunk at or after `chunk` that has a live record, skipping fully
+    /// superseded chunks.
     fn chunk_shown(&self, chunk: usize) -> Option<usize> {
         let places = self.places();
         let shown = self.next_shown(places.get(chunk)?.ordinal);
@@ -232,10 +232,10 @@ impl Layer {
         self.places().partition_point(|place| *place.first <= *key).checked_sub(1)
     }
 
-    /// The first visible ordinal at or after this one.
+    /// Returns the position of the first live record at or after `ordinal`.
     fn next_shown(&self, ordinal: u64) -> u64 {
         let (mut word, bit) = place_of_bit(ordinal);
-        // Ignore the bits before `ordinal`.
+        // Invert the bitmap to find live records, masking out positions before `ordinal`.
         let mut shown = !self.hidden.get(word).copied().unwrap_or(0) & !(bit - 1);
         while shown == 0 && word + 1 < self.hidden.len() {
             word += 1;

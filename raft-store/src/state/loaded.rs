@@ -1,7 +1,7 @@
-//! An open generation, and how it changes.
+//! Reads and updates the open state, which is structured like an LSM tree.
 //!
-//! Every record is visible in one place only: in the recent changes, in the run that is being
-//! written, or in one layer. A change hides the record in its old place.
+//! Each record is live in exactly one location: the memtable, the memtable being flushed, or one
+//! on-disk layer. A write hides the record in its previous location.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,25 +19,27 @@ use crate::state::merge::{Sources, merged};
 use crate::state::recent::Recent;
 use crate::state::run;
 
-/// Length of the prefix that marked a removed record in formats 1 and 2; the hidden name follows.
+/// The length of the key prefix that marks a tombstone in state formats 1 and 2. The deleted key
+/// follows it.
 const MARK: usize = 2;
 
-/// Its records match the sums in its note.
+/// An open sled directory with its base snapshot and memtable. Its records always match the digest
+/// in its metadata.
 #[derive(Debug)]
 pub(crate) struct Loaded {
     pub(crate) number: u64,
     pub(crate) tree: sled::Db,
-    /// Oldest first: a snapshot, if there is one, then the runs.
+    /// The on-disk layers, oldest first: the base snapshot, if any, then the sorted runs.
     layers: Vec<Layer>,
-    /// The changes that are being written as a run.
+    /// The memtable that is currently being flushed to sled.
     writing: Option<Writing>,
     recent: Recent,
-    /// The number of the last run.
+    /// The number of the newest sorted run.
     run: u32,
-    /// How often records moved between these places.
+    /// Incremented whenever a flush moves records, so that stale record locations can be detected.
     moves: u64,
     pub(crate) note: Note,
-    /// The note as sled holds it.
+    /// The state metadata as last written to sled.
     pub(super) stored: Note,
 }
 
@@ -47,7 +49,7 @@ struct Writing {
     hidden: BTreeSet<Vec<u8>>,
 }
 
-/// The content of the next run.
+/// A memtable and its metadata, ready to be written to sled as a sorted run.
 pub(super) struct Taken {
     pub(super) tree: sled::Db,
     pub(super) number: u32,
@@ -55,13 +57,14 @@ pub(super) struct Taken {
     pub(super) note: Note,
 }
 
-/// The places of the records that are about to change.
+/// The current locations and values of the records that a write is about to change.
 #[derive(Debug, Default)]
 pub(super) struct Staged {
     places: Vec<Option<Place>>,
-    /// The generation and its count of moves when the places were determined.
+    /// The sled directory number and move counter at lookup time. If either has changed, the record
+    /// locations are stale.
     seen: (u64, u64),
-    /// The present value of each record, in the order of the changes.
+    /// The old value of each record, in the same order as the changes.
     pub(super) before: Vec<Option<Vec<u8>>>,
 }
 
@@ -73,14 +76,15 @@ enum Place {
 }
 
 impl Loaded {
-    /// `note` is durable and matches the layer.
+    /// Creates a state with no changes on top of `base`. The metadata must be durable and match
+    /// `base`.
     pub(super) fn new(number: u64, tree: sled::Db, base: Option<Layer>, note: Note) -> Self {
         let layers = base.into_iter().collect();
         let (recent, stored) = (Recent::default(), note.clone());
         Self { number, tree, layers, writing: None, recent, run: 0, moves: 0, note, stored }
     }
 
-    /// Reads every record, and fails if they do not match the note.
+    /// Loads the state from sled, and fails if the records do not match the stored digest.
     pub(super) fn check(
         number: u64,
         tree: sled::Db,
@@ -89,7 +93,7 @@ impl Loaded {
     ) -> Result<Self, Damage> {
         let sled = |error: sled::Error| Damage::of_sled(&error);
         let sealed = tree.get(NOTE_KEY).map_err(sled)?;
-        let note = Note::open(key, &sealed.ok_or_else(|| Damage::new("there is no note"))?)?;
+        let note = Note::open(key, &sealed.ok_or_else(|| Damage::new("the metadata is missing"))?)?;
         let mut loaded = Self::new(number, tree, base, Note::default());
         if let Some(file) = loaded.base() {
             loaded.note = file.contents.sums.clone();
@@ -124,7 +128,8 @@ impl Loaded {
         let found = &loaded.note;
         if !found.sums_to(&note) {
             return Err(Damage::new(format!(
-                "its records do not sum to its digest: {} records of {} bytes, noted were {} of {}",
+                "its records do not match its digest: found {} records of {} bytes, expected {} \
+                 of {}",
                 found.records, found.bytes, note.records, note.bytes
             )));
         }
@@ -137,12 +142,12 @@ impl Loaded {
         Current { number: self.number, base: self.base().map(|file| file.name().to_owned()) }
     }
 
-    /// The snapshot below the runs.
+    /// Returns the base snapshot, to which the changes in sled apply.
     pub(crate) fn base(&self) -> Option<&SnapshotFile> {
         self.layers.first().and_then(Layer::file)
     }
 
-    /// The number of runs, and roughly how many bytes are in none yet.
+    /// Returns the number of sorted runs and the approximate size of the memtable in bytes.
     pub(super) fn weight(&self) -> (usize, usize) {
         (self.layers.len() - usize::from(self.base().is_some()), self.recent.bytes())
     }
@@ -195,7 +200,8 @@ impl Loaded {
         Ok(found)
     }
 
-    /// Determines where the records are, and updates the sums in `note`.
+    /// Prepares a write: locates the records that will change, and updates the digest and totals in
+    /// the given metadata.
     pub(super) fn stage(
         &self,
         key: &SetKey,
@@ -205,7 +211,7 @@ impl Loaded {
         let mut staged = Staged { seen: (self.number, self.moves), ..Staged::default() };
         for (name, change) in changes {
             if name.first().is_none_or(|table| *table == 0) {
-                return Err(Broken("a change of a record that is not domain's".into()));
+                return Err(Broken("a record key must not be empty or start with a zero byte".into()));
             }
             let (place, before) = self.find(name)?.unzip();
             note.count(key, name, before.as_deref(), change.as_deref());
@@ -215,7 +221,8 @@ impl Loaded {
         Ok(staged)
     }
 
-    /// Applies the changes and the note. After a crash, the log still has them.
+    /// Applies prepared changes and their metadata in memory. After a crash they are replayed from
+    /// the Raft log.
     pub(super) fn make(
         &mut self,
         changes: Changes,
@@ -243,14 +250,15 @@ impl Loaded {
         Ok(())
     }
 
-    /// Used while the generation is being built: nobody reads it, and its index does not change.
+    /// Applies changes without advancing the applied index. Used while loading, when there are no
+    /// readers.
     pub(super) fn put(&mut self, key: &SetKey, changes: Changes) -> Result<(), Broken> {
         let mut note = self.note.clone();
         let staged = self.stage(key, &changes, &mut note)?;
         self.make(changes, &staged, note)
     }
 
-    /// Captures the present moment. Must not be called while a run is being written.
+    /// Takes a point-in-time view of the state. Must not be called during a memtable flush.
     pub(super) fn freeze(&self) -> Frozen {
         Frozen {
             note: self.note.clone(),
@@ -261,21 +269,22 @@ impl Loaded {
         }
     }
 
-    /// The runs that were written after this one.
+    /// Returns the sorted runs that are newer than run number `run`.
     pub(super) fn runs_after(&self, run: u32) -> &[Layer] {
         let before = run as usize + usize::from(self.base().is_some());
         self.layers.get(before..).unwrap_or_default()
     }
 
-    /// The names of the changes that are in no run yet.
+    /// Returns the keys written or deleted since the last memtable flush.
     pub(super) fn recent_names(&self) -> BTreeSet<Vec<u8>> {
         self.recent.names().cloned().collect()
     }
 
-    /// Copies a run from another generation that has the same base.
+    /// Copies a sorted run from another sled directory, and hides the records that it supersedes in
+    /// the base snapshot.
     pub(super) fn adopt(&mut self, run: &Layer) -> Result<(), Broken> {
         let (Some((base, _)), number) = (self.layers.split_first_mut(), self.run + 1) else {
-            return Err(Broken("a run is adopted where there is no base".into()));
+            return Err(Broken("cannot copy a sorted run into a state without a base snapshot".into()));
         };
         let copy = run.copy_to(&self.tree, number, |name| base.hide_named(name))?;
         self.layers.push(copy);
@@ -283,14 +292,15 @@ impl Loaded {
         Ok(())
     }
 
-    /// Hides these records in the base.
+    /// Marks the records with these keys as superseded in the base snapshot.
     pub(super) fn hide(&mut self, names: &BTreeSet<Vec<u8>>) -> Result<(), Broken> {
         let base = self.layers.first_mut();
         base.map_or(Ok(()), |base| names.iter().try_for_each(|name| base.hide_named(name)))
     }
 
-    /// Replaces another generation, after adopting its runs after `run` and hiding in the base what
-    /// they change.
+    /// Takes over the memtable, metadata and deletion bitmaps of `before`, the state being
+    /// replaced. Its sorted runs after `run` must already be copied, and the changed keys hidden in
+    /// the base snapshot.
     pub(super) fn succeed(&mut self, before: &mut Self, run: u32) -> Result<(), Broken> {
         for (mine, theirs) in self.layers.iter_mut().skip(1).zip(before.runs_after(run)) {
             mine.hide_as(theirs);
@@ -299,14 +309,14 @@ impl Loaded {
         let shown = layers + before.recent.records().len() as u64;
         if shown != before.note.records {
             let records = before.note.records;
-            return Err(Broken(format!("it shows {shown} records where there are {records}")));
+            return Err(Broken(format!("the rebased state has {shown} records, expected {records}")));
         }
         self.recent = std::mem::take(&mut before.recent);
         self.note = before.note.clone();
         Ok(())
     }
 
-    /// Starts a run with the recent changes, if there are any. One run at a time.
+    /// Begins a flush by swapping out the memtable. Only one flush may be in progress at a time.
     pub(super) fn take(&mut self) -> Taken {
         let recent = Arc::new(std::mem::take(&mut self.recent));
         self.writing = Some(Writing { recent: Arc::clone(&recent), hidden: BTreeSet::new() });
@@ -316,7 +326,7 @@ impl Loaded {
         Taken { tree, number: self.run, recent, note }
     }
 
-    /// The run is written: its layer replaces what was taken.
+    /// Completes a flush by replacing the flushed memtable with its on-disk layer.
     pub(super) fn settle(&mut self, mut layer: Layer, note: Note) -> Result<(), Broken> {
         self.stored = note;
         let Some(Writing { recent, hidden }) = self.writing.take() else { return Ok(()) };
@@ -331,7 +341,7 @@ impl Loaded {
     /// Changes a record without updating the digest, as failing memory would.
     #[cfg(test)]
     pub(super) fn spoil(&mut self) {
-        let last = self.scan(&[], &[], usize::MAX).expect("it reads").pop();
+        let last = self.scan(&[], &[], usize::MAX).expect("read succeeds").pop();
         let (name, _) = last.expect("there are records");
         let (key, note) = (SetKey::new(&[0; 16]), self.note.clone());
         self.put(&key, [(name, Some(b"spoiled".to_vec()))].into()).expect("it is made");

@@ -1,8 +1,8 @@
-//! Counts the bytes of log that the next snapshot would make superfluous.
+//! Tracks how much the Raft log has grown since the last snapshot.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// In bytes of commands, counted since the start.
+/// Counts the command bytes applied since startup, and how many of them a snapshot covers.
 #[derive(Debug, Default)]
 pub(crate) struct LogWeight {
     applied: AtomicU64,
@@ -18,7 +18,7 @@ impl LogWeight {
         self.applied.load(Ordering::Relaxed)
     }
 
-    /// A snapshot holds what was applied when its build began.
+    /// Records a finished snapshot. `applied` is the byte count from when its build began.
     pub(crate) fn snapshot_taken(&self, applied: u64) {
         self.in_snapshot.fetch_max(applied, Ordering::Relaxed);
     }

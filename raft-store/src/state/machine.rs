@@ -1,4 +1,5 @@
-//! openraft's state machine: decide with `model::apply`, then one batch, then the answers.
+//! Implements openraft's state machine: evaluates entries with `model::apply`, writes their changes
+//! as one batch, and then responds to the proposers.
 
 use std::io;
 use std::sync::Arc;
@@ -23,14 +24,16 @@ use crate::state::view::View;
 use crate::subscribers::Subscribers;
 use crate::types::{Entry, LogId, Membership, Reply, SnapshotMeta, TypeConfig, term_of};
 
-/// Entries applied in one batch. Nobody can read while a batch is applied.
+/// The maximum number of entries applied in one batch. Readers are blocked while a batch is
+/// written.
 const BATCH_ENTRIES: usize = 256;
 
 #[derive(Clone, Debug)]
 pub(crate) struct StateMachine {
     store: Arc<Store>,
     snapshots: Arc<SnapshotDirectory>,
-    /// Nothing is applied before the log holds it durably. Tests of the machine alone have none.
+    /// The Raft log, used to wait until entries are durable before applying them. `None` in tests
+    /// of the state machine alone.
     log: Option<wal::Log>,
     weight: Arc<LogWeight>,
     budget: Arc<DiskBudget>,
@@ -38,13 +41,14 @@ pub(crate) struct StateMachine {
     subscribers: Subscribers,
 }
 
-/// The result of deciding a batch of entries.
+/// The effects of a batch of log entries, computed but not yet written to the store.
 pub(crate) struct Decided {
     pub(crate) changes: Changes,
     pub(crate) note: Note,
-    /// A bundle, with the head behind it; `None` where there are none.
+    /// The new head of the audit log and the encoded new leaves, or `None` if the batch produced no
+    /// leaves.
     pub(crate) leaves: Option<(model::AuditHead, Vec<u8>)>,
-    /// The change of each entry; `None` where nothing was changed.
+    /// The change that each entry made, or `None` for an entry that changed nothing.
     applied: Vec<Option<Change>>,
     replies: Vec<Reply>,
     bytes: u64,
@@ -99,8 +103,8 @@ impl StateMachine {
         Ok(())
     }
 
-    /// A follower can be told that an entry is committed before its own disk has it; sled must not
-    /// be ahead of the log then.
+    /// Waits until the log is durable up to `index`. A follower can learn of a commit before it has
+    /// synced the entry, and the state must never get ahead of the log.
     async fn await_log(&self, index: u64) -> io::Result<()> {
         match &self.log {
             Some(log) if log.durable_index() < index => {
@@ -141,7 +145,8 @@ pub(crate) fn decide(
             let (effects, outcome) =
                 model::apply(&records, (term_of(Some(&entry.log_id)), index), &command)?;
             if let (Some(to), Ok(_)) = (command.change.switches_to(), &outcome) {
-                // To go on without it would be to go another way than the others.
+                // Stop if the new state format is unsupported. Skipping the entry would make this
+                // replica diverge.
                 model::readable(to, format_max).map_err(|newer| Broken(newer.to_string()))?;
             }
             let changed = effects.is_made && !effects.changes.is_empty();
@@ -160,7 +165,7 @@ pub(crate) fn decide(
     })
 }
 
-/// Raises `fatal` if applying panics: nothing may be answered after that.
+/// A guard that raises a fatal error if applying entries panics, so that the node stops serving.
 struct Tripwire<'a>(&'a Store, bool);
 
 impl Drop for Tripwire<'_> {
@@ -199,7 +204,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let applied: io::Result<()> = applied.await;
         tripwire.1 = true;
         applied.inspect_err(|error| {
-            store.fatal().raise(format!("the log can not be applied: {error}"));
+            store.fatal().raise(format!("cannot apply the log: {error}"));
         })
     }
 
@@ -209,7 +214,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             return None;
         }
         if !force && !self.budget.fits(size_estimate(&self.store.note())) {
-            tracing::warn!("a snapshot is not built: the disk has no room for it");
+            tracing::warn!("skipping a snapshot: not enough disk space");
             return None;
         }
         Some(self.builder())
@@ -231,7 +236,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         self.weight.snapshot_taken(self.weight.applied());
         self.subscribers.replaced();
         installed.inspect_err(|error| {
-            self.store.fatal().raise(format!("a snapshot can not be installed: {error}"));
+            self.store.fatal().raise(format!("cannot install a snapshot: {error}"));
         })
     }
 
@@ -247,11 +252,12 @@ fn install(
     file: &SnapshotFile,
     format_max: u16,
 ) -> io::Result<()> {
-    // From here on a start may take its state from the snapshot.
+    // Sync the audit leaves first. Once the snapshot is added, a restart may load it and skip the
+    // log entries that would regenerate them.
     store.leaves().sync()?;
     let kept = snapshots.add(file)?;
     if kept.meta != *meta {
-        return Err(io::Error::other("the snapshot is not what its sender said"));
+        return Err(io::Error::other("the snapshot does not match the sender's metadata"));
     }
     let loaded = store.generations().over(&kept)?;
     View::of(&loaded).check_format(format_max).map_err(io::Error::other)?;

@@ -4,7 +4,7 @@ use model::{Broken, Record};
 
 pub(super) type Sources<'a> = Vec<Box<dyn Iterator<Item = Result<Record, Broken>> + 'a>>;
 
-/// Each source ascends, and no key is in two of them.
+/// Merges the sources in key order. Each must be sorted, and no key may occur in more than one.
 pub(super) fn merged(
     sources: Sources<'_>,
 ) -> impl Iterator<Item = Result<Record, Broken>> + use<'_> {
@@ -13,7 +13,8 @@ pub(super) fn merged(
         let mut first: Option<(usize, &[u8])> = None;
         for (number, source) in sources.iter_mut().enumerate() {
             match source.peek() {
-                // An error comes first: no key is less than the empty one.
+                // Give an error the empty key, which sorts first, so that it is returned
+                // immediately.
                 Some(Err(_)) => first = Some((number, &[])),
                 Some(Ok((name, _))) if first.is_none_or(|(_, least)| **name < *least) => {
                     first = Some((number, name));

@@ -1,8 +1,8 @@
-//! The state machine: records changed by `model::apply` in the order of the log.
+//! The Raft state machine and its key-value store. `model::apply` changes the records in log order.
 //!
-//! Three layers hold them: a snapshot, which is never written to; runs in sled, with what changed
-//! since the snapshot; and memory, with what changed since the last run. Each new snapshot replaces
-//! the one below, and sled starts again empty.
+//! The store resembles an LSM tree with three levels: an immutable base snapshot, sorted runs in
+//! sled with the changes since, and a memtable with the changes since the last run. Each new
+//! snapshot becomes the base, and sled starts empty again.
 
 mod chunk;
 mod current;

@@ -1,7 +1,8 @@
-//! Reads records through the changes of earlier entries of the same batch.
+//! Lets each log entry in a batch see the not yet written changes of earlier entries.
 //!
-//! The records below do not change while a batch is decided, so reads from them are cached: many
-//! entries read the same records (the clock, the epoch, the first memory to expire).
+//! The underlying store does not change during a batch, so reads from it are cached. Many entries
+//! read the same records, such as the clock, the KEK epoch and the next idempotency record to
+//! expire.
 
 use std::borrow::Cow;
 use std::cell::RefCell;
@@ -20,7 +21,7 @@ pub(crate) struct Overlay<'a, R> {
 /// The prefix of a scan, and the key it starts after.
 type Place = (Vec<u8>, Option<Vec<u8>>);
 
-/// The result of a scan with this limit.
+/// A cached scan result and the limit it was read with.
 #[derive(Debug)]
 struct Scanned {
     limit: usize,
@@ -32,7 +33,7 @@ impl<'a, R: Records> Overlay<'a, R> {
         Self::with(below, Cow::Owned(Changes::new()))
     }
 
-    /// With the changes of an earlier batch.
+    /// Creates a view of `below` with existing `changes` applied on top.
     pub(crate) fn over(below: &'a R, changes: &'a Changes) -> Self {
         Self::with(below, Cow::Borrowed(changes))
     }
@@ -61,7 +62,8 @@ impl<'a, R: Records> Overlay<'a, R> {
         if let Some(seen) = scanned.get(&place).filter(enough) {
             return Ok(seen.found.iter().take(limit).cloned().collect());
         }
-        // Entries that remove what they found make the next entry scan further, so read ahead.
+        // Read ahead: when log entries delete the records they scan, each following entry has to
+        // scan further.
         let further =
             scanned.get(&place).map_or(limit, |seen| limit.max(seen.limit.saturating_mul(2)));
         let found = self.below.scan(prefix, after, further)?;
@@ -128,7 +130,7 @@ mod tests {
                 };
             }
             let after = after.as_deref();
-            // First from the cache, then beyond it.
+            // Vary the limit, to test both cache hits and scans that go past the cached result.
             for limit in [limit, limit, limit + 3, limit + 1] {
                 let found = overlay.scan(&prefix, after, limit).unwrap();
                 prop_assert_eq!(found, expected.scan(&prefix, after, limit).unwrap());

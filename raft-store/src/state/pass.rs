@@ -1,10 +1,9 @@
-//! A slow pass over all records while they change, to check them against the digest.
+//! An incremental scan that checks all records against the state digest while writes continue.
 //!
-//! The pass sums the records it has read. Whoever changes one of those updates the sum as well, so
-//! the pass keeps no copy of anything, and at its end the sum must equal the current digest. (A
-//! frozen moment, as snapshots use it, would keep its generation's files for the whole pass: too
-//! long for a pass that takes a day.) A new generation starts a new pass, because building one
-//! reads and sums everything.
+//! The scan keeps a digest of the records read so far, and writers update it when they change one
+//! of them. At the end it must equal the state's digest. A point-in-time view would instead pin old
+//! files for the whole scan, which takes a day. The scan restarts when the state moves to a new
+//! snapshot, because building one verifies every record.
 
 use model::{Broken, Records};
 
@@ -25,7 +24,8 @@ impl Pass {
         Self { generation, read_upto: None, sums: Note::default() }
     }
 
-    /// Called for every changed record, under the store's lock.
+    /// Updates the scan's digest if the changed record has already been scanned. Called for every
+    /// write, under the store's lock.
     pub(super) fn changed(
         &mut self,
         key: &SetKey,
@@ -38,7 +38,7 @@ impl Pass {
         }
     }
 
-    /// Reads further, and returns whether that completed the pass.
+    /// Scans up to `records` more records, and returns whether the scan is complete.
     pub(super) fn read(
         &mut self,
         view: &View<'_>,

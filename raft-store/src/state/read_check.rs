@@ -8,7 +8,7 @@ thread_local! {
 }
 
 pub(super) struct ReadCheck {
-    /// A different store that this thread was reading already.
+    /// The address of another store that this thread was already reading, restored on drop.
     before: usize,
 }
 

@@ -1,17 +1,18 @@
-//! The changes since the last run, in memory only: after a crash the log still has them.
+//! The memtable: changes not yet flushed to sled. After a crash they are replayed from the Raft
+//! log.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use model::Record;
 
-/// Memory that a map entry takes besides its bytes, roughly.
+/// The approximate memory overhead of a map entry, excluding its key and value.
 const OVERHEAD: usize = 96;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct Recent {
     records: BTreeMap<Vec<u8>, Vec<u8>>,
-    /// Names of removed records, whether or not a layer below has such a record.
+    /// Tombstones: the deleted keys, whether or not an on-disk layer contains them.
     removed: BTreeSet<Vec<u8>>,
     bytes: usize,
 }
@@ -55,7 +56,7 @@ impl Recent {
         self.removed.iter()
     }
 
-    /// The names of changed and removed records.
+    /// Iterates over all written and deleted keys.
     pub(super) fn names(&self) -> impl Iterator<Item = &Vec<u8>> {
         self.records.keys().chain(&self.removed)
     }
@@ -64,7 +65,7 @@ impl Recent {
         self.records.is_empty() && self.removed.is_empty()
     }
 
-    /// Its size in memory, roughly.
+    /// Returns the approximate memory usage of the memtable.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

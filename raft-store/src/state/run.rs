@@ -1,11 +1,13 @@
-//! A run: the changes between two flushes, as sled holds them.
+//! Stores a sorted run, the contents of one flushed memtable, in sled under these keys:
 //!
 //! ```text
-//! 0 2 | number u32 | 0 | part u32    the names of removed records
+//! 0 2 | number u32 | 0 | part u32    deleted keys (tombstones)
 //! 0 2 | number u32 | 1 | part u32    records in the order of their keys, as in a snapshot's chunk
 //! 0 3                                the number of the last complete run
 //! ```
-//! Numbers are big-endian. sled handles a chunk with the effort it would need for a single record.
+//!
+//! Numbers are big-endian. Records are grouped into chunks because a chunk costs sled about as much
+//! as a single record.
 
 use std::io;
 
@@ -24,22 +26,23 @@ const LAST: [u8; 2] = [0, 3];
 const REMOVED: u8 = 0;
 const RECORDS: u8 = 1;
 
-/// The most bytes in one part, unless a single record is larger. sled stores a leaf of 128 KiB in a
-/// file that it never syncs, and a leaf has up to sixteen values.
+/// The maximum size of one sled value, unless a single record is larger. A sled leaf page holds up
+/// to 16 values and must stay below 128 KiB, or sled moves it to a file that it never syncs.
 const PART_BYTES: usize = 4000;
-/// Parts in one batch for sled. A run is complete when all its parts are there.
+/// The number of values per sled write batch. A sorted run is complete only after its last batch.
 const PARTS: usize = 64;
 
-/// What is known of a run without reading it.
+/// The in-memory index of a sorted run: chunk locations, Bloom filter and record count.
 #[derive(Debug)]
 pub(super) struct Contents {
-    /// Of its chunks. The offsets are not used.
+    /// One index entry per chunk of the run. The `offset` fields are unused.
     pub(super) places: Vec<Place>,
     pub(super) filter: Filter,
     pub(super) records: u64,
 }
 
-/// Writes a run and the note after it. They are durable after the next sync.
+/// Writes a memtable as a sorted run, followed by the state metadata. Both are durable after the
+/// next sync.
 pub(super) fn write(
     tree: &sled::Db,
     number: u32,
@@ -68,16 +71,16 @@ pub(super) fn write(
     Ok(chunks)
 }
 
-/// The number of the last complete run; 0 for none.
+/// Returns the number of the last completely written sorted run, or 0 if there is none.
 pub(super) fn last(tree: &sled::Tree) -> Result<u32, Damage> {
     let number = tree.get(LAST).map_err(|error| Damage::of_sled(&error))?;
     let Some(number) = number else { return Ok(0) };
-    let wrong = |_| Damage::new("the number of its runs is damaged");
+    let wrong = |_| Damage::new("the number of the last sorted run is damaged");
     let number = number.as_ref().try_into().map_err(wrong)?;
     Ok(u32::from_be_bytes(number))
 }
 
-/// Removes what is left of a run that a crash interrupted.
+/// Deletes any partial sorted run left by a crash during a flush.
 pub(super) fn remove_after(tree: &sled::Tree, last: u32) -> Result<(), sled::Error> {
     let first = [&RUN[..], &last.saturating_add(1).to_be_bytes()].concat();
     for part in tree.range(first.as_slice()..&LAST) {
@@ -86,7 +89,8 @@ pub(super) fn remove_after(tree: &sled::Tree, last: u32) -> Result<(), sled::Err
     Ok(())
 }
 
-/// Reads a whole run, and calls `each` with every removed name and then with every record.
+/// Reads a sorted run and builds its index. Calls `each` for every deleted key, then for every
+/// record.
 pub(super) fn read(
     tree: &sled::Db,
     number: u32,
@@ -123,13 +127,13 @@ fn parts(
         if *found == *key(number, kind, place) {
             Ok(body)
         } else {
-            Err(Damage::new("a part is missing"))
+            Err(Damage::new("a chunk of a sorted run is missing"))
         }
     })
 }
 
-/// Copies a run unchanged into another sled database, and calls `each` with every name in it. The
-/// copy is complete once a later run is recorded there as the last one.
+/// Copies a sorted run into another sled database, calling `each` with every key. The copy survives
+/// a restart only after the target's next flush updates its last-run number.
 pub(super) fn copy(
     (tree, number): (&sled::Db, u32),
     (target, as_number): (&sled::Db, u32),
@@ -158,8 +162,8 @@ pub(super) fn read_chunk(tree: &sled::Tree, number: u32, part: usize) -> io::Res
     Ok(body.ok_or_else(|| damaged("a chunk is missing"))?.to_vec())
 }
 
-/// Single records, and marks of removed ones, as replicas of formats 1 and 2 wrote them before
-/// there were runs. The first run replaces them.
+/// Iterates over records and tombstones stored one per sled key, as releases with state formats 1
+/// and 2 wrote them. The first flush replaces them with a sorted run.
 pub(super) fn singles(tree: &sled::Tree) -> impl Iterator<Item = sled::Result<Single>> + use<> {
     let marks = tree.scan_prefix([0, 1]);
     marks.chain(tree.range([1_u8].as_slice()..))
@@ -167,7 +171,7 @@ pub(super) fn singles(tree: &sled::Tree) -> impl Iterator<Item = sled::Result<Si
 
 pub(super) type Single = (sled::IVec, sled::IVec);
 
-/// Divides the items, in order, into parts as large as allowed.
+/// Splits `items` into consecutive slices of at most `PART_BYTES`, with at least one item each.
 fn cut<T>(items: &[T], size: impl Fn(&T) -> usize) -> impl Iterator<Item = &[T]> {
     let mut rest = items;
     std::iter::from_fn(move || {
@@ -187,11 +191,11 @@ fn key(number: u32, kind: u8, part: u32) -> Vec<u8> {
     [&RUN[..], &number.to_be_bytes(), &[kind], &part.to_be_bytes()].concat()
 }
 
-/// Writes the parts of a run in batches.
+/// Writes the chunks of a sorted run to sled in batches.
 struct Filling<'a> {
     tree: &'a sled::Db,
     number: u32,
-    /// Parts that sled has not received yet, and how many parts there were so far.
+    /// The chunks not yet submitted to sled.
     batch: sled::Batch,
     parts: usize,
 }

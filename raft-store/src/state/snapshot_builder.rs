@@ -1,4 +1,4 @@
-//! Builds a snapshot of a frozen moment while the state continues to change.
+//! Builds a snapshot from a point-in-time view while the state continues to change.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -39,13 +39,14 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
 
     async fn build_snapshot(&mut self) -> io::Result<Built> {
         let (store, snapshots) = (Arc::clone(&self.store), Arc::clone(&self.snapshots));
-        // Read before freezing: entries applied in between count towards the next snapshot.
+        // Read the log size before taking the view, so that entries applied in between count
+        // towards the next snapshot.
         let applied = self.weight.applied();
         let built = in_background(move || build(&store, &snapshots, &store.freeze()?)).await;
         let file = match built {
             Ok(file) => file,
             Err(error) if error.kind() == io::ErrorKind::StorageFull => {
-                tracing::error!(%error, "a snapshot was given up: the disk is full");
+                tracing::error!(%error, "a snapshot build was aborted: the disk is full");
                 SNAPSHOT_GIVEN_UP.inc();
                 return Ok(nothing());
             }
@@ -55,8 +56,8 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
             }
         };
         self.weight.snapshot_taken(applied);
-        // The log may be purged up to this snapshot, so the state must be durable first. Only after
-        // the flush is the state known to be built on this snapshot.
+        // Flush the state, because the log may now be purged up to this snapshot. The flush also
+        // durably records the snapshot as the state's new base.
         self.store.flush().await?;
         let (store, snapshots) = (Arc::clone(&self.store), Arc::clone(&self.snapshots));
         let standing = in_background(move || {
@@ -68,7 +69,8 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
     }
 }
 
-/// openraft treats this as no progress; an error would stop it. It looks at the metadata only.
+/// Returns an empty placeholder for an abandoned build. openraft reads only its metadata and sees
+/// no progress, whereas an error would stop Raft.
 fn nothing() -> Built {
     let meta = SnapshotMeta::default();
     let file = SnapshotFile {
@@ -87,7 +89,7 @@ pub(crate) fn build(
 ) -> io::Result<SnapshotFile> {
     let temporary = snapshots.temporary_path();
     write(store, snapshots, frozen, &temporary).inspect_err(|_| {
-        // An incomplete snapshot only takes space.
+        // Delete the incomplete snapshot to free its disk space.
         let _ = snapshots.disk().remove(&temporary);
     })
 }
@@ -108,7 +110,7 @@ fn write(
     let mut records = frozen.records();
     loop {
         if !store.is_current(frozen) {
-            // A leader's snapshot was installed meanwhile, and is newer.
+            // A newer snapshot from the leader was installed during the build, so return that one.
             let _ = snapshots.disk().remove(temporary);
             let newest = snapshots.newest();
             return newest.ok_or_else(|| io::Error::other("the installed snapshot is gone"));
@@ -121,7 +123,7 @@ fn write(
         writer.records(&chunk)?;
     }
     if !writer.sums().sums_to(&frozen.note) {
-        let what = "its records do not sum to its digest any more";
+        let what = "its records do not match its digest any more";
         store.condemn(what);
         return Err(damaged(what));
     }

@@ -1,4 +1,4 @@
-//! The records in use, behind the lock that makes each read a consistent point in time.
+//! The live key-value store, with the lock that gives each read a consistent view.
 
 mod rebase;
 
@@ -29,15 +29,16 @@ use crate::state::run;
 use crate::state::view::View;
 use crate::types::term_of;
 
-/// Changes in memory are written as a run when they take this much. After a kill, a start applies
-/// this much of the log again.
+/// The memtable is flushed when it reaches this size, which bounds the log replay after a crash.
 const RECENT_BYTES: usize = 24 << 20;
 
-/// Uses change few records, so a run is also written after this much of leaves.
+/// The state is also flushed after this many bytes of audit leaves, because cryptographic
+/// operations grow the log but hardly fill the memtable.
 const LEAVES_SYNCED_BYTES: u64 = 64 << 20;
-/// Leaves go from memory to their files in such portions.
+/// Buffered audit leaves are written to their files each time this many bytes accumulate.
 const LEAVES_WRITTEN_BYTES: u64 = 1 << 20;
-/// A lookup of an absent record asks every run.
+/// This many sorted runs trigger a snapshot, because a lookup of a missing key must check every
+/// run.
 const RUNS_MAX: usize = 16;
 
 /// Read access to a replica's records, without the rest of the replica.
@@ -45,7 +46,8 @@ const RUNS_MAX: usize = 16;
 pub struct State(pub(crate) Arc<Store>);
 
 impl State {
-    /// As [`Replica::read`](crate::Replica::read).
+    /// Runs the closure on a consistent view of the records, like
+    /// [`Replica::read`](crate::Replica::read).
     pub fn read<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> T {
         self.0.read(look)
     }
@@ -56,15 +58,15 @@ pub(crate) struct Store {
     generations: Generations,
     inner: RwLock<Inner>,
     leaves: LeafStore,
-    /// The last index that sled would still hold after a loss of power.
+    /// The last applied log index whose effects would survive a power loss.
     durable: AtomicU64,
-    /// The generation that `CURRENT` names. Locked before `inner`, when writing a run or replacing
-    /// the generation.
+    /// The sled directory number stored in the `CURRENT` file. Flushes and directory switches take
+    /// this lock, always before `inner`.
     named: Mutex<u64>,
     fatal: Fatal,
-    /// The scrub's current pass over the records. Locked after `inner`.
+    /// The progress of the background corruption scan. Lock order: after `inner`.
     pass: Mutex<Option<Pass>>,
-    /// When a pass was last completed, in seconds of Unix time; 0 for never.
+    /// The Unix time in seconds of the last completed scrub, or 0 if there was none.
     scrubbed: AtomicU64,
     flusher: Mutex<Option<(Sender<Request>, JoinHandle<()>)>>,
 }
@@ -72,12 +74,13 @@ pub(crate) struct Store {
 #[derive(Debug)]
 struct Inner {
     loaded: Loaded,
-    /// The names of changed records, collected while the state moves to another base.
+    /// The keys written while the state is being moved to a new base snapshot. `None` at other
+    /// times.
     watched: Option<BTreeSet<Vec<u8>>>,
 }
 
 impl Store {
-    /// `loaded` is durable.
+    /// Creates the store and starts its flusher thread. `loaded` must already be synced to disk.
     pub(crate) fn new(
         generations: Generations,
         loaded: Loaded,
@@ -106,14 +109,14 @@ impl Store {
         Ok(store)
     }
 
-    /// Reads the records as they are now. Calling this again inside `look` can deadlock.
+    /// Runs the closure on a consistent view of the records. Nested calls can deadlock.
     pub(crate) fn read<T>(&self, look: impl FnOnce(&View<'_>) -> T) -> T {
         let _looking = ReadCheck::begin(self);
         let inner = self.inner();
         look(&View::of(&inner.loaded))
     }
 
-    /// As [`Self::read`], if the last applied entry is of this term.
+    /// Like [`Self::read`], but returns `None` unless the last applied entry is from `term`.
     pub(crate) fn read_if_applied_in<T>(
         &self,
         term: u64,
@@ -141,7 +144,8 @@ impl Store {
         &self.leaves
     }
 
-    /// Comes before the commit of the same entries. Returns the index of the first leaf.
+    /// Appends audit leaves and returns the index of the first. Call this before `commit` for the
+    /// same log entries.
     pub(crate) fn append(&self, head: &model::AuditHead, leaves: &[u8]) -> u64 {
         let (first, bytes) = self.leaves.append(head, leaves);
         let passes = |every: u64| bytes.start / every < bytes.end / every;
@@ -155,8 +159,8 @@ impl Store {
         first
     }
 
-    /// Applies the changes together with `note`, whose sums it updates. Only the state machine
-    /// calls this, one call at a time.
+    /// Atomically applies the changes and the new metadata, updating the digest. Only the state
+    /// machine calls this, never concurrently.
     pub(crate) fn commit(&self, changes: Changes, mut note: Note) -> Result<(), Broken> {
         let key = self.generations.key();
         let staged = self.inner().loaded.stage(key, &changes, &mut note)?;
@@ -179,10 +183,11 @@ impl Store {
         Ok(())
     }
 
-    /// Continues the pass over all records, and returns whether that completed it. An error means
-    /// damage.
+    /// Checks the next `records` records for corruption, and returns whether the scan is complete.
+    /// An error means that the state is corrupt.
     pub(crate) fn scrub(&self, records: usize) -> Result<bool, Damage> {
-        // While a run is being written, sled has its note already, but `stored` has not.
+        // Block flushes: during one, the metadata in sled is newer than the in-memory copy it is
+        // compared with.
         let _named = self.named();
         let inner = self.inner();
         let Loaded { number, tree, note, stored, .. } = &inner.loaded;
@@ -195,31 +200,31 @@ impl Store {
             return Ok(false);
         }
         if !reading.sums_to(note) {
-            return Err(Damage::new("its records do not sum to its digest any more"));
+            return Err(Damage::new("its records do not match its digest any more"));
         }
         let sealed = tree.get(NOTE_KEY).map_err(|error| Damage::of_sled(&error))?;
-        let sealed = sealed.ok_or_else(|| Damage::new("there is no note"))?;
+        let sealed = sealed.ok_or_else(|| Damage::new("the metadata is missing"))?;
         if Note::open(self.generations.key(), &sealed)? != *stored {
-            return Err(Damage::new("its note is not the one that was written"));
+            return Err(Damage::new("the metadata on disk differs from what was written"));
         }
         self.scrubbed.store(unix_seconds(), Ordering::Relaxed);
         Ok(true)
     }
 
-    /// When a pass over all records last found them whole, in seconds of Unix time.
+    /// Returns the Unix time in seconds at which a scrub last found all records intact.
     pub(crate) fn scrubbed_at(&self) -> Option<u64> {
         Some(self.scrubbed.load(Ordering::Relaxed)).filter(|at| *at > 0)
     }
 
-    /// The generation in use is damaged: stops this process and makes the next start build another.
+    /// Marks the state as corrupt and raises a fatal error. The next startup rebuilds the state.
     pub(crate) fn condemn(&self, why: &str) {
         let number = self.inner().loaded.number;
         if let Err(error) = self.generations.condemn(number, why) {
-            tracing::error!(%error, "the damage is not noted for the next start");
+            tracing::error!(%error, "cannot mark the state as damaged for the next startup");
         }
         self.fatal.raise(format!(
-            "the state is damaged: {why}. Start this node again: it builds its state anew. If that \
-             is refused, look at the disk and the memory of this machine"
+            "the state is damaged: {why}. Restart this node to rebuild it. If the restart fails, \
+             check this machine's disk and memory"
         ));
     }
 
@@ -229,23 +234,23 @@ impl Store {
         self.inner_mut().loaded.spoil();
     }
 
-    /// Captures the present moment, for a snapshot. Writes the recent changes as a run first, so
-    /// that little has to be copied.
+    /// Takes a point-in-time view for building a snapshot. Flushes the memtable first, so that
+    /// little has to be copied.
     pub(crate) fn freeze(&self) -> io::Result<Frozen> {
         let mut named = self.named();
         self.make_durable(&mut named)?;
         let frozen = self.inner().loaded.freeze();
-        // A start may take its state from this snapshot.
+        // Sync the audit leaves, because a restart from this snapshot would not regenerate them.
         self.leaves.sync()?;
         Ok(frozen)
     }
 
-    /// Whether the generation of that moment is still in use.
+    /// Whether the sled directory that `frozen` was taken from is still the active one.
     pub(crate) fn is_current(&self, frozen: &Frozen) -> bool {
         self.inner().loaded.number == frozen.generation
     }
 
-    /// Replaces the present generation with another one, which is durable.
+    /// Replaces the whole state with `loaded`, which must already be synced to disk.
     pub(crate) fn replace(&self, loaded: Loaded) -> io::Result<()> {
         let (number, index) = (loaded.number, loaded.note.index());
         let mut named = self.named();
@@ -257,7 +262,8 @@ impl Store {
         let old = std::mem::replace(&mut inner.loaded, loaded);
         drop(inner);
         self.durable.fetch_max(index, Ordering::AcqRel);
-        // Differs from `before` if there was no flush since a rebase.
+        // The open sled directory differs from the one in `CURRENT` if the state moved to a new
+        // snapshot since the last flush. Delete both.
         let unnamed = old.number;
         drop(old);
         self.generations.remove(before);
@@ -265,7 +271,7 @@ impl Store {
         Ok(())
     }
 
-    /// The snapshot below the state.
+    /// Returns the path of the base snapshot that the state reads from.
     pub(crate) fn base(&self) -> Option<PathBuf> {
         self.inner().loaded.base().map(|file| file.path.clone())
     }
@@ -276,7 +282,7 @@ impl Store {
         tree.size_on_disk().unwrap_or(0)
     }
 
-    /// Whether there are enough runs to make a new snapshot due.
+    /// Whether so many sorted runs have accumulated that a snapshot should compact them.
     pub(crate) fn has_many_runs(&self) -> bool {
         let (runs, _) = self.inner().loaded.weight();
         runs >= RUNS_MAX
@@ -286,7 +292,7 @@ impl Store {
         self.durable.load(Ordering::Acquire)
     }
 
-    /// Makes everything durable that is applied now.
+    /// Makes all changes applied so far durable.
     pub(crate) async fn flush(&self) -> io::Result<()> {
         let stopped = || io::Error::other("the state is closed");
         let (done, flushed) = oneshot::channel();
@@ -303,7 +309,7 @@ impl Store {
         let Request::Leaves = request else { return self.flush_now() };
         self.leaves.write().inspect_err(|error| {
             if !is_full(error) {
-                self.fatal.raise(format!("the audit files can not be written: {error}"));
+                self.fatal.raise(format!("cannot write the audit files: {error}"));
             }
         })
     }
@@ -314,9 +320,9 @@ impl Store {
 
     fn make_durable(&self, named: &mut u64) -> io::Result<()> {
         self.write_run(named).inspect_err(|error| {
-            // The kernel may have dropped the pages it failed to write, so a second sync would
-            // report success wrongly.
-            self.fatal.raise(format!("the state can not be made durable: {error}"));
+            // A failed fsync is fatal. The kernel may have dropped the dirty pages, so a retry
+            // would falsely report success.
+            self.fatal.raise(format!("cannot sync the state to disk: {error}"));
         })
     }
 
@@ -329,7 +335,8 @@ impl Store {
             }
             (current, loaded.take())
         };
-        // First: once the note is durable, the log does not tell these leaves again.
+        // Sync the audit leaves first. Once the applied index is durable, log replay no longer
+        // regenerates them.
         self.leaves.sync()?;
         let sealed = taken.note.seal(self.generations.key());
         let written = run::write(&taken.tree, taken.number, &taken.recent, sealed);
@@ -347,13 +354,13 @@ impl Store {
         Ok(())
     }
 
-    /// Ends the flusher. What is applied but not flushed is in the log.
+    /// Stops the flusher thread. Unflushed changes are replayed from the log at the next startup.
     pub(crate) fn close(&self) {
         self.leaves.close();
         let flusher = self.flusher().take();
         if let Some((requests, thread)) = flusher {
             drop(requests);
-            // An error was reported to `fatal` already.
+            // The flusher thread has already reported any error as fatal.
             let _ = thread.join();
         }
     }

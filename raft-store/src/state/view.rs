@@ -1,11 +1,11 @@
-//! The records at one point in time.
+//! A consistent, read-only view of the replicated records.
 
 use model::{Broken, NewerFormat, Record, Records};
 use thiserror::Error;
 
 use crate::state::loaded::Loaded;
 
-/// Why a state cannot be used.
+/// The state cannot be read because its format is too new or it is corrupt.
 #[derive(Debug, Error)]
 pub(crate) enum Unreadable {
     #[error(transparent)]
@@ -14,7 +14,7 @@ pub(crate) enum Unreadable {
     Broken(#[from] Broken),
 }
 
-/// While a view is held, nothing is applied: keep it only briefly.
+/// A consistent view of the records. Holding it blocks the state machine, so keep it only briefly.
 #[derive(Debug)]
 pub struct View<'a>(&'a Loaded);
 
@@ -23,7 +23,7 @@ impl<'a> View<'a> {
         Self(loaded)
     }
 
-    /// Whether a replica that reads formats up to `most` can read this state.
+    /// Fails if the state's format version is newer than the given maximum.
     pub(crate) fn check_format(&self, most: u16) -> Result<(), Unreadable> {
         let found = model::view::cluster(self)?.map_or(model::FORMAT_OLDEST, |found| found.format);
         Ok(model::readable(found, most)?)

@@ -1,4 +1,5 @@
-//! Backups: complete, of a single moment, and verified; anything else is refused.
+//! Tests that a backup is a complete, consistent copy of the state, and that corrupt backups are
+//! rejected.
 
 use std::io::{self, Read};
 
@@ -11,7 +12,7 @@ async fn exported(replica: &Replica) -> (Vec<u8>, Summary) {
     let export = replica.export(soon()).await.expect("it is exported");
     let (index, bytes) = (export.index(), export.bytes());
     let mut file = Vec::new();
-    let summary = export.copy_to(&mut file).expect("it is whole");
+    let summary = export.copy_to(&mut file).expect("the data is intact");
     assert_eq!((summary.index, file.len() as u64), (index, bytes));
     (file, summary)
 }
@@ -21,15 +22,15 @@ async fn a_backup_is_the_state_of_one_moment() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
     for number in 1..=400 {
-        replica.propose(create_key(number), soon()).await.expect("it is committed");
+        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
     }
     let before = replica.status();
-    // Each concurrent write is in the backup or not, but never in part.
+    // Write during the export. Each write must be either fully in the backup or absent.
     let writing = tokio::spawn({
         let replica = replica.clone();
         async move {
             for number in 401..=600 {
-                replica.propose(create_key(number), soon()).await.expect("it is committed");
+                replica.propose(create_key(number), soon()).await.expect("the proposal commits");
             }
         }
     });
@@ -42,7 +43,7 @@ async fn a_backup_is_the_state_of_one_moment() {
     assert_eq!((reader.index(), reader.term()), (summary.index, summary.term));
     assert_eq!(reader.summary(), None, "nothing is known before its end");
     let mut records = 0;
-    while let Some(chunk) = reader.next_chunk().expect("it is whole") {
+    while let Some(chunk) = reader.next_chunk().expect("the data is intact") {
         records += chunk.len() as u64;
     }
     assert_eq!(records, summary.records);
@@ -56,7 +57,7 @@ async fn a_backup_is_the_state_of_one_moment() {
     assert_eq!(restored, summary);
     assert!((400..=600).contains(&keys), "{keys}");
 
-    // Without writes, the digest equals the one in the replica's status.
+    // With no concurrent writes, the backup's digest equals the replica's.
     let (_, summary) = exported(&replica).await;
     let status = replica.status();
     assert_eq!(summary.digest, status.state_digest.value);
@@ -69,7 +70,7 @@ async fn nothing_damaged_is_taken_for_a_backup() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
     for number in 1..=3 {
-        replica.propose(create_key(number), soon()).await.expect("it is committed");
+        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
     }
     let (file, _) = exported(&replica).await;
     within(10, cluster.stop(1)).await;
@@ -98,10 +99,10 @@ async fn an_export_stays_readable_when_newer_snapshots_take_its_place() {
     let replica = cluster.form().await.remove(0);
     let export = replica.export(soon()).await.expect("it is exported");
     for number in 1..=4 {
-        replica.propose(create_key(number), soon()).await.expect("it is committed");
-        replica.snapshot(soon()).await.expect("it is built");
+        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
+        replica.snapshot(soon()).await.expect("the snapshot is built");
     }
     let index = export.index();
-    assert_eq!(export.copy_to(&mut io::sink()).expect("it is whole").index, index);
+    assert_eq!(export.copy_to(&mut io::sink()).expect("the data is intact").index, index);
     within(10, cluster.stop(1)).await;
 }

@@ -1,4 +1,5 @@
-//! A state on top of snapshots reads like a map, whatever is changed, snapshotted and reopened.
+//! Tests that the state store behaves like a `BTreeMap` across writes, flushes, snapshots and
+//! restarts.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -21,7 +22,7 @@ use crate::types::log_id;
 #[derive(Clone, Debug)]
 enum Step {
     Commit(Changes),
-    /// Freezes a snapshot, makes these changes, and then builds it.
+    /// Takes a point-in-time view, applies these changes, and then builds a snapshot from the view.
     Snapshot(Changes),
     Flush,
     Reopen,
@@ -44,7 +45,7 @@ impl Rig {
         let snapshots = snapshots.expect("it is opened");
         let generations = Generations::new(disk, state, quarantine, 1 << 20, key).expect("a dir");
         let loaded = match generations.current().expect("it is read") {
-            Some(current) => generations.open(&current, &snapshots).expect("it is whole"),
+            Some(current) => generations.open(&current, &snapshots).expect("the data is intact"),
             None => {
                 let loaded = generations.empty().expect("it is made");
                 generations.switch(&loaded.current()).expect("it is switched to");
@@ -70,11 +71,11 @@ impl Rig {
         self.index += 1;
         let mut note = self.store.note();
         note.applied = Some(log_id(1, self.index));
-        self.store.commit(changes.clone(), note).expect("it is committed");
+        self.store.commit(changes.clone(), note).expect("the proposal commits");
     }
 
     fn close(self) {
-        self.store.flush_now().expect("it is flushed");
+        self.store.flush_now().expect("flush succeeds");
         self.store.close();
     }
 }
@@ -128,27 +129,28 @@ proptest! {
                     let frozen = rig.store.freeze().expect("it is frozen");
                     rig.commit(&changes);
                     follow(&mut model, &changes);
-                    let built = build(&rig.store, &rig.snapshots, &frozen).expect("it is built");
+                    let built = build(&rig.store, &rig.snapshots, &frozen).expect("the snapshot is built");
                     prop_assert_eq!(rig.store.base(), Some(built.path));
-                    // Without a flush, a restart would find the state on the earlier snapshot.
+                    // Flush in only half of the cases, to also cover a switch of base snapshot that
+                    // is not yet durable.
                     if limit % 2 == 0 {
-                        rig.store.flush_now().expect("it is flushed");
+                        rig.store.flush_now().expect("flush succeeds");
                         rig.snapshots.set_base(rig.store.base());
                     }
                 }
-                Step::Flush => rig.store.flush_now().expect("it is flushed"),
+                Step::Flush => rig.store.flush_now().expect("flush succeeds"),
                 Step::Reopen => {
                     rig.close();
                     rig = Rig::open(dir.path());
                 }
             }
             let after = after.as_deref();
-            let seen = rig.store.read(|view| view.scan(&prefix, after, limit)).expect("it reads");
-            prop_assert_eq!(seen, model.scan(&prefix, after, limit).expect("it reads"));
-            let all = rig.store.read(|view| view.scan(&[], None, usize::MAX)).expect("it reads");
+            let seen = rig.store.read(|view| view.scan(&prefix, after, limit)).expect("read succeeds");
+            prop_assert_eq!(seen, model.scan(&prefix, after, limit).expect("read succeeds"));
+            let all = rig.store.read(|view| view.scan(&[], None, usize::MAX)).expect("read succeeds");
             prop_assert_eq!(all, model.clone().into_iter().collect::<Vec<_>>());
             for key in model.keys() {
-                let seen = rig.store.read(|view| view.get(key)).expect("it reads");
+                let seen = rig.store.read(|view| view.get(key)).expect("read succeeds");
                 prop_assert_eq!(seen.as_ref(), model.get(key));
             }
         }
@@ -160,30 +162,31 @@ fn numbered(number: u32) -> Vec<u8> {
     [&[5], &number.to_be_bytes()[..]].concat()
 }
 
-/// A queue is consumed from the front. Its removed entries must not be read one by one for ever.
+/// When records are deleted from the front like a queue, scans must skip them instead of rereading
+/// each one.
 #[test]
 fn what_is_hidden_at_the_front_is_skipped() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut rig = Rig::open(dir.path());
     rig.commit(&(0..5_000).map(|number| (numbered(number), Some(vec![7]))).collect());
     let frozen = rig.store.freeze().expect("it is frozen");
-    build(&rig.store, &rig.snapshots, &frozen).expect("it is built");
+    build(&rig.store, &rig.snapshots, &frozen).expect("the snapshot is built");
     rig.commit(&(0..2_500).map(|number| (numbered(number), None)).collect());
-    rig.store.flush_now().expect("it is flushed");
+    rig.store.flush_now().expect("flush succeeds");
     rig.commit(&(2_500..4_900).map(|number| (numbered(number), None)).collect());
-    let first = rig.store.read(|view| view.scan(&[5], None, 1)).expect("it reads");
+    let first = rig.store.read(|view| view.scan(&[5], None, 1)).expect("read succeeds");
     assert_eq!(first, [(numbered(4_900), vec![7])]);
     rig.commit(&(4_900..5_000).map(|number| (numbered(number), None)).collect());
-    assert!(rig.store.read(|view| view.scan(&[5], None, 1)).expect("it reads").is_empty());
+    assert!(rig.store.read(|view| view.scan(&[5], None, 1)).expect("read succeeds").is_empty());
     rig.commit(&[(numbered(17), Some(vec![8]))].into());
     rig.close();
     let rig = Rig::open(dir.path());
-    let first = rig.store.read(|view| view.scan(&[], None, 9)).expect("it reads");
+    let first = rig.store.read(|view| view.scan(&[], None, 9)).expect("read succeeds");
     assert_eq!(first, [(numbered(17), vec![8])]);
     rig.close();
 }
 
-/// Changes staged over one snapshot must not be applied over the next.
+/// A write prepared against one base snapshot must not use its stale record positions in the next.
 #[test]
 fn a_state_is_put_on_one_snapshot_after_another_while_it_changes() {
     let dir = tempfile::tempdir().expect("a directory");
@@ -196,7 +199,7 @@ fn a_state_is_put_on_one_snapshot_after_another_while_it_changes() {
     let committer = std::thread::spawn(move || {
         let mut round = 0_u32;
         while !stopped.load(Ordering::Relaxed) {
-            // All over the records; some of them are gone for a while.
+            // Spread the writes over all keys, and make some of them deletions.
             let change = |number: u32| {
                 let value = (round + number).to_be_bytes();
                 (
@@ -207,18 +210,19 @@ fn a_state_is_put_on_one_snapshot_after_another_while_it_changes() {
             let changes = (0..8).map(change).collect();
             (round, index) = ((round + 1) % 100_000, index + 1);
             let note = Note { applied: Some(log_id(1, index)), ..committing.note() };
-            committing.commit(changes, note).expect("it is committed");
+            committing.commit(changes, note).expect("the proposal commits");
         }
     });
     for _ in 0..8 {
-        // Building sums the records, so it detects a snapshot that hides the wrong ones.
-        build(&store, &snapshots, &store.freeze().expect("it is frozen")).expect("it is built");
-        store.flush_now().expect("it is flushed");
+        // Building a snapshot verifies the digest, so it fails if the wrong records were marked as
+        // superseded.
+        build(&store, &snapshots, &store.freeze().expect("it is frozen")).expect("the snapshot is built");
+        store.flush_now().expect("flush succeeds");
         snapshots.set_base(store.base());
     }
     stop.store(true, Ordering::Relaxed);
     committer.join().expect("no panic");
-    build(&store, &snapshots, &store.freeze().expect("it is frozen")).expect("it is built");
+    build(&store, &snapshots, &store.freeze().expect("it is frozen")).expect("the snapshot is built");
     store.close();
 }
 
@@ -226,7 +230,7 @@ fn value_of(round: u32) -> Vec<u8> {
     round.to_be_bytes().to_vec()
 }
 
-/// Stops the thread that checks this flag, even if the test panics.
+/// Sets a stop flag on drop, so that the background thread ends even if the test panics.
 struct AtEnd<'a>(&'a AtomicBool);
 
 impl Drop for AtEnd<'_> {
@@ -235,8 +239,8 @@ impl Drop for AtEnd<'_> {
     }
 }
 
-/// A writer determines where the records are before it takes the lock. They may move in between:
-/// into a run, or onto a snapshot.
+/// A writer locates records before it takes the write lock, so it must cope with a flush or a
+/// snapshot moving them in between.
 #[test]
 fn records_may_move_while_they_are_changed() {
     const KEYS: u32 = 300;
@@ -247,7 +251,7 @@ fn records_may_move_while_they_are_changed() {
         let _stop = AtEnd(&stop);
         threads.spawn(|| {
             while !stop.load(Ordering::Relaxed) {
-                store.flush_now().expect("it is flushed");
+                store.flush_now().expect("flush succeeds");
             }
         });
         let mut rounds = 0_u32;
@@ -267,10 +271,10 @@ fn records_may_move_while_they_are_changed() {
                 let changes = changes.map(|number| (numbered(number), value(number))).collect();
                 let mut note = rig.store.note();
                 note.applied = Some(log_id(1, index));
-                rig.store.commit(changes, note).expect("it is committed");
+                rig.store.commit(changes, note).expect("the proposal commits");
             }
             rig.index = index;
-            building.join().expect("no panic").expect("it is built");
+            building.join().expect("no panic").expect("the snapshot is built");
         }
         rounds
     });
@@ -286,23 +290,23 @@ fn records_may_move_while_they_are_changed() {
     }
     let model: Vec<_> = model.into_iter().collect();
     let all = |rig: &Rig| rig.store.read(|view| view.scan(&[], None, usize::MAX));
-    assert_eq!(all(&rig).expect("it reads"), model);
+    assert_eq!(all(&rig).expect("read succeeds"), model);
     drop(store);
     rig.close();
-    // Opening also compares the digest.
+    // Reopening the store also verifies its digest.
     let rig = Rig::open(dir.path());
-    assert_eq!(all(&rig).expect("it reads"), model);
+    assert_eq!(all(&rig).expect("read succeeds"), model);
     rig.close();
 }
 
-/// sled receives a run in several batches, so a crash between them leaves a part of one.
+/// A flush writes to sled in several batches. A partial flush left by a crash must be discarded.
 #[test]
 fn a_run_that_was_cut_off_never_was() {
     let dir = tempfile::tempdir().expect("a directory");
     let mut rig = Rig::open(dir.path());
     let changes: Changes = (0..5_000).map(|number| (numbered(number), Some(value_of(1)))).collect();
     rig.commit(&changes);
-    rig.store.flush_now().expect("it is flushed");
+    rig.store.flush_now().expect("flush succeeds");
     let generation = dir.path().join("state/gen-000001");
     rig.close();
     let parts = |tree: &sled::Db| tree.scan_prefix([0, 2]).keys().count();
@@ -311,21 +315,21 @@ fn a_run_that_was_cut_off_never_was() {
             sled::Config::new().path(&generation).cache_capacity(1 << 20).open().expect("it opens");
         let before = parts(&tree);
         for part in tree.scan_prefix([0, 2]) {
-            let (key, body) = part.expect("it reads");
+            let (key, body) = part.expect("read succeeds");
             let mut key = key.to_vec();
             key[5] += 1;
-            tree.insert(key, body).expect("it is written");
+            tree.insert(key, body).expect("write succeeds");
         }
-        tree.flush().expect("it is flushed");
+        tree.flush().expect("flush succeeds");
         (before, parts(&tree))
     };
     assert!(before > 5 && of_another == 2 * before, "{before}, {of_another}");
     let mut rig = Rig::open(dir.path());
-    // A shorter run with the same number.
+    // Flush a shorter sorted run under the same number, to check that no leftover chunks reappear.
     rig.commit(&[(numbered(7), None)].into());
     rig.close();
     let rig = Rig::open(dir.path());
-    let found = rig.store.read(|view| view.scan(&[], None, usize::MAX)).expect("it reads");
+    let found = rig.store.read(|view| view.scan(&[], None, usize::MAX)).expect("read succeeds");
     assert_eq!(found.len(), 4_999);
     assert!(found.iter().all(|(name, value)| changes[name].as_ref() == Some(value)));
     rig.close();

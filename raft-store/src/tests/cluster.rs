@@ -1,4 +1,5 @@
-//! Three replicas at work, and with one of them lost.
+//! Tests replication, elections and leadership transfer in a three-node cluster, with and without a
+//! failed node.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -31,13 +32,13 @@ async fn what_the_leader_commits_all_replicas_hold() {
     let leader = &replicas[0];
     let mut last = 0;
     for number in 1..=20 {
-        let committed = leader.propose(create_key(number), soon()).await.expect("it is committed");
+        let committed = leader.propose(create_key(number), soon()).await.expect("the proposal commits");
         assert!(committed.outcome.is_ok(), "{:?}", committed.outcome);
         assert!(committed.index > last);
         last = committed.index;
         assert!(leader.read(|view| has_key(view, number)), "what is answered is applied");
     }
-    assert!(leader.barrier(soon()).await.expect("it leads") >= last);
+    assert!(leader.barrier(soon()).await.expect("the node is leader") >= last);
     agree(&replicas, last).await;
     assert!(replicas[2].read(|view| has_key(view, 20)));
 
@@ -61,7 +62,7 @@ async fn what_the_leader_commits_all_replicas_hold() {
 async fn a_cluster_outlives_its_leader_and_takes_it_back() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
-    replicas[0].propose(create_key(1), soon()).await.expect("it is committed");
+    replicas[0].propose(create_key(1), soon()).await.expect("the proposal commits");
     agree(&replicas, replicas[0].status().applied_index).await;
     drop(replicas);
 
@@ -70,26 +71,26 @@ async fn a_cluster_outlives_its_leader_and_takes_it_back() {
     let rest = [cluster.replica(2), cluster.replica(3)];
     let leader = leader_of(&rest).await;
     let election = killed.elapsed();
-    let committed = leader.propose(create_key(2), soon()).await.expect("it is committed");
+    let committed = leader.propose(create_key(2), soon()).await.expect("the proposal commits");
     println!("a new leader after {election:?}, a commit after {:?}", killed.elapsed());
     assert!(leader.read(|view| has_key(view, 1) && has_key(view, 2)));
 
-    let (back, report) = cluster.open(1).await.expect("it comes back");
+    let (back, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, crate::RecoveryPath::Whole);
     let all = [back, rest[0].clone(), rest[1].clone()];
     agree(&all, committed.index).await;
 
-    // Restart all of them, from their disks.
+    // Restart all three nodes from their disks.
     drop((all, rest, leader));
     for node in 1..=3 {
         within(10, cluster.stop(node)).await;
     }
     let mut replicas = Vec::new();
     for node in 1..=3 {
-        replicas.push(cluster.open(node).await.expect("it comes back").0);
+        replicas.push(cluster.open(node).await.expect("the node restarts").0);
     }
     let leader = leader_of(&replicas).await;
-    assert!(leader.barrier(soon()).await.expect("it leads") >= committed.index);
+    assert!(leader.barrier(soon()).await.expect("the node is leader") >= committed.index);
     assert!(leader.read(|view| has_key(view, 1) && has_key(view, 2)));
 }
 
@@ -97,17 +98,17 @@ async fn a_cluster_outlives_its_leader_and_takes_it_back() {
 async fn leadership_is_handed_over_when_asked_for() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
-    let committed = replicas[0].propose(create_key(1), soon()).await.expect("it is committed");
+    let committed = replicas[0].propose(create_key(1), soon()).await.expect("the proposal commits");
     agree(&replicas, committed.index).await;
     let term = replicas[0].status().term;
-    replicas[0].transfer_leader(NodeId(3), soon()).await.expect("it is handed over");
+    replicas[0].transfer_leader(NodeId(3), soon()).await.expect("leadership is transferred");
     let stale = replicas[0].propose_in_term(term, create_key(2), soon()).await;
     assert!(matches!(stale, Err(ProposeError::NotLeader { .. })), "{stale:?}");
     let leader = leader_of(&replicas).await;
     assert_eq!(leader.status().id, NodeId(3));
     let stale = leader.propose_in_term(term, create_key(2), soon()).await;
     assert!(matches!(stale, Err(ProposeError::NotLeader { .. })), "decided in another term");
-    leader.propose(create_key(2), soon()).await.expect("it is committed");
+    leader.propose(create_key(2), soon()).await.expect("the proposal commits");
     assert_eq!(*leader.watch_leader().borrow(), Some((leader.status().term, NodeId(3))),);
 }
 
@@ -123,7 +124,7 @@ async fn a_leader_that_is_cut_off_answers_unknown_and_proves_nothing() {
     assert!(replicas[0].barrier(moment).await.is_err());
     let leader = leader_of(&replicas[1..]).await;
     leader.propose(create_key(2), soon()).await.expect("the others go on");
-    // Its lease has expired: it accepts nothing that it could not commit.
+    // The isolated leader's lease has expired, so it now rejects proposals without appending them.
     let answer = replicas[0].propose(create_key(3), soon()).await;
     assert_eq!(answer, Err(ProposeError::NotLeader { leader: None }));
 }
@@ -139,13 +140,13 @@ async fn a_member_far_behind_is_sent_a_snapshot() {
     let number = outgrow(leader, leader, before).await;
     assert!(leader.status().purged_index <= leader.status().durable_index);
 
-    let (back, _) = cluster.open(3).await.expect("it comes back");
-    let last = leader.propose(create_key(number + 1), soon()).await.expect("it is committed");
+    let (back, _) = cluster.open(3).await.expect("the node restarts");
+    let last = leader.propose(create_key(number + 1), soon()).await.expect("the proposal commits");
     agree(&[leader.clone(), replicas[1].clone(), back.clone()], last.index).await;
     assert!(back.status().snapshot_index > before, "{:?}", back.status());
     assert!(back.read(|view| has_key(view, 1) && has_key(view, number + 1)));
 
-    // It finds the received snapshot again.
+    // The installed snapshot survives a restart of the follower.
     drop(back);
     within(10, cluster.stop(3)).await;
     let (back, report) = cluster.open(3).await.expect("it comes back again");
@@ -161,27 +162,28 @@ async fn a_removed_member_has_no_say() {
     let status = replicas[0].status();
     assert_eq!(status.voters, [BTreeSet::from([NodeId(1), NodeId(2)])]);
     assert!(status.learners.is_empty());
-    replicas[0].propose(create_key(1), soon()).await.expect("it is committed");
+    replicas[0].propose(create_key(1), soon()).await.expect("the proposal commits");
 }
 
-/// The restarted leader may have lost entries that the others hold. Entries are told apart by their
-/// terms, so it must not lead in the same term again.
+/// A restarted leader must not lead in the same term again. It may have lost entries that followers
+/// hold, and would write different ones with the same term and index.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_led_and_was_killed_leads_no_more_in_that_term() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
     for number in 1..=3 {
         let term = leader_of(&[cluster.replica(1)]).await.status().term;
-        cluster.replica(1).propose(create_key(number), soon()).await.expect("it is committed");
+        cluster.replica(1).propose(create_key(number), soon()).await.expect("the proposal commits");
         cluster.kill(1);
-        let (again, _) = cluster.open(1).await.expect("it comes back");
+        let (again, _) = cluster.open(1).await.expect("the node restarts");
         let leader = leader_of(&[again]).await;
         assert!(leader.status().term > term, "{:?}", leader.status());
     }
     drop(replica);
 }
 
-/// openraft names the last leader until there is another one.
+/// A silent leader must be reported as unknown, although openraft keeps reporting it until a new
+/// one is elected.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_is_not_heard_is_none() {
     let mut cluster = TestCluster::new(3);
@@ -191,7 +193,7 @@ async fn a_leader_that_is_not_heard_is_none() {
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert!(replicas.iter().all(|it| led(it) == Some(NodeId(1))), "it is heard all the time");
 
-    // Neither may start an election, so the old vote stands.
+    // Disable elections on both followers, so that openraft keeps reporting the dead leader.
     replicas[1].may_campaign(false);
     replicas[2].may_campaign(false);
     cluster.kill(1);
@@ -206,12 +208,13 @@ async fn a_leader_that_is_not_heard_is_none() {
     until("it finds no quorum", || led(&replicas[1]).is_none()).await;
 }
 
-/// No other node starts an election: the third may not, and the intended successor is gone.
+/// The old leader must reclaim leadership by itself: the transfer target is dead, and elections are
+/// disabled on the third node.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transfer_that_fails_leaves_a_leader() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
-    let committed = replicas[0].propose(create_key(1), soon()).await.expect("it is committed");
+    let committed = replicas[0].propose(create_key(1), soon()).await.expect("the proposal commits");
     agree(&replicas, committed.index).await;
     replicas[2].may_campaign(false);
     cluster.kill(2);
@@ -220,9 +223,10 @@ async fn a_transfer_that_fails_leaves_a_leader() {
     assert_eq!(handed, Err(TransferError::Timeout));
     let left = [replicas[0].clone(), replicas[2].clone()];
     let leader = leader_of(&left).await;
-    leader.propose(create_key(2), soon()).await.expect("it is committed");
+    leader.propose(create_key(2), soon()).await.expect("the proposal commits");
     println!("a commit {:?} after the transfer began", began.elapsed());
-    // It is known to be unreachable now, so no transfer is attempted.
+    // The target is now known to be unreachable, so a second transfer fails without changing the
+    // term.
     let term = leader.status().term;
     let handed = leader.transfer_leader(NodeId(2), soon()).await;
     assert_eq!(handed, Err(TransferError::Timeout));

@@ -1,4 +1,4 @@
-//! Commands to fill a state with.
+//! Builds the state machine commands that the tests propose.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -85,7 +85,7 @@ pub(super) fn create_key(number: u64) -> Command {
     command(number, Change::from(key))
 }
 
-/// Revokes the key of [`create_key`].
+/// Builds a command that disables the key created by [`create_key`] with the same number.
 pub(super) fn disable_key(number: u64) -> Command {
     let target = Target { namespace: Namespace::default(), name: key_name(number), revision: None };
     command(number | 1 << 40, Change::from(DisableKey { target }))
@@ -111,8 +111,8 @@ fn new_key(number: u64, namespace: Namespace, name: KeyName) -> CreateKey {
     }
 }
 
-/// Whether the key of [`create_key`] is among the records.
+/// Whether the key created by [`create_key`] with this number exists.
 pub(super) fn has_key(records: &impl model::Records, number: u64) -> bool {
     let name = format!("key-{number}");
-    model::view::key(records, &Namespace::default(), &name).expect("it reads").is_some()
+    model::view::key(records, &Namespace::default(), &name).expect("read succeeds").is_some()
 }

@@ -1,4 +1,5 @@
-//! Disks that fill up: what is refused in time, what continues, and recovery without intervention.
+//! Tests which requests are rejected as disks fill up, and that the cluster recovers by itself once
+//! space is freed.
 
 use std::time::Duration;
 
@@ -66,7 +67,8 @@ async fn one_full_follower_lags_and_two_stop_the_changes() {
     }
     assert_eq!(replicas[2].status().last_log_index, before, "it takes in no entry");
 
-    // The second follower has some space left: revocations continue where a quorum can store them.
+    // With node 2 low on space but not full, a quorum can still store revocations, though not new
+    // keys.
     cluster.leave(2, LOW);
     until_heard(leader, 2, StorageState::Low).await;
     let refused = leader.propose(create_key(20), soon()).await;
@@ -95,7 +97,8 @@ async fn one_full_follower_lags_and_two_stop_the_changes() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn disks_that_fill_up_at_once_are_heard_of_by_their_refusal() {
     let mut cluster = TestCluster::new(3);
-    // As if it had never been proposed.
+    // Slow down the leader's disk polling, so that it learns of full disks only from rejected
+    // entries.
     cluster.adjust = |config| {
         if config.node == NodeId(1) {
             config.housekeeping = Duration::from_mins(1);

@@ -1,4 +1,4 @@
-//! The third of three members says what is not true.
+//! Tests a three-node cluster in which node 3 sends false or invalid Raft messages.
 
 use std::time::Duration;
 
@@ -25,7 +25,7 @@ async fn say(
     cluster.peers(from).call(to, &address, Lane::Raft, request, soon()).await
 }
 
-/// Whether the third member gets a vote by saying that the leadership is transferred to it.
+/// Whether node 3 obtains a vote by claiming to be the target of a leadership transfer.
 async fn gets_vote(cluster: &TestCluster, of: u64, term: u64) -> Result<bool, CallError> {
     let (vote, last_log_id) = (Vote::new(term, 3), Some(log_id(term, 1 << 40)));
     let request = Message::Vote(VoteRequest { vote, last_log_id, leadership_transfer: true });
@@ -44,10 +44,10 @@ async fn the_last_of_all_terms_is_not_believed() {
     for node in [1, 2] {
         let refused = gets_vote(&cluster, node, u64::MAX).await.expect_err("it is refused");
         assert!(refused.to_string().contains("more than 2^32 above"), "{refused}");
-        say(&cluster, 3, node, &voted_in(u64::MAX)).await.expect("it answers");
+        say(&cluster, 3, node, &voted_in(u64::MAX)).await.expect("the node responds");
         assert_eq!(doubted_by(&cluster.replica(node)), None);
     }
-    // Nor in an answer.
+    // An implausibly high term must also be rejected when it arrives in a response.
     skip_to_term(&replicas[2].0.raft, u64::MAX / 2).await.expect("it runs");
     for number in 1..=20 {
         commits(&replicas[..2], number).await;
@@ -67,20 +67,20 @@ async fn members_whose_terms_were_driven_apart_elect_a_leader_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_transfer_counts_only_for_whom_the_leader_named() {
     let mut cluster = TestCluster::new(3);
-    // The lease must not run out on a busy machine.
+    // Use a long leader lease, so that it does not expire on a busy test machine.
     cluster.adjust = |config| config.election_max = Duration::from_secs(5);
     let replicas = cluster.form().await;
-    let index = replicas[0].propose(switch_format(4), soon()).await.expect("it is committed").index;
+    let index = replicas[0].propose(switch_format(4), soon()).await.expect("the proposal commits").index;
     replicas[1].applied(index, soon()).await.expect("it is applied");
     let term = replicas[0].status().term;
     let named = TransferLeaderRequest::new(Vote::new_committed(term, 3), 3, None);
     let by_itself = Message::TransferLeader(named);
     for node in [1, 2] {
-        say(&cluster, 3, node, &by_itself).await.expect("it answers");
-        assert!(!gets_vote(&cluster, node, term + 1).await.expect("it answers"), "node {node}");
+        say(&cluster, 3, node, &by_itself).await.expect("the node responds");
+        assert!(!gets_vote(&cluster, node, term + 1).await.expect("the node responds"), "node {node}");
         assert_eq!(cluster.replica(node).status().term, term);
     }
-    replicas[0].transfer_leader(NodeId(3), soon()).await.expect("it is handed over");
+    replicas[0].transfer_leader(NodeId(3), soon()).await.expect("leadership is transferred");
     assert_eq!(replicas[2].status().term, term + 1);
 }
 
@@ -90,9 +90,9 @@ async fn one_false_reminder_ends_neither_a_follower_nor_the_leader() {
         let mut cluster = TestCluster::new(3);
         let replicas = cluster.form().await;
         let told = cluster.replica(node);
-        say(&cluster, 3, node, &voted_in(1000)).await.expect("it answers");
-        until("the doubt is over", || doubted_by(&told).is_none()).await;
-        assert!(!gets_vote(&cluster, node, 1000).await.expect("it answers"), "in a told term");
+        say(&cluster, 3, node, &voted_in(1000)).await.expect("the node responds");
+        until("the fence is lifted", || doubted_by(&told).is_none()).await;
+        assert!(!gets_vote(&cluster, node, 1000).await.expect("the node responds"), "in a told term");
         within(10, cluster.stop(3)).await;
         commits(&replicas[..2], 1).await;
     }
@@ -103,10 +103,10 @@ async fn a_node_in_doubt_gives_no_vote_and_a_second_word_ends_it() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     within(10, cluster.stop(3)).await;
-    say(&cluster, 3, 2, &voted_in(1000)).await.expect("it answers");
+    say(&cluster, 3, 2, &voted_in(1000)).await.expect("the node responds");
     let refused = gets_vote(&cluster, 2, 2000).await.expect_err("it does not vote");
-    assert!(refused.to_string().contains("in doubt"), "{refused}");
-    say(&cluster, 1, 2, &voted_in(1000)).await.expect("it answers");
+    assert!(refused.to_string().contains("is fenced"), "{refused}");
+    say(&cluster, 1, 2, &voted_in(1000)).await.expect("the node responds");
     let why = within(10, replicas[1].fatal()).await;
     assert!(why.contains("Node 1 says so, and node 3 knows"), "{why}");
 }
@@ -117,5 +117,5 @@ async fn a_member_does_not_speak_as_another() {
     cluster.form().await;
     let as_second = Message::Vote(VoteRequest::new(Vote::new(9, 2), None));
     let refused = say(&cluster, 3, 1, &as_second).await.expect_err("it is refused");
-    assert!(refused.to_string().contains("node 3 speaks as node 2"), "{refused}");
+    assert!(refused.to_string().contains("node 3 claims to be node 2"), "{refused}");
 }

@@ -1,9 +1,9 @@
-//! Complete data directories of every format: this program continues from what an earlier one left,
-//! and refuses, without changes, what a newer one left.
+//! Tests that data directories of every earlier format still open, and that newer formats are
+//! rejected and left unchanged.
 //!
-//! `tests/golden/replica-<format>.tar.gz` is the directory of a cluster of one, and `replicas.txt`
-//! holds the digest of its state. When a format is *added*: `GOLDEN=write cargo test -p raft-store
-//! golden_directories -- --ignored` writes the directory of that format; the others stay.
+//! `tests/golden/replica-<format>.tar.gz` holds the directory of a single-node cluster, and
+//! `replicas.txt` its state digest. After adding a format, run `GOLDEN=write cargo test -p
+//! raft-store golden_directories -- --ignored` to write its directory. The others are not touched.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -33,17 +33,17 @@ fn tar(arguments: &[&str], archive: &Path, dir: &Path) {
     assert!(done.expect("tar starts").success(), "tar {arguments:?}");
 }
 
-/// A cluster whose first node has the directory of this format.
+/// Creates a single-node cluster from the golden data directory of this state format.
 fn cluster_of(format: u16) -> TestCluster {
     let cluster = TestCluster::new(1);
     let home = cluster.dir(1);
-    tar(&["-xz"], &archive(format), home.parent().expect("it has one"));
+    tar(&["-xz"], &archive(format), home.parent().expect("the value is present"));
     cluster
 }
 
-/// The formats with a golden directory, and the digests of their states.
+/// Returns each state format that has a golden data directory, with its expected state digest.
 fn digests() -> Vec<(u16, String)> {
-    let text = fs::read_to_string(golden("replicas.txt")).expect("it reads");
+    let text = fs::read_to_string(golden("replicas.txt")).expect("read succeeds");
     let line = |line: &str| {
         let (format, digest) = line.split_once(' ').expect("a format and a digest");
         (format.parse().expect("a number"), digest.to_owned())
@@ -58,23 +58,23 @@ async fn the_golden_directories_are_written() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
     if FORMAT > FORMAT_OLDEST {
-        replica.propose(switch_format(FORMAT), soon()).await.expect("it is committed");
+        replica.propose(switch_format(FORMAT), soon()).await.expect("the proposal commits");
     }
     for number in 1..=KEYS {
-        replica.propose(create_key(number), soon()).await.expect("it is committed");
+        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
         if number == KEYS / 2 {
-            replica.snapshot(soon()).await.expect("it is built");
+            replica.snapshot(soon()).await.expect("the snapshot is built");
         }
     }
     let line = format!("{FORMAT} {}", replica.status().state_digest.value);
     drop(replica);
     within(10, cluster.stop(1)).await;
     let home = cluster.dir(1);
-    tar(&["-cz", "--owner=0", "--group=0"], &archive(FORMAT), home.parent().expect("it has one"));
+    tar(&["-cz", "--owner=0", "--group=0"], &archive(FORMAT), home.parent().expect("the value is present"));
     let earlier = fs::read_to_string(golden("replicas.txt")).unwrap_or_default();
     let others = earlier.lines().filter(|line| !line.starts_with(&format!("{FORMAT} ")));
     let lines: Vec<&str> = others.chain([line.as_str()]).collect();
-    fs::write(golden("replicas.txt"), lines.join("\n") + "\n").expect("it is written");
+    fs::write(golden("replicas.txt"), lines.join("\n") + "\n").expect("write succeeds");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -83,21 +83,21 @@ async fn the_directories_of_every_format_are_gone_on_from() {
         for lost in [None, Some("state")] {
             let mut cluster = cluster_of(format);
             if let Some(lost) = lost {
-                fs::remove_dir_all(cluster.dir(1).join(lost)).expect("it goes");
+                fs::remove_dir_all(cluster.dir(1).join(lost)).expect("removal succeeds");
             }
-            let (replica, report) = cluster.open(1).await.expect("it comes back");
+            let (replica, report) = cluster.open(1).await.expect("the node restarts");
             let path =
                 if lost.is_some() { RecoveryPath::FromSnapshot } else { RecoveryPath::Whole };
             assert_eq!(report.path, path, "format {format}");
             until("it leads", || replica.status().leader == Some(NodeId(1))).await;
-            replica.barrier(soon()).await.expect("it leads");
+            replica.barrier(soon()).await.expect("the node is leader");
             assert_eq!(replica.status().state_digest.value, digest, "format {format}");
             assert!(replica.read(|view| (1..=KEYS).all(|number| has_key(view, number))));
-            let found = replica.read(|view| view::cluster(view).expect("it reads"));
+            let found = replica.read(|view| view::cluster(view).expect("read succeeds"));
             assert_eq!(found.expect("there is a cluster").format, format);
-            // It accepts changes, up to the newest format.
-            replica.propose(switch_format(FORMAT), soon()).await.expect("it is committed");
-            replica.propose(create_key(KEYS + 1), soon()).await.expect("it is committed");
+            // The old data directory can be upgraded to the newest format and accepts writes.
+            replica.propose(switch_format(FORMAT), soon()).await.expect("the proposal commits");
+            replica.propose(create_key(KEYS + 1), soon()).await.expect("the proposal commits");
             assert!(replica.read(|view| has_key(view, KEYS + 1)));
             drop(replica);
             within(10, cluster.stop(1)).await;
@@ -113,9 +113,9 @@ async fn a_newer_format_of_any_file_is_refused_and_left_alone() {
             ".",
             |dir| {
                 let file = dir.join("node.json");
-                let text = fs::read_to_string(&file).expect("it reads");
+                let text = fs::read_to_string(&file).expect("read succeeds");
                 let text = text.replace("\"format\": 1", "\"format\": 99,\n  \"new\": true");
-                fs::write(file, text).expect("it is written");
+                fs::write(file, text).expect("write succeeds");
             },
             "node.json has format 99, this program reads format 1",
         ),
@@ -123,9 +123,9 @@ async fn a_newer_format_of_any_file_is_refused_and_left_alone() {
             "snapshots",
             |dir| {
                 let file = listed(&dir.join("snapshots"), ".snapshot").swap_remove(0);
-                let mut bytes = fs::read(&file).expect("it reads");
+                let mut bytes = fs::read(&file).expect("read succeeds");
                 bytes[6..8].copy_from_slice(b"99");
-                fs::write(file, bytes).expect("it is written");
+                fs::write(file, bytes).expect("write succeeds");
             },
             "it is a snapshot of format 99, this program reads format 01",
         ),
@@ -133,12 +133,12 @@ async fn a_newer_format_of_any_file_is_refused_and_left_alone() {
             "log",
             |dir| {
                 let file = listed(&dir.join("log"), ".wal").swap_remove(0);
-                let mut bytes = fs::read(&file).expect("it reads");
+                let mut bytes = fs::read(&file).expect("read succeeds");
                 bytes[8..12].copy_from_slice(&99_u32.to_le_bytes());
                 bytes[12..16].fill(0);
                 let crc = crc32c::crc32c(&bytes[..128]);
                 bytes[12..16].copy_from_slice(&crc.to_le_bytes());
-                fs::write(file, bytes).expect("it is written");
+                fs::write(file, bytes).expect("write succeeds");
             },
             "has format 99, this program reads up to 1",
         ),
@@ -159,11 +159,11 @@ fn a_state_of_a_newer_format_is_refused() {
     let cluster = cluster_of(FORMAT_OLDEST);
     let config = cluster.config(1);
     let opened = recovery::open(&config, &Fatal::new(), &recovery::no_peers).expect("it opens");
-    let cluster = opened.store.read(|view| view::cluster(view)).expect("it reads");
+    let cluster = opened.store.read(|view| view::cluster(view)).expect("read succeeds");
     let newer = model::Cluster { format: 99, ..cluster.expect("there is one") };
     let changes = [(vec![17], Some(trust::encode(&newer)))].into();
     opened.store.commit(changes, opened.store.note()).expect("it is made");
-    opened.store.flush_now().expect("it is written");
+    opened.store.flush_now().expect("write succeeds");
     opened.store.close();
     drop(opened);
     for (format_max, found) in [(FORMAT, 99), (98, 99)] {
@@ -174,14 +174,15 @@ fn a_state_of_a_newer_format_is_refused() {
     }
 }
 
-/// A replica that rejected or ignored the switch would build another state from the same log.
+/// A replica must stop at a switch to an unsupported state format. If it skipped the entry, its
+/// state would diverge.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_replica_stops_at_the_switch_to_a_format_that_it_does_not_read() {
     let mut cluster = TestCluster::new(3);
     cluster.adjust = |config| config.format_max = if config.node == NodeId(3) { 1 } else { FORMAT };
     let replicas = cluster.form().await;
-    replicas[0].propose(create_key(1), soon()).await.expect("it is committed");
-    replicas[0].propose(switch_format(2), soon()).await.expect("it is committed");
+    replicas[0].propose(create_key(1), soon()).await.expect("the proposal commits");
+    replicas[0].propose(switch_format(2), soon()).await.expect("the proposal commits");
     let why = within(10, replicas[2].fatal()).await;
     assert!(why.contains("format 2 is in force, this node reads up to format 1"), "{why}");
     replicas[0].propose(create_key(2), soon()).await.expect("the others go on");
@@ -191,18 +192,18 @@ async fn a_replica_stops_at_the_switch_to_a_format_that_it_does_not_read() {
     within(10, cluster.stop(3)).await;
 
     cluster.adjust = |_| {};
-    let (replica, _) = cluster.open(3).await.expect("it comes back");
+    let (replica, _) = cluster.open(3).await.expect("the node restarts");
     until("it has what the others have", || replica.status().applied_index >= applied).await;
     let (ours, theirs) = (replica.status(), cluster.replica(1).status());
     assert_eq!(ours.state_digest.value, theirs.state_digest.value);
 }
 
-/// Every file that is not a directory, and its size.
+/// Recursively lists the files in `dir` with their sizes.
 fn listing(dir: &Path) -> Vec<(PathBuf, u64)> {
     let mut found = Vec::new();
     let mut left = vec![dir.to_path_buf()];
     while let Some(dir) = left.pop() {
-        for entry in fs::read_dir(dir).expect("it reads").flatten() {
+        for entry in fs::read_dir(dir).expect("read succeeds").flatten() {
             let meta = entry.metadata().expect("it is there");
             if meta.is_dir() {
                 left.push(entry.path());

@@ -13,7 +13,7 @@ use crate::Subscriber;
 async fn replicas_elect_a_leader_and_commit_in_memory() {
     let mut cluster = TestCluster::in_memory(3);
     let replicas = cluster.form().await;
-    replicas[0].propose(create_key(1), soon()).await.expect("it is committed");
+    replicas[0].propose(create_key(1), soon()).await.expect("the proposal commits");
     until("all have applied it", || {
         replicas.iter().all(|replica| replica.read(|view| has_key(view, 1)))
     })
@@ -24,10 +24,10 @@ async fn replicas_elect_a_leader_and_commit_in_memory() {
     let rest = [cluster.replica(2), cluster.replica(3)];
     let leader = leader_of(&rest).await;
     assert_ne!(leader.status().id, NodeId(1));
-    let committed = leader.propose(create_key(2), soon()).await.expect("it is committed");
+    let committed = leader.propose(create_key(2), soon()).await.expect("the proposal commits");
 
-    // The first member receives the missing entries when it is back.
-    let (first, _) = cluster.open(1).await.expect("it comes back");
+    // After its restart, node 1 receives the entries that it missed.
+    let (first, _) = cluster.open(1).await.expect("the node restarts");
     until("it has caught up", || first.status().applied_index >= committed.index).await;
     assert!(first.read(|view| has_key(view, 1) && has_key(view, 2)));
     drop((first, rest, leader));
@@ -36,7 +36,7 @@ async fn replicas_elect_a_leader_and_commit_in_memory() {
     }
 }
 
-/// Remembers what it is told.
+/// A subscriber that records the name of each applied change.
 #[derive(Default)]
 struct Witness(Mutex<Vec<&'static str>>);
 
@@ -56,10 +56,11 @@ async fn every_replica_tells_its_subscribers_what_was_applied() {
     for (replica, witness) in replicas.iter().zip(&witnesses) {
         replica.subscribe(witness.clone());
     }
-    // The second time it is remembered, and the third time the name is taken.
+    // Subscribers must not hear of the second command (a deduplicated retry) or the third (a
+    // duplicate key name).
     let taken = Command { operation: OperationId([9; 16]), ..create_key(1) };
     for command in [create_key(1), create_key(1), taken, create_key(2)] {
-        let _ = replicas[0].propose(command, soon()).await.expect("it is committed");
+        let _ = replicas[0].propose(command, soon()).await.expect("the proposal commits");
     }
     until("all are told", || {
         witnesses.iter().all(|witness| witness.0.lock().expect("no panic").len() >= 2)

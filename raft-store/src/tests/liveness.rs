@@ -1,4 +1,4 @@
-//! A majority that can talk has a leader, and the leader serves.
+//! Tests that a connected majority always elects a leader and serves requests.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -10,7 +10,8 @@ use tokio::time::sleep;
 use super::commands::create_key;
 use super::test_cluster::{TestCluster, leader_of, outgrow, soon, until, within};
 
-/// Of four that are left of five, three hear one another; the leader hears only one of them.
+/// One of five nodes is dead, and the leader reaches only one follower. The three connected
+/// followers must elect a new leader.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_without_a_quorum_does_not_bar_another_one() {
     let mut cluster = TestCluster::new(5);
@@ -35,7 +36,7 @@ async fn a_change_of_the_members_that_was_cut_off_is_completed() {
         voters == [BTreeSet::from([NodeId(1), NodeId(2)])]
     })
     .await;
-    // The next change finds nothing in its way.
+    // A further membership change now succeeds.
     let all = [1, 2, 3].map(NodeId).into();
     replicas[0].set_voters(all, soon()).await.expect("they vote again");
 }
@@ -50,16 +51,17 @@ async fn a_panic_in_raft_is_no_quiet_end() {
     assert!(why.contains("panicked"), "{why}");
 }
 
-/// Members on different continents: what counts is the time after a rest, when no change acknowledges another.
+/// With intercontinental latency, reads must succeed after an idle period, when only heartbeats
+/// renew the leader's lease.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn members_far_apart_serve_after_a_rest() {
     let mut cluster = TestCluster::new(3);
     let replicas = cluster.form().await;
     for (round, round_trip) in (1..).zip([80, 150]) {
         cluster.delay(Duration::from_millis(round_trip));
-        // Whoever leads then.
+        // The added latency may have caused an election, so look up the leader again.
         let leader = leader_of(&replicas).await;
-        leader.propose(create_key(2 * round), soon()).await.expect("it is committed");
+        leader.propose(create_key(2 * round), soon()).await.expect("the proposal commits");
         for _ in 0..3 {
             sleep(Duration::from_secs(1)).await;
             let at = || soon() - Duration::from_secs(18);
@@ -67,11 +69,12 @@ async fn members_far_apart_serve_after_a_rest() {
             leader.barrier(at()).await.unwrap_or_else(|error| panic!("{round_trip} ms: {error}"));
         }
         let leader = leader_of(&replicas).await;
-        leader.propose(create_key(2 * round + 1), soon()).await.expect("it is committed");
+        leader.propose(create_key(2 * round + 1), soon()).await.expect("the proposal commits");
     }
 }
 
-/// It answers, and so it is no dead member: those are sent a snapshot anyway.
+/// A slow but responsive follower must not keep the leader from purging its log. Unlike a dead one,
+/// it is not switched to a snapshot by openraft.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_slow_member_keeps_no_log_on_the_leaders_disk() {
     let mut cluster = TestCluster::new(3);

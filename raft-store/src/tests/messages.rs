@@ -1,8 +1,8 @@
-//! The bytes of every message between replicas, and of every answer.
+//! Golden tests for the encoding of every request and response between replicas.
 //!
-//! openraft's own types cross the wire, and postcard reads neither a field more nor one less: a newer openraft
-//! that changes one of them could not talk to members that run the released program. `GOLDEN=write` writes the
-//! file, for messages that are new; lines that are there stay.
+//! The messages contain openraft's own types, and postcard tolerates no added or missing field, so
+//! an openraft upgrade could break compatibility with released nodes. `GOLDEN=write` adds new
+//! messages to the golden file and keeps existing lines.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
@@ -76,7 +76,8 @@ fn requests() -> Vec<(&'static str, Message)> {
         Message::Part(Part { snapshot: last(), offset: 1 << 20 }),
         Message::Leads,
     ];
-    // A new variant does not compile here before it has a sample above.
+    // This match is exhaustive so that a new variant fails to compile here. Add a sample for it
+    // above.
     let named = |message: Message| {
         let name = match &message {
             Message::Append(_) => "append",
@@ -96,7 +97,7 @@ fn requests() -> Vec<(&'static str, Message)> {
     all.into_iter().map(named).collect()
 }
 
-/// The bytes of a value, which read back as the same.
+/// Encodes a value, and asserts that the bytes survive a decode and re-encode.
 fn bytes<T: Serialize + DeserializeOwned>(value: &T) -> Vec<u8> {
     let bytes = encode(value);
     let read: T = decode(&bytes).expect("it reads its own bytes");
@@ -155,7 +156,7 @@ fn every_message_has_the_bytes_that_released_members_read() {
         }
     }
     if std::env::var("GOLDEN").is_ok_and(|verb| verb == "write") {
-        std::fs::write(&file, &fresh).expect("it is written");
+        std::fs::write(&file, &fresh).expect("write succeeds");
     } else {
         assert_eq!(fresh, known, "some message has no line in {}", file.display());
     }

@@ -1,4 +1,5 @@
-//! Replicas on real parts: the log and sled on a disk, the peers on the loopback interface.
+//! Tests of whole replicas, with the log and sled on a real disk and peers on the loopback
+//! interface.
 
 mod backup;
 mod base;

@@ -1,4 +1,4 @@
-//! A member whose disk was restored to a state before its last votes and acknowledgements.
+//! Tests a member whose disk is rolled back to before its last votes and acknowledgements.
 
 use std::fs;
 use std::path::Path;
@@ -15,12 +15,13 @@ use crate::{OpenError, ProposeError, Replica};
 async fn write(leader: &Replica, third: &Replica, keys: std::ops::RangeInclusive<u64>) {
     let mut index = 0;
     for number in keys {
-        index = leader.propose(create_key(number), soon()).await.expect("it is committed").index;
+        index = leader.propose(create_key(number), soon()).await.expect("the proposal commits").index;
     }
     until("the third has applied it", || third.status().applied_index >= index).await;
 }
 
-/// Three members, and a copy of the third one's directory from before its last acknowledgements.
+/// Forms a three-node cluster, copies node 3's directory, lets node 3 acknowledge more entries, and
+/// stops it.
 async fn put_back(cluster: &mut TestCluster) -> Vec<Replica> {
     let mut replicas = cluster.form().await;
     write(&replicas[0], &replicas[2], 1..=5).await;
@@ -28,7 +29,7 @@ async fn put_back(cluster: &mut TestCluster) -> Vec<Replica> {
     within(10, cluster.stop(3)).await;
     let older = cluster.dir(3).with_extension("older");
     copy(&cluster.dir(3), &older);
-    let (third, _) = cluster.open(3).await.expect("it comes back");
+    let (third, _) = cluster.open(3).await.expect("the node restarts");
     write(&replicas[0], &third, 6..=10).await;
     drop(third);
     within(10, cluster.stop(3)).await;
@@ -36,7 +37,7 @@ async fn put_back(cluster: &mut TestCluster) -> Vec<Replica> {
 }
 
 fn replace(there: &Path, by: &Path) {
-    fs::remove_dir_all(there).expect("it goes");
+    fs::remove_dir_all(there).expect("removal succeeds");
     copy(by, there);
 }
 
@@ -54,16 +55,16 @@ async fn a_member_put_back_to_an_older_copy_gets_back_what_it_lost() {
     let replicas = put_back(&mut cluster).await;
     let older = cluster.dir(3).with_extension("older");
 
-    // Only the log is older: the node notices that itself.
+    // Roll back only the log. The node detects this itself, because its state is ahead of the log.
     replace(&cluster.dir(3).join("log"), &older.join("log"));
     went_back(cluster.open(3).await.err(), "its own state");
 
-    // Everything is older: the leader notices it.
+    // Roll back the whole directory. Only the leader's record of acknowledgements reveals this.
     replace(&cluster.dir(3), &older);
     let (third, report) = cluster.open(3).await.expect("one word does not end it");
     assert_eq!(report.compared_with, [NodeId(1), NodeId(2)]);
     assert_eq!(report.doubted_by, Some(NodeId(1)));
-    until("the doubt is over", || doubted_by(&third).is_none()).await;
+    until("the fence is lifted", || doubted_by(&third).is_none()).await;
     assert!(third.read(|view| has_key(view, 10)), "it takes part with less than it promised");
     within(10, cluster.stop(2)).await;
     commits(&[replicas[0].clone(), third], 11).await;
@@ -73,8 +74,8 @@ async fn a_member_put_back_to_an_older_copy_gets_back_what_it_lost() {
 async fn on_the_word_of_two_members_it_does_not_start() {
     let mut cluster = TestCluster::new(3);
     let replicas = put_back(&mut cluster).await;
-    let (third, _) = cluster.open(3).await.expect("it comes back");
-    replicas[0].transfer_leader(NodeId(2), soon()).await.expect("it is handed over");
+    let (third, _) = cluster.open(3).await.expect("the node restarts");
+    replicas[0].transfer_leader(NodeId(2), soon()).await.expect("leadership is transferred");
     write(&leader_of(&replicas).await, &third, 11..=12).await;
     drop(third);
     within(10, cluster.stop(3)).await;
@@ -84,9 +85,9 @@ async fn on_the_word_of_two_members_it_does_not_start() {
     went_back(cluster.open(3).await.err(), "Node 1 says so, and node 2");
     went_back(cluster.open(3).await.err(), "Node 1 says so, and node 2");
 
-    // With the undamaged disk it may start.
+    // The node starts normally once its up-to-date directory is restored.
     replace(&cluster.dir(3), &newer);
-    let (third, report) = cluster.open(3).await.expect("it comes back");
+    let (third, report) = cluster.open(3).await.expect("the node restarts");
     assert_eq!(report.doubted_by, None);
     write(&leader_of(&replicas).await, &third, 13..=14).await;
 }
@@ -98,8 +99,8 @@ async fn a_forgotten_vote_is_remembered_by_whom_it_elected() {
     within(10, cluster.stop(3)).await;
     let older = cluster.dir(3).with_extension("older");
     copy(&cluster.dir(3), &older);
-    cluster.open(3).await.expect("it comes back");
-    // Without the first member, the second leads only because of the third one's vote.
+    cluster.open(3).await.expect("the node restarts");
+    // With node 1 dead, node 2 needs node 3's vote to become leader.
     cluster.replica(3).may_campaign(false);
     cluster.kill(1);
     let second = [cluster.replica(2)];
@@ -108,7 +109,7 @@ async fn a_forgotten_vote_is_remembered_by_whom_it_elected() {
     replace(&cluster.dir(3), &older);
     assert_eq!(cluster.open(3).await.expect("it starts").1.doubted_by, Some(NodeId(2)));
 
-    // A restart at which nobody tells it again ends no doubt.
+    // The node stays fenced after a restart, even if no peer repeats the data-loss report.
     cluster.kill(3);
     cluster.hide(true);
     assert_eq!(cluster.open(3).await.expect("it starts").1.doubted_by, Some(NodeId(2)));

@@ -1,4 +1,4 @@
-//! One replica that loses parts of its files.
+//! Tests the recovery of a replica whose files are corrupt, missing or outdated.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,12 +9,13 @@ use super::commands::{create_key, has_key};
 use super::test_cluster::{TestCluster, copy, listed, outgrow, soon, until, within};
 use crate::{OpenError, RecoveryPath, Replica};
 
-/// A cluster of one with some keys, and the number of the last one.
+/// Forms a single-node cluster and creates some keys. Returns the replica and the last key's
+/// number.
 async fn filled(cluster: &mut TestCluster) -> (Replica, u64) {
     let replica = cluster.form().await.remove(0);
     let last = 60;
     for number in 1..=last {
-        replica.propose(create_key(number), soon()).await.expect("it is committed");
+        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
     }
     (replica, last)
 }
@@ -23,12 +24,12 @@ async fn filled(cluster: &mut TestCluster) -> (Replica, u64) {
 async fn purged(replica: &Replica, mut last: u64) {
     while replica.status().purged_index == 0 {
         last += 1;
-        replica.propose(create_key(last), soon()).await.expect("it is committed");
-        replica.snapshot(soon()).await.expect("it is built");
+        replica.propose(create_key(last), soon()).await.expect("the proposal commits");
+        replica.snapshot(soon()).await.expect("the snapshot is built");
     }
 }
 
-/// sled's directory in a replica's directory.
+/// Returns the active sled directory within a replica's data directory.
 fn current(dir: &Path) -> PathBuf {
     let text = fs::read_to_string(dir.join("state/CURRENT")).expect("there is one");
     let number = text.split_whitespace().next().and_then(|word| word.parse::<u64>().ok());
@@ -37,18 +38,18 @@ fn current(dir: &Path) -> PathBuf {
 
 /// Flips a bit in every 97th byte, which hits records, since sled stores them uncompressed.
 fn damage(file: &Path) {
-    let mut bytes = fs::read(file).expect("it reads");
+    let mut bytes = fs::read(file).expect("read succeeds");
     let length = bytes.len();
     for at in (0..length).step_by(97) {
         bytes[at] ^= 0x40;
     }
-    fs::write(file, bytes).expect("it is written");
+    fs::write(file, bytes).expect("write succeeds");
 }
 
 async fn reopened(cluster: &mut TestCluster) -> (Replica, crate::RecoveryReport) {
-    let (replica, report) = cluster.open(1).await.expect("it comes back");
+    let (replica, report) = cluster.open(1).await.expect("the node restarts");
     until("it leads", || replica.status().leader == Some(NodeId(1))).await;
-    replica.barrier(soon()).await.expect("it leads");
+    replica.barrier(soon()).await.expect("the node is leader");
     (replica, report)
 }
 
@@ -56,8 +57,8 @@ async fn reopened(cluster: &mut TestCluster) -> (Replica, crate::RecoveryReport)
 async fn a_damaged_state_is_rebuilt_from_a_snapshot_and_the_log() {
     let mut cluster = TestCluster::new(1);
     let (replica, last) = filled(&mut cluster).await;
-    replica.snapshot(soon()).await.expect("it is built");
-    replica.propose(create_key(last + 1), soon()).await.expect("it is committed");
+    replica.snapshot(soon()).await.expect("the snapshot is built");
+    replica.propose(create_key(last + 1), soon()).await.expect("the proposal commits");
     let whole = replica.status().state_digest;
     drop(replica);
     within(10, cluster.stop(1)).await;
@@ -67,9 +68,10 @@ async fn a_damaged_state_is_rebuilt_from_a_snapshot_and_the_log() {
     assert_eq!(report.path, RecoveryPath::FromSnapshot);
     assert!(report.quarantined.is_some());
     assert!(replica.read(|view| has_key(view, 1) && has_key(view, last + 1)));
-    // A start adds an entry of Raft's own, which changes no record.
+    // Compare only the digest's value: after a restart Raft appends a blank entry, which changes
+    // the index but no record.
     assert_eq!(replica.status().state_digest.value, whole.value);
-    assert_eq!(fs::read_dir(cluster.dir(1).join("quarantine")).expect("it reads").count(), 1);
+    assert_eq!(fs::read_dir(cluster.dir(1).join("quarantine")).expect("read succeeds").count(), 1);
     drop(replica);
     within(10, cluster.stop(1)).await;
 
@@ -86,16 +88,16 @@ async fn one_flipped_bit_anywhere_in_sled_is_never_served() {
     drop(replica);
     within(10, cluster.stop(1)).await;
     let kept = cluster.dir(1).with_extension("kept");
-    fs::rename(cluster.dir(1), &kept).expect("it moves");
+    fs::rename(cluster.dir(1), &kept).expect("rename succeeds");
     let file = current(&kept).join("db");
-    let bytes = fs::read(&file).expect("it reads");
+    let bytes = fs::read(&file).expect("read succeeds");
     let used = bytes.iter().rposition(|byte| *byte != 0).expect("it is not empty");
     for part in 0..8 {
         let _ = fs::remove_dir_all(cluster.dir(1));
         copy(&kept, &cluster.dir(1));
         let mut damaged = bytes.clone();
         damaged[used * part / 8 + 1234] ^= 1 << part;
-        fs::write(current(&cluster.dir(1)).join("db"), damaged).expect("it is written");
+        fs::write(current(&cluster.dir(1)).join("db"), damaged).expect("write succeeds");
         let (replica, report) = reopened(&mut cluster).await;
         assert_eq!(replica.status().state_digest.value, whole.value, "{report:?}");
         assert!(replica.read(|view| has_key(view, 1) && has_key(view, last)));
@@ -114,14 +116,14 @@ async fn a_state_behind_its_log_catches_up() {
     copy(&cluster.dir(1).join("state"), &older);
     let (replica, _) = reopened(&mut cluster).await;
     for number in last + 1..=last + 20 {
-        replica.propose(create_key(number), soon()).await.expect("it is committed");
+        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
     }
     let whole = replica.status().state_digest;
     drop(replica);
     within(10, cluster.stop(1)).await;
 
-    fs::remove_dir_all(cluster.dir(1).join("state")).expect("it goes");
-    fs::rename(&older, cluster.dir(1).join("state")).expect("it moves");
+    fs::remove_dir_all(cluster.dir(1).join("state")).expect("removal succeeds");
+    fs::rename(&older, cluster.dir(1).join("state")).expect("rename succeeds");
     let (replica, report) = reopened(&mut cluster).await;
     assert_eq!(report.path, RecoveryPath::Whole);
     assert!(report.applied_index < report.last_log_index);
@@ -135,7 +137,7 @@ async fn a_lost_state_is_rebuilt_from_the_whole_log() {
     let whole = replica.status().state_digest;
     drop(replica);
     within(10, cluster.stop(1)).await;
-    fs::remove_dir_all(cluster.dir(1).join("state")).expect("it goes");
+    fs::remove_dir_all(cluster.dir(1).join("state")).expect("removal succeeds");
     let (replica, report) = reopened(&mut cluster).await;
     assert_eq!(report.path, RecoveryPath::FromLog);
     assert_eq!(replica.status().state_digest.value, whole.value);
@@ -151,8 +153,8 @@ async fn without_state_and_snapshots_a_purged_log_is_refused() {
     within(10, cluster.stop(1)).await;
     let kept = cluster.dir(1).with_extension("kept");
     copy(&cluster.dir(1), &kept);
-    fs::remove_dir_all(cluster.dir(1).join("state")).expect("it goes");
-    // One damaged snapshot out of two does no harm.
+    fs::remove_dir_all(cluster.dir(1).join("state")).expect("removal succeeds");
+    // Recovery succeeds if only one of the two snapshots is corrupt.
     let snapshots = listed(&cluster.dir(1).join("snapshots"), "");
     assert_eq!(snapshots.len(), 2);
     damage(&snapshots[1]);
@@ -161,10 +163,10 @@ async fn without_state_and_snapshots_a_purged_log_is_refused() {
     drop(replica);
     within(10, cluster.stop(1)).await;
 
-    fs::remove_dir_all(cluster.dir(1)).expect("it goes");
-    fs::rename(&kept, cluster.dir(1)).expect("it moves");
-    fs::remove_dir_all(cluster.dir(1).join("state")).expect("it goes");
-    fs::remove_dir_all(cluster.dir(1).join("snapshots")).expect("it goes");
+    fs::remove_dir_all(cluster.dir(1)).expect("removal succeeds");
+    fs::rename(&kept, cluster.dir(1)).expect("rename succeeds");
+    fs::remove_dir_all(cluster.dir(1).join("state")).expect("removal succeeds");
+    fs::remove_dir_all(cluster.dir(1).join("snapshots")).expect("removal succeeds");
     let refused = cluster.open(1).await.err();
     assert!(matches!(refused, Some(OpenError::NoState { .. })), "{refused:?}");
 }
@@ -195,14 +197,14 @@ async fn snapshots_are_built_while_the_state_moves_on() {
     });
     let proposals: Vec<_> = proposals.collect();
     for proposal in proposals {
-        proposal.await.expect("no panic").expect("it is committed");
+        proposal.await.expect("no panic").expect("the proposal commits");
     }
-    let index = replica.snapshot(soon()).await.expect("it is built");
+    let index = replica.snapshot(soon()).await.expect("the snapshot is built");
     assert!(index >= last);
     purged(&replica, last + 600).await;
     drop(replica);
     within(10, cluster.stop(1)).await;
-    // A snapshot that mixed two moments would have failed its verification.
+    // An inconsistent snapshot would fail verification during this restart.
     let (_, report) = reopened(&mut cluster).await;
     assert_eq!(report.path, RecoveryPath::Whole);
 }
@@ -215,21 +217,21 @@ async fn without_state_and_snapshots_a_peer_helps_out() {
     let last = outgrow(&replicas[0], &replicas[2], 0).await;
     drop(replicas);
     within(10, cluster.stop(3)).await;
-    fs::remove_dir_all(cluster.dir(3).join("state")).expect("it goes");
-    fs::remove_dir_all(cluster.dir(3).join("snapshots")).expect("it goes");
+    fs::remove_dir_all(cluster.dir(3).join("state")).expect("removal succeeds");
+    fs::remove_dir_all(cluster.dir(3).join("snapshots")).expect("removal succeeds");
 
-    let (third, report) = cluster.open(3).await.expect("it comes back");
+    let (third, report) = cluster.open(3).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::FromPeer);
     let first = cluster.replica(1);
-    let committed = first.propose(create_key(last + 1), soon()).await.expect("it is committed");
+    let committed = first.propose(create_key(last + 1), soon()).await.expect("the proposal commits");
     until("it has caught up", || third.status().applied_index >= committed.index).await;
     assert!(third.read(|view| has_key(view, 1) && has_key(view, last + 1)));
     assert_eq!(third.status().state_digest.value, first.status().state_digest.value);
 
-    // The fetched state is kept for the next start.
+    // The snapshot fetched from the peer was stored, so the next startup needs no rebuild.
     drop(third);
     within(10, cluster.stop(3)).await;
-    let (_, report) = cluster.open(3).await.expect("it comes back");
+    let (_, report) = cluster.open(3).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::Whole);
 }
 
@@ -243,10 +245,10 @@ async fn a_replica_is_back_when_it_has_applied_what_its_log_held() {
         if number == 10 {
             within(10, cluster.stop(3)).await;
             copy(&cluster.dir(3).join("state"), &older);
-            cluster.open(3).await.expect("it comes back");
+            cluster.open(3).await.expect("the node restarts");
         }
         let committed = replicas[0].propose(create_key(number), soon()).await;
-        index = committed.expect("it is committed").index;
+        index = committed.expect("the proposal commits").index;
     }
     let third = cluster.replica(3);
     until("it has all", || third.status().applied_index >= index && third.is_recovered()).await;
@@ -254,14 +256,14 @@ async fn a_replica_is_back_when_it_has_applied_what_its_log_held() {
     for node in [3, 2, 1] {
         within(10, cluster.stop(node)).await;
     }
-    fs::remove_dir_all(cluster.dir(3).join("state")).expect("it goes");
-    fs::rename(&older, cluster.dir(3).join("state")).expect("it moves");
+    fs::remove_dir_all(cluster.dir(3).join("state")).expect("removal succeeds");
+    fs::rename(&older, cluster.dir(3).join("state")).expect("rename succeeds");
 
-    let (third, report) = cluster.open(3).await.expect("it comes back");
+    let (third, report) = cluster.open(3).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::Whole);
     assert!(report.applied_index < report.last_log_index, "{report:?}");
     assert!(!third.is_recovered(), "nobody has told it what of its log is committed");
-    let (first, _) = cluster.open(1).await.expect("it comes back");
+    let (first, _) = cluster.open(1).await.expect("the node restarts");
     until("both are back", || first.is_recovered() && third.is_recovered()).await;
     assert!(third.status().applied_index >= report.last_log_index);
     assert!(third.read(|view| has_key(view, 40)));

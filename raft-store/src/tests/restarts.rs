@@ -1,4 +1,4 @@
-//! A start that rebuilds the state and is killed halfway, and so is the next one.
+//! Tests that rebuilding the state succeeds even if the process is killed partway, twice in a row.
 
 use std::fs;
 use std::io::{self, Write};
@@ -17,7 +17,8 @@ use crate::recovery::{self, FetchError, Opened};
 use crate::snapshots::SnapshotDirectory;
 use crate::{Config, OpenError, RecoveryPath};
 
-/// The disk of a process that is killed before a certain write. Earlier writes stay.
+/// A file system that simulates a process kill: after a set number of writes, all further writes
+/// fail.
 #[derive(Debug)]
 struct KillableFiles {
     left: Arc<AtomicI64>,
@@ -98,8 +99,8 @@ impl DataFile for KillableFile {
     }
 }
 
-/// A replica with a purged log, a damaged state and no snapshots; and, separately, the snapshot
-/// that another member has.
+/// A replica that can recover only from a peer: its log is purged, its state is corrupt and its
+/// snapshots are gone.
 struct DamagedReplica {
     config: Config,
     kept: PathBuf,
@@ -114,21 +115,21 @@ impl DamagedReplica {
         let mut keys = 0;
         while replica.status().purged_index == 0 {
             keys += 1;
-            replica.propose(create_key(keys), soon()).await.expect("it is committed");
-            replica.snapshot(soon()).await.expect("it is built");
+            replica.propose(create_key(keys), soon()).await.expect("the proposal commits");
+            replica.snapshot(soon()).await.expect("the snapshot is built");
         }
         drop(replica);
         within(10, cluster.stop(1)).await;
         let (dir, kept) = (cluster.dir(1), cluster.dir(1).with_extension("kept"));
         let newest = listed(&dir.join("snapshots"), ".snapshot").pop().expect("there are two");
-        let of_peer = fs::read(newest).expect("it reads");
-        fs::remove_dir_all(dir.join("snapshots")).expect("it goes");
+        let of_peer = fs::read(newest).expect("read succeeds");
+        fs::remove_dir_all(dir.join("snapshots")).expect("removal succeeds");
         let text = fs::read_to_string(dir.join("state/CURRENT")).expect("there is one");
         let number = text.split_whitespace().next().expect("a number").parse::<u64>();
         let number = number.expect("a number");
         let condemned = dir.join(format!("state/gen-{number:06}/CONDEMNED"));
-        fs::write(condemned, "for this test").expect("it is written");
-        fs::rename(&dir, &kept).expect("it moves");
+        fs::write(condemned, "for this test").expect("write succeeds");
+        fs::rename(&dir, &kept).expect("rename succeeds");
         Self { config: cluster.config(1), kept, of_peer, keys }
     }
 
@@ -137,7 +138,7 @@ impl DamagedReplica {
         copy(&self.kept, &self.config.dir);
     }
 
-    /// Starts the replica, and kills it before this write if it gets that far.
+    /// Runs startup recovery, simulating a kill after `writes` file operations.
     fn start(&self, writes: i64) -> Result<Opened, OpenError> {
         let files = Arc::new(KillableFiles { left: Arc::new(AtomicI64::new(writes)) });
         let config = Config { files, ..self.config.clone() };
@@ -160,7 +161,7 @@ impl DamagedReplica {
         snapshots.add(&snapshots.verify(&temporary)?).map(drop)
     }
 
-    /// Starts once more, undisturbed, and checks that everything is there.
+    /// Runs recovery without interruption, and asserts that no key was lost.
     fn check(&self, killed_at: &[i64]) -> RecoveryPath {
         let opened = self.start(i64::MAX).unwrap_or_else(|error| panic!("{killed_at:?}: {error}"));
         let has = |number| opened.store.read(|view| has_key(view, number));
@@ -173,7 +174,7 @@ impl DamagedReplica {
 
 fn close(opened: Opened) {
     opened.store.close();
-    // A replica whose process was killed cannot be closed in order.
+    // Ignore the error: closing the log fails after a simulated kill.
     let _ = opened.log.close();
 }
 
@@ -192,7 +193,7 @@ async fn a_rebuild_from_a_peer_goes_on_wherever_it_was_killed() {
                 }
                 Err(_) => false,
             };
-            // Kill the second start at another write than the first, before it or after it.
+            // Kill the second startup at a different point, earlier or later than the first.
             let second = (first * 7) % (first + 9);
             if let Ok(opened) = damaged.start(second) {
                 close(opened);
@@ -220,19 +221,19 @@ async fn a_rebuild_from_a_peer_goes_on_wherever_it_was_killed() {
 async fn a_few_kills_while_the_state_is_opened_are_no_damage() {
     let mut cluster = TestCluster::new(1);
     let replica = cluster.form().await.remove(0);
-    replica.propose(create_key(1), soon()).await.expect("it is committed");
+    replica.propose(create_key(1), soon()).await.expect("the proposal commits");
     drop(replica);
     within(10, cluster.stop(1)).await;
     let marker = cluster.dir(1).join("state/OPENING");
-    fs::write(&marker, "19\n").expect("it is written");
-    let (replica, report) = cluster.open(1).await.expect("it comes back");
+    fs::write(&marker, "19\n").expect("write succeeds");
+    let (replica, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::Whole);
     assert!(!marker.exists(), "what opens is no reason to count on");
     drop(replica);
     within(10, cluster.stop(1)).await;
 
-    fs::write(&marker, "20\n").expect("it is written");
-    let (replica, report) = cluster.open(1).await.expect("it comes back");
+    fs::write(&marker, "20\n").expect("write succeeds");
+    let (replica, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::FromLog);
     let why = report.quarantined.expect("it was put away");
     assert!(why.contains("died 20 times in a row while opening it"), "{why}");

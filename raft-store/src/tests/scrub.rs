@@ -1,4 +1,4 @@
-//! Damage to data that is in use is found.
+//! Tests that the background scrubber finds corruption on a running replica, without false alarms.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -25,7 +25,7 @@ async fn a_state_that_changes_is_no_damaged_state() {
         })
         .collect();
     for proposal in proposals {
-        proposal.await.expect("no panic").expect("it is committed");
+        proposal.await.expect("no panic").expect("the proposal commits");
     }
     until("all was read again", || replica.status().scrubbed_at.is_some()).await;
     let still = tokio::time::timeout(Duration::from_millis(100), replica.fatal()).await;
@@ -38,8 +38,8 @@ async fn a_state_that_is_being_written_is_no_damaged_state() {
     cluster.adjust = |config| config.scrub_interval = Duration::from_micros(100);
     let replica = cluster.form().await.remove(0);
     for number in 1..=50 {
-        replica.propose(create_key(number), soon()).await.expect("it is committed");
-        replica.0.store.flush().await.expect("it is written");
+        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
+        replica.0.store.flush().await.expect("write succeeds");
     }
     until("all was read again", || replica.status().scrubbed_at.is_some()).await;
     let still = tokio::time::timeout(Duration::from_millis(100), replica.fatal()).await;
@@ -51,20 +51,21 @@ async fn a_damaged_state_is_found_while_it_is_used_and_built_anew() {
     let mut cluster = hasty();
     let replica = cluster.form().await.remove(0);
     for number in 1..=20 {
-        replica.propose(create_key(number), soon()).await.expect("it is committed");
+        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
     }
     replica.0.store.spoil();
     let why = within(10, replica.fatal()).await;
-    assert!(why.contains("do not sum to its digest"), "{why}");
+    assert!(why.contains("do not match its digest"), "{why}");
     drop(replica);
     within(10, cluster.stop(1)).await;
 
-    let (replica, report) = cluster.open(1).await.expect("it comes back");
+    let (replica, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::FromLog);
     assert!(report.quarantined.is_some_and(|why| why.contains("while it was in use")));
     until("it has all again", || replica.read(|view| has_key(view, 20))).await;
 
-    // A second damage is not put down to chance.
+    // A second corruption within an hour suggests faulty hardware, so the node must not start
+    // again.
     replica.0.store.spoil();
     within(10, replica.fatal()).await;
     drop(replica);
@@ -73,11 +74,12 @@ async fn a_damaged_state_is_found_while_it_is_used_and_built_anew() {
     assert!(matches!(again, Some(OpenError::DamagedAgain { .. })), "{again:?}");
 }
 
-/// Two snapshots, older one first, with the state on the newer one.
+/// Builds two snapshots and waits until the newer one is the state's base. Returns their paths,
+/// oldest first.
 async fn two_snapshots(cluster: &TestCluster, replica: &Replica) -> Vec<PathBuf> {
     for number in 1..=2 {
-        replica.propose(create_key(number), soon()).await.expect("it is committed");
-        replica.snapshot(soon()).await.expect("it is built");
+        replica.propose(create_key(number), soon()).await.expect("the proposal commits");
+        replica.snapshot(soon()).await.expect("the snapshot is built");
     }
     let found = snapshots(cluster);
     assert_eq!(found.len(), 2, "{found:?}");
@@ -95,10 +97,10 @@ fn snapshots(cluster: &TestCluster) -> Vec<PathBuf> {
 }
 
 fn flip(path: &Path, place: impl FnOnce(usize) -> usize) {
-    let mut bytes = fs::read(path).expect("it reads");
+    let mut bytes = fs::read(path).expect("read succeeds");
     let place = place(bytes.len());
     bytes[place] ^= 1;
-    fs::write(path, &bytes).expect("it is written");
+    fs::write(path, &bytes).expect("write succeeds");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -130,7 +132,7 @@ async fn damage_below_the_state_is_damage_of_the_state() {
     drop(replica);
     within(10, cluster.stop(1)).await;
 
-    let (replica, report) = cluster.open(1).await.expect("it comes back");
+    let (replica, report) = cluster.open(1).await.expect("the node restarts");
     assert_eq!(report.path, RecoveryPath::FromSnapshot);
     until("it has all again", || replica.read(|view| has_key(view, 1) && has_key(view, 2))).await;
 }

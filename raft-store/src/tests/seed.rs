@@ -1,4 +1,5 @@
-//! A cluster that succeeds another: seeding its first replica, and letting others join.
+//! Tests disaster recovery: seeding a new cluster's first replica from existing records, and adding
+//! members to it.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +10,7 @@ use super::commands::{create_key, has_key};
 use super::test_cluster::{TestCluster, leader_of, soon, until};
 use crate::{OpenError, Survivor, seed_replica};
 
-/// All records of a replica that does not change.
+/// Collects all records into a map.
 fn records(from: &impl Records) -> BTreeMap<Vec<u8>, Vec<u8>> {
     from.scan(&[], None, usize::MAX).expect("they read").into_iter().collect()
 }
@@ -19,9 +20,9 @@ async fn a_seeded_replica_leads_and_others_join() {
     let mut cluster = TestCluster::new(3);
     let first = cluster.create(1).await;
     first.initialise().await.expect("it is initialised");
-    first.propose(super::commands::initialise(), soon()).await.expect("it is committed");
+    first.propose(super::commands::initialise(), soon()).await.expect("the proposal commits");
     for number in 1..=40 {
-        first.propose(create_key(number), soon()).await.expect("it is committed");
+        first.propose(create_key(number), soon()).await.expect("the proposal commits");
     }
     let base = first.read(|view| records(view));
     let (term, index) = (first.status().term + 5, first.status().applied_index + 100);
@@ -44,12 +45,12 @@ async fn a_seeded_replica_leads_and_others_join() {
     assert_eq!(second.status().state_digest.value, seeded.digest);
     leader_of(std::slice::from_ref(&second)).await;
     assert!(second.status().term > term);
-    let committed = second.propose(create_key(41), soon()).await.expect("it is committed");
+    let committed = second.propose(create_key(41), soon()).await.expect("the proposal commits");
     assert!(committed.index > index);
     assert!((1..=41).all(|number| second.read(|view| has_key(view, number))));
 
     let third = cluster.create(3).await;
-    second.add_learner(NodeId(3), soon()).await.expect("it learns");
+    second.add_learner(NodeId(3), soon()).await.expect("the learner is added");
     second.promote(NodeId(3), soon()).await.expect("it votes");
     until("the third has everything", || third.read(|view| has_key(view, 41))).await;
     assert_eq!(third.read(|view| records(view)), second.read(|view| records(view)));
@@ -64,10 +65,10 @@ async fn a_survivor_has_its_whole_log_and_stays_as_it_is() {
     let replicas = cluster.form().await;
     let leader = leader_of(&replicas).await;
     for number in 1..=30 {
-        leader.propose(create_key(number), soon()).await.expect("it is committed");
+        leader.propose(create_key(number), soon()).await.expect("the proposal commits");
     }
     let node = leader.status().id.0;
-    // Nobody answers any more, so the next entry is in this log but not committed.
+    // Kill both followers, so that the next entry is appended on the leader but never committed.
     for other in (1..=3).filter(|other| *other != node) {
         cluster.kill(other);
     }

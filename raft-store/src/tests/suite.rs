@@ -1,4 +1,4 @@
-//! openraft's own test suite, on the real log and the real state.
+//! Runs openraft's storage conformance suite against this crate's log store and state machine.
 
 use std::sync::Arc;
 
@@ -27,8 +27,8 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Stores {
         config.sled_cache_bytes = 1 << 20;
         let opened = recovery::create(&config, &Fatal::new()).expect("it is created");
         let log = LogStore::new(opened.log, None);
-        // The suite applies entries that it never logged and purges entries that it never applied,
-        // so log and state do not wait for each other here.
+        // openraft's suite applies entries that it never logged and purges entries that it never
+        // applied, so the durability checks between log and state are disabled here.
         let budget =
             DiskBudget::new(&config.dir, Arc::clone(&config.space), 0).expect("there is a disk");
         let (weight, budget) = (Arc::default(), Arc::new(budget));
@@ -41,6 +41,6 @@ impl StoreBuilder<TypeConfig, LogStore, StateMachine, TempDir> for Stores {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openrafts_suite_holds() {
     let (_dir, _log, mut machine) = Stores.build().await.expect("they are built");
-    assert_eq!(machine.applied_state().await.expect("it reads").0, None);
+    assert_eq!(machine.applied_state().await.expect("read succeeds").0, None);
     Suite::test_all(Stores).await.expect("the suite holds");
 }

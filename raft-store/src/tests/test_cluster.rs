@@ -26,19 +26,19 @@ use crate::{Addresses, Config, FreeSpace, Handler, OpenError, Recovered, Recover
 pub(super) struct TestCluster {
     dir: TempDir,
     identities: BTreeMap<u64, SoftwareIdentity>,
-    /// Whom each node lets in.
+    /// For each node, the peers that it accepts connections from.
     rosters: BTreeMap<u64, FixedRoster>,
-    /// How long each message to a node takes, there and back.
+    /// The simulated round-trip time to each node, in milliseconds.
     round_trips: BTreeMap<u64, Arc<AtomicU64>>,
     addresses: Arc<AddressBook>,
     pub(super) adjust: fn(&mut Config),
     disks: BTreeMap<u64, Arc<Disk>>,
     running: BTreeMap<u64, RunningNode>,
-    /// Replaces the loopback interface.
+    /// If set, nodes connect through this in-memory network instead of TCP.
     memory: Option<MemoryNetwork>,
 }
 
-/// A disk with as much free space as the test sets.
+/// A fake disk whose free space the test controls.
 #[derive(Debug)]
 struct Disk(AtomicU64);
 
@@ -48,11 +48,11 @@ impl FreeSpace for Disk {
     }
 }
 
-/// The reserve of every node: the log of a test takes a few MiB.
+/// The reserved disk space of each test node. A test's log takes only a few MiB.
 pub(super) const RESERVE: u64 = 8 << 20;
 const PLENTY: u64 = 1 << 40;
 
-/// A node at the other end of a long line.
+/// Wraps a node's RPC handler to add network latency.
 struct Distant {
     handler: Handler,
     round_trip: Arc<AtomicU64>,
@@ -117,14 +117,14 @@ pub(super) fn soon() -> Instant {
 pub(super) async fn until(what: &str, mut holds: impl FnMut() -> bool) {
     let deadline = soon();
     while !holds() {
-        assert!(Instant::now() < deadline, "in vain: {what}");
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }
 
-/// The paths in a directory whose names end like this, sorted.
+/// Returns the sorted paths in `dir` that end with `ending`.
 pub(super) fn listed(dir: &Path, ending: &str) -> Vec<PathBuf> {
-    let entries = fs::read_dir(dir).expect("it reads").flatten().map(|entry| entry.path());
+    let entries = fs::read_dir(dir).expect("read succeeds").flatten().map(|entry| entry.path());
     let mut found: Vec<_> =
         entries.filter(|path| path.to_string_lossy().ends_with(ending)).collect();
     found.sort();
@@ -191,7 +191,7 @@ impl TestCluster {
         self.start(node, peers, opened.await?).await
     }
 
-    /// A cluster of all nodes, led by the first.
+    /// Starts all nodes and forms a cluster with node 1 as leader.
     pub(super) async fn form(&mut self) -> Vec<Replica> {
         let nodes: Vec<u64> = self.identities.keys().copied().collect();
         let mut replicas = Vec::new();
@@ -200,9 +200,9 @@ impl TestCluster {
         }
         let first = &replicas[0];
         first.initialise().await.expect("it is initialised");
-        first.propose(super::commands::initialise(), soon()).await.expect("it is committed");
+        first.propose(super::commands::initialise(), soon()).await.expect("the proposal commits");
         for node in &nodes[1..] {
-            first.add_learner(NodeId(*node), soon()).await.expect("it learns");
+            first.add_learner(NodeId(*node), soon()).await.expect("the learner is added");
         }
         let voters = nodes.iter().copied().map(NodeId).collect();
         first.set_voters(voters, soon()).await.expect("they vote");
@@ -214,7 +214,7 @@ impl TestCluster {
     }
 
     pub(super) fn address(&self, node: u64) -> String {
-        self.addresses.peer_address(NodeId(node)).expect("it has moved in")
+        self.addresses.peer_address(NodeId(node)).expect("the node has been started")
     }
 
     /// Cuts a node off from all others. It keeps running.
@@ -240,7 +240,8 @@ impl TestCluster {
         self.round_trips[&node].store(millis, Ordering::Relaxed);
     }
 
-    /// Whether starting nodes know of no other members.
+    /// Hides the member list, so that a starting node cannot ask its peers whether it has lost
+    /// data.
     pub(super) fn hide(&self, yes: bool) {
         self.addresses.hidden.store(yes, Ordering::Relaxed);
     }
@@ -249,13 +250,13 @@ impl TestCluster {
         let running_node = self.running.remove(&node).expect("it runs");
         running_node.stop.cancel();
         running_node.replica.stop().await;
-        // The task ends with the replica's runtime, if not earlier.
+        // The server task may have been cancelled when the replica's runtime shut down.
         if let Err(error) = running_node.served.await {
             assert!(error.is_cancelled(), "{error}");
         }
     }
 
-    /// Ends a node as a killed process would end: nothing is flushed or handed over.
+    /// Simulates a process kill: the node stops without flushing or transferring leadership.
     pub(super) fn kill(&mut self, node: u64) {
         let running_node = self.running.remove(&node).expect("it runs");
         running_node.served.abort();
@@ -304,18 +305,19 @@ impl TestCluster {
 pub(super) async fn outgrow(leader: &Replica, purged: &Replica, index: u64) -> u64 {
     let (mut deadline, mut number) = (soon(), 0);
     while purged.status().purged_index <= index {
-        // How long it takes to get there depends on the machine alone.
+        // Start the timeout only once the log has passed `index`, because getting there depends on
+        // machine speed.
         if leader.status().last_log_index <= index {
             deadline = soon();
         }
         assert!(Instant::now() < deadline, "nothing is purged: {:?}", purged.status());
         number += 1;
-        leader.propose(create_key(number), soon()).await.expect("it is committed");
+        leader.propose(create_key(number), soon()).await.expect("the proposal commits");
     }
     number
 }
 
-/// Waits until one of these replicas says that it leads, and returns it.
+/// Waits until one of the replicas reports that it is the leader, and returns it.
 pub(super) async fn leader_of(replicas: &[Replica]) -> Replica {
     let mut found = None;
     until("one of them leads", || {
@@ -327,14 +329,14 @@ pub(super) async fn leader_of(replicas: &[Replica]) -> Replica {
     found.expect("it was found")
 }
 
-/// Fails the test instead of waiting for ever.
+/// Awaits a future, and fails the test if it takes longer than `seconds`.
 pub(super) async fn within<T>(seconds: u64, what: impl Future<Output = T>) -> T {
-    tokio::time::timeout(Duration::from_secs(seconds), what).await.expect("it took too long")
+    tokio::time::timeout(Duration::from_secs(seconds), what).await.expect("timed out")
 }
 
 pub(super) fn copy(from: &Path, to: &Path) {
     fs::create_dir_all(to).expect("a directory");
-    for entry in fs::read_dir(from).expect("it reads").flatten() {
+    for entry in fs::read_dir(from).expect("read succeeds").flatten() {
         let target = to.join(entry.file_name());
         if entry.path().is_dir() {
             copy(&entry.path(), &target);
@@ -344,7 +346,7 @@ pub(super) fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Waits until one of these replicas leads and has a key committed.
+/// Retries creating a key until one of the replicas is the leader and commits it.
 pub(super) async fn commits(replicas: &[Replica], number: u64) {
     let deadline = soon();
     loop {
@@ -352,7 +354,7 @@ pub(super) async fn commits(replicas: &[Replica], number: u64) {
         let Err(why) = leader_of(replicas).await.propose(create_key(number), moment).await else {
             return;
         };
-        assert!(Instant::now() < deadline, "they are no quorum: {why}");
+        assert!(Instant::now() < deadline, "no commit before the deadline: {why}");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
 }

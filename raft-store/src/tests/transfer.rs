@@ -1,4 +1,4 @@
-//! Snapshots being sent to a member: interrupted, damaged, superseded, and complete.
+//! Tests snapshot uploads that are interrupted, corrupt, superseded or complete.
 
 use std::fs;
 use std::io;
@@ -16,7 +16,7 @@ use crate::types::Vote;
 
 const PIECE: usize = 1 << 10;
 
-/// A snapshot of a leader, sent by the test in the leader's name.
+/// Uploads a snapshot to a follower, using the leader's identity.
 struct Sender {
     peers: Peers,
     address: String,
@@ -43,15 +43,15 @@ async fn only_a_whole_snapshot_is_taken_in() {
     let mut cluster = TestCluster::new(2);
     let leader = cluster.create(1).await;
     leader.initialise().await.expect("it is initialised");
-    leader.propose(super::commands::initialise(), soon()).await.expect("it is committed");
+    leader.propose(super::commands::initialise(), soon()).await.expect("the proposal commits");
     for number in 1..=100 {
-        leader.propose(create_key(number), soon()).await.expect("it is committed");
+        leader.propose(create_key(number), soon()).await.expect("the proposal commits");
     }
-    leader.snapshot(soon()).await.expect("it is built");
+    leader.snapshot(soon()).await.expect("the snapshot is built");
     let built =
         listed(&cluster.dir(1).join("snapshots"), ".snapshot").pop().expect("one was built");
-    let bytes = fs::read(&built).expect("it reads");
-    let meta = SnapshotReader::new(&bytes[..]).expect("it is one").meta().clone();
+    let bytes = fs::read(&built).expect("read succeeds");
+    let meta = SnapshotReader::new(&bytes[..]).expect("the value is valid").meta().clone();
     let vote = Vote::new_committed(leader.status().term, 1);
 
     let receiver = cluster.create(2).await;

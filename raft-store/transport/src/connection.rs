@@ -1,8 +1,8 @@
-//! The calling side of a connection that carries many calls at a time.
+//! The client side of a connection that multiplexes concurrent calls.
 //!
-//! One task sends the queued requests, each time as many as have gathered. A request is marked as
-//! sent when it leaves the queue, under the same lock under which its caller can withdraw it. So
-//! [`CallError::NotSent`] is returned only for requests that never left.
+//! One task writes the queued requests in batches. A request is marked as sent when it leaves the
+//! queue, under the same lock that cancellation takes. [`CallError::NotSent`] is therefore returned
+//! only for requests that the peer cannot have processed.
 
 use std::collections::{HashMap, VecDeque};
 use std::convert::Infallible;
@@ -20,15 +20,16 @@ use crate::error::{CallError, Lost, NotSent, Refusal};
 use crate::frame::{Frame, Kind, invalid};
 use crate::link::{Reader, Writer};
 
-/// The most bytes taken from the queue at a time. If the connection breaks, what is still in the
-/// queue is definitely not sent.
+/// The size limit for one batch of requests. If the connection breaks, requests still in the queue
+/// are known to be unsent.
 const BATCH_BYTES: usize = 256 << 10;
-/// How long to read on after writing failed: answers sent before the peer closed still count.
+/// How long to keep reading after a write error, to collect responses that the peer sent before
+/// closing.
 const ANSWERS_WAIT: Duration = Duration::from_millis(100);
 
 type Outcome = Result<Bytes, CallError>;
 
-/// Closes when the last handle is dropped.
+/// An outbound connection to a peer. Dropping it closes the connection.
 #[derive(Debug)]
 pub(crate) struct Connection {
     shared: Arc<Shared>,
@@ -107,18 +108,18 @@ impl Connection {
         call.over = true;
         match outcome {
             Ok(Ok(outcome)) => outcome,
-            Ok(Err(_)) => Err(Lost::Connection("its task ended".into()).into()),
+            Ok(Err(_)) => Err(Lost::Connection("the connection task stopped".into()).into()),
             Err(_) => match self.shared.withdraw(id) {
                 Some(true) => Err(Lost::Deadline.into()),
                 Some(false) => Err(NotSent::Deadline.into()),
-                // The answer has just arrived.
+                // The response arrived just as the deadline expired.
                 None => receiver.try_recv().unwrap_or(Err(Lost::Deadline.into())),
             },
         }
     }
 }
 
-/// Withdraws a call whose future is dropped.
+/// A guard that cancels a pending call if its future is dropped.
 struct Outstanding<'a> {
     shared: &'a Shared,
     id: u64,
@@ -155,8 +156,8 @@ impl Shared {
         Ok(id)
     }
 
-    /// Withdraws a call. Returns whether its request had been sent; `None` if it is answered
-    /// already.
+    /// Cancels a pending call. Returns whether the request had been sent, or `None` if the call has
+    /// already completed.
     fn withdraw(&self, id: u64) -> Option<bool> {
         let mut state = self.state();
         let sent = state.waiting.remove(&id)?.sent;
@@ -166,7 +167,7 @@ impl Shared {
         Some(sent)
     }
 
-    /// Takes requests from the queue, to be sent. Returns whether there were any.
+    /// Moves queued requests into `batch` and marks them as sent. Returns whether there were any.
     fn take(&self, batch: &mut Vec<(u64, Bytes)>) -> bool {
         let mut state = self.state();
         let State { queue, waiting, .. } = &mut *state;
@@ -186,12 +187,13 @@ impl Shared {
     fn settle(&self, id: u64, outcome: Outcome) {
         let call = self.state().waiting.remove(&id);
         if let Some(call) = call {
-            // If the caller is gone, nobody needs the answer.
+            // Sending fails only if the caller has stopped waiting for the response.
             let _ = call.outcome.send(outcome);
         }
     }
 
-    /// The peer took no request after `last`, and accepts no more.
+    /// Handles the server's graceful shutdown frame. Requests with an ID above `last` were not
+    /// processed, so they fail as not sent.
     fn goodbye(&self, last: u64) {
         let mut state = self.state();
         state.open = false;
@@ -231,7 +233,7 @@ async fn run(shared: Arc<Shared>, reader: Reader, writer: Writer, ping_interval:
 async fn read_answers(shared: &Shared, mut reader: Reader) -> io::Result<Infallible> {
     loop {
         let Some(Frame { id, kind, payload }) = reader.next().await? else {
-            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the peer closed it"));
+            return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the peer closed the connection"));
         };
         match kind {
             Kind::Goodbye => shared.goodbye(id),
@@ -262,7 +264,8 @@ async fn write_requests(
             () = shared.queued.notified() => {}
             _ = pings.tick() => writer.put(0, Kind::Ping, &[]).await?,
         }
-        // Tokio runs this task right after the one that queued a request, so each would be written alone.
+        // Yield so that other callers can queue their requests. Tokio runs this task right after
+        // the first one, which would defeat batching.
         if shared.state().waiting.len() > 1 {
             tokio::task::yield_now().await;
         }
@@ -275,7 +278,7 @@ async fn write_requests(
     }
 }
 
-/// The outcome of a call, from the frame that ends it.
+/// Converts the final frame of a call into its result.
 pub(crate) fn outcome(kind: Kind, payload: Bytes) -> io::Result<Outcome> {
     match kind {
         Kind::Answer => Ok(Ok(payload)),
@@ -292,6 +295,6 @@ pub(crate) fn outcome(kind: Kind, payload: Bytes) -> io::Result<Outcome> {
         | Kind::Goodbye
         | Kind::Header
         | Kind::Chunk
-        | Kind::End => Err(invalid(&format!("a {kind:?} where none belongs"))),
+        | Kind::End => Err(invalid(&format!("unexpected {kind:?} frame"))),
     }
 }

@@ -1,8 +1,7 @@
-//! Opens a connection to an address, up to the peer's welcome.
+//! Connects to a peer, runs the handshake and waits for the server's `Welcome` frame.
 //!
-//! The welcome is needed because in TLS 1.3 the client finishes the handshake before the server has
-//! checked the client's key. Without it, the first request would be sent to a peer that is about to
-//! refuse this node.
+//! In TLS 1.3 the client finishes the handshake before the server has checked the client's key.
+//! Without `Welcome`, the first request could be sent to a peer that is about to reject this node.
 
 use std::io;
 
@@ -22,14 +21,14 @@ use crate::transport::Expect;
 pub(crate) struct Dialed {
     pub(crate) reader: Reader,
     pub(crate) writer: Writer,
-    /// The key that the server proved.
+    /// The server's authenticated public key.
     pub(crate) spki: Vec<u8>,
     pub(crate) frame_bytes_max: usize,
     pub(crate) calls_max: usize,
 }
 
 impl Dialed {
-    /// A member answered.
+    /// Makes every read on this connection update the member's last-seen time.
     pub(crate) fn marking(self, heard: Mark) -> Self {
         Self { reader: self.reader.marking(Some(heard)), ..self }
     }
@@ -57,9 +56,9 @@ async fn welcomed(link: Link, options: &Options) -> io::Result<Dialed> {
     let (read, write) = split(link.stream);
     let reader = FrameReader::new(read, options.frame_bytes_max, options.silence_max);
     let mut reader = reader.wiping(link.lane);
-    let first = reader.next().await?.ok_or_else(|| invalid("the peer closed without a welcome"))?;
+    let first = reader.next().await?.ok_or_else(|| invalid("the peer closed the connection before accepting it"))?;
     if first.kind != Kind::Welcome {
-        return Err(invalid(&format!("a {:?} in place of the welcome", first.kind)));
+        return Err(invalid(&format!("expected a Welcome frame, got {:?}", first.kind)));
     }
     let welcome: Welcome = postcard::from_bytes(&first.payload)
         .map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))?;

@@ -1,48 +1,51 @@
-//! The errors, by what the caller may conclude from them.
+//! Transport errors. Their variants tell the caller whether the peer may have processed a request.
 
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
 use crate::lane::NodeId;
 
-/// Why a call returned no answer.
+/// An error from a call to a peer.
 #[derive(Clone, Debug, Error)]
 pub enum CallError {
-    /// Definite: the request was not processed. It may be sent again, to any member.
+    /// The request was definitely not processed, so it is safe to resend to any member.
     #[error("the request was not sent: {0}")]
     NotSent(#[from] NotSent),
-    /// Indefinite: the request was sent and no answer came. It may have been done, or may still be.
+    /// The request was sent but no response arrived. The peer may have processed it, or may still
+    /// do so.
     #[error("the outcome is unknown: {0}")]
     Unknown(#[from] Lost),
-    /// Definite: the peer refused, and did nothing.
+    /// The peer rejected the request.
     #[error("the peer refused: {0}")]
     Refused(#[from] Refusal),
 }
 
+/// Why a request never reached the peer's service.
 #[derive(Clone, Debug, Error)]
 pub enum NotSent {
-    #[error("node {0} is not in the roster")]
+    #[error("node {0} is not a known member")]
     NoSuchNode(NodeId),
     #[error("could not connect to {address}: {cause}")]
     Connect { address: String, cause: String },
     #[error("the handshake with {address} failed: {cause}")]
     Handshake { address: String, cause: String },
-    #[error("{0} proved another key than the roster has for it")]
+    #[error("{0} presented a key that does not belong to the expected member")]
     WrongKey(String),
-    #[error("{0} does not admit this node's key")]
+    #[error("{0} does not accept this node's key")]
     NotAdmitted(String),
-    #[error("{address} does not speak {protocol}: it is no peer address, or runs another version")]
+    #[error("{address} does not support {protocol}: it is not a peer address, or runs another version")]
     Version { address: String, protocol: &'static str },
-    #[error("the deadline passed first")]
+    #[error("the deadline passed")]
     Deadline,
-    #[error("the connection closed first")]
+    #[error("the connection was closed")]
     Closed,
-    #[error("{bytes} bytes are more than the peer takes, which is {max}")]
+    #[error("the request has {bytes} bytes, but must not exceed {max}")]
     TooLarge { bytes: usize, max: usize },
-    #[error("the snapshot lane carries uploads, not calls")]
+    #[error("the snapshot channel carries uploads, not calls")]
     WrongLane,
 }
 
+/// Why a request that was sent got no response.
 #[derive(Clone, Debug, Error)]
 pub enum Lost {
     #[error("no answer before the deadline")]
@@ -55,14 +58,15 @@ pub enum Lost {
     Source(String),
 }
 
-/// A definite refusal: nothing was done. Crosses the wire: append variants only.
+/// A peer's reason for rejecting a request without processing it. Sent between nodes, so add new
+/// variants only at the end.
 #[derive(Clone, Debug, Deserialize, Error, PartialEq, Eq, Serialize)]
 pub enum Refusal {
     #[error("too many calls at a time")]
     Busy,
     #[error("denied: {0}")]
     Denied(String),
-    #[error("not understood: {0}")]
+    #[error("invalid request: {0}")]
     Invalid(String),
     #[error("unavailable: {0}")]
     Unavailable(String),
@@ -73,22 +77,25 @@ pub enum Refusal {
 /// Why an upload ended early.
 #[derive(Clone, Debug, Error)]
 pub enum UploadCut {
-    #[error("the sender is gone: {0}")]
+    #[error("the sender disconnected: {0}")]
     Vanished(String),
-    #[error("the sender is no longer admitted")]
+    #[error("the sender is no longer a member")]
     Removed,
     #[error("this node is stopping")]
     Stopping,
 }
 
+/// The node's identity key failed to sign a handshake.
 #[derive(Clone, Debug, Error)]
 #[error("the identity key could not sign: {0}")]
 pub struct SignError(pub String);
 
+/// The identity key or the options of the transport are invalid.
 #[derive(Debug, Error)]
 pub enum SetupError {
     #[error(
-        "the identity's public key is no P-256 SubjectPublicKeyInfo with an uncompressed point"
+        "the identity's public key must be a P-256 SubjectPublicKeyInfo with an uncompressed \
+         point"
     )]
     Identity,
     #[error("{0}")]

@@ -1,5 +1,5 @@
-//! Frames: `u32 length | u64 id | u8 kind | payload`, big-endian. The length counts what follows
-//! it.
+//! The wire framing: `u32 length | u64 id | u8 kind | payload`, big-endian. The length excludes the
+//! length field itself.
 
 use std::io;
 use std::time::Duration;
@@ -19,10 +19,11 @@ const BUFFER: usize = 64 << 10;
 /// Payloads up to this size are copied into one buffer, to share a TLS record and a write.
 const COPIED_MAX: usize = 8 << 10;
 
-/// The numbers cross the wire: never change one.
+/// The frame type. The numeric values are part of the wire format and must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// The server's first frame: the caller is admitted, under these limits.
+    /// The server's first frame. It confirms that the client is accepted, and carries the server's
+    /// limits.
     Welcome = 0,
     Request = 1,
     Answer = 2,
@@ -31,7 +32,8 @@ pub(crate) enum Kind {
     Failure = 4,
     Ping = 5,
     Pong = 6,
-    /// The server reads no further. The frame's id is that of the last request it took.
+    /// Graceful shutdown: the server reads no more requests. The frame's ID is that of the last
+    /// request it accepted.
     Goodbye = 7,
     Header = 8,
     Chunk = 9,
@@ -52,7 +54,7 @@ pub(crate) struct Welcome {
     pub(crate) calls_max: u32,
 }
 
-/// Reads frames. Payloads are slices of what was read, not copies.
+/// Reads frames from a stream. Payloads share the read buffer, unless they must be zeroized.
 #[derive(Debug)]
 pub(crate) struct FrameReader<R> {
     stream: R,
@@ -69,13 +71,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Self { stream, buffer, frame_bytes_max, silence_max, wipes: false, heard: None }
     }
 
-    /// On a lane whose payloads hold credentials and plaintexts: each is wiped when it is dropped, and the
-    /// buffer that it arrived in at once.
+    /// Enables zeroization if the channel carries credentials or plaintext. The read buffer is then
+    /// wiped immediately, and each payload when it is dropped.
     pub(crate) fn wiping(self, lane: Lane) -> Self {
         Self { wipes: lane.carries_secrets(), ..self }
     }
 
-    /// From a member: whatever comes is a sign of life.
+    /// Makes every successful read update the member's last-seen time.
     pub(crate) fn marking(self, heard: Option<Mark>) -> Self {
         Self { heard, ..self }
     }
@@ -98,7 +100,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             let read = timeout(self.silence_max, self.stream.read_buf(&mut self.buffer)).await;
             match read {
                 Err(_) => {
-                    return Err(io::Error::new(io::ErrorKind::TimedOut, "the peer is silent"));
+                    return Err(io::Error::new(io::ErrorKind::TimedOut, "timed out waiting for data from the peer"));
                 }
                 Ok(Err(error)) => return Err(error),
                 Ok(Ok(0)) if self.buffer.is_empty() => return Ok(None),
@@ -112,7 +114,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// A complete frame, or how many bytes are missing.
+    /// Parses a frame from the buffer, or returns how many more bytes are needed.
     fn parse(&mut self) -> io::Result<Result<Frame, usize>> {
         let Some(mut head) = self.buffer.get(..HEAD) else {
             return Ok(Err(HEAD - self.buffer.len()));
@@ -121,10 +123,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let id = head.get_u64();
         let kind = Kind::parse(head.get_u8())?;
         let bytes =
-            length.checked_sub(HEAD - LENGTH).ok_or_else(|| invalid("a frame too short"))?;
+            length.checked_sub(HEAD - LENGTH).ok_or_else(|| invalid("the frame is shorter than its header"))?;
         if bytes > self.frame_bytes_max {
             return Err(invalid(&format!(
-                "a frame of {bytes} bytes, the limit is {}",
+                "a frame of {bytes} bytes exceeds the limit of {}",
                 self.frame_bytes_max
             )));
         }
@@ -144,7 +146,8 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 }
 
-/// Writes frames, small ones together. Not safe to cancel: a partly written frame ends the stream.
+/// Writes frames, coalescing small ones. Not cancel-safe: a partly written frame corrupts the
+/// stream.
 #[derive(Debug)]
 pub(crate) struct FrameWriter<W> {
     stream: W,
@@ -157,15 +160,15 @@ impl<W: AsyncWrite + Unpin> FrameWriter<W> {
         Self { stream, buffer: BytesMut::with_capacity(BUFFER), wipes: false }
     }
 
-    /// As [`FrameReader::wiping`].
+    /// Zeroizes the write buffer after each write if the channel carries credentials or plaintext.
     pub(crate) fn wiping(self, lane: Lane) -> Self {
         Self { wipes: lane.carries_secrets(), ..self }
     }
 
-    /// Accepts a frame. It may stay in the buffer until [`Self::flush`].
+    /// Writes a frame. It may stay in the buffer until [`Self::flush`].
     pub(crate) async fn put(&mut self, id: u64, kind: Kind, payload: &[u8]) -> io::Result<()> {
         let length = u32::try_from(payload.len() + HEAD - LENGTH)
-            .map_err(|_| invalid("a frame beyond 32 bits"))?;
+            .map_err(|_| invalid("the frame length does not fit in 32 bits"))?;
         self.buffer.put_u32(length);
         self.buffer.put_u64(id);
         self.buffer.put_u8(kind as u8);
@@ -215,7 +218,7 @@ impl Kind {
             8 => Self::Header,
             9 => Self::Chunk,
             10 => Self::End,
-            _ => return Err(invalid(&format!("a frame of unknown kind {byte}"))),
+            _ => return Err(invalid(&format!("unknown frame kind {byte}"))),
         })
     }
 }

@@ -1,4 +1,4 @@
-//! When each member was last heard from, over whatever connection.
+//! Tracks when data last arrived from each member, on any connection.
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -12,17 +12,17 @@ use crate::lane::NodeId;
 #[derive(Debug, Default)]
 pub(crate) struct Heard(Mutex<HashMap<NodeId, Mark>>);
 
-/// Of one member. Clones are the same mark: each of its connections has one.
+/// One member's last-seen time. All connections to the member share it through clones.
 #[derive(Clone, Debug)]
 pub(crate) struct Mark {
-    /// When the member was first heard from.
+    /// When data first arrived from the member.
     first: Instant,
-    /// How long after that it was last heard from.
+    /// The last-seen time, in milliseconds since the member was first seen.
     millis: Arc<AtomicU64>,
 }
 
 impl Heard {
-    /// The member is heard from now, and each time the mark says so.
+    /// Records that `node` was seen just now, and returns a handle for further updates.
     pub(crate) fn mark(&self, node: NodeId) -> Mark {
         let mut marks = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let first = || Mark { first: Instant::now(), millis: Arc::default() };

@@ -1,31 +1,36 @@
-//! Who a node is, and who else is admitted. The caller implements both traits.
+//! Traits through which the application supplies this node's TLS key and the public keys of the
+//! cluster's members.
 
 use std::sync::Arc;
 
 use crate::error::SignError;
 use crate::lane::NodeId;
 
-/// This node's key.
+/// The key pair with which this node authenticates to its peers.
 pub trait Identity: Send + Sync + 'static {
-    /// The public half: a `SubjectPublicKeyInfo` in DER (RFC 5480), P-256, point uncompressed.
+    /// Returns the public key as a DER `SubjectPublicKeyInfo` (RFC 5480) with an uncompressed P-256
+    /// point.
     fn spki(&self) -> &[u8];
     /// Signs with ECDSA P-256 over SHA-256 and returns ASN.1 DER. May block: that delays one
     /// handshake and nothing else.
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, SignError>;
-    /// The key to prove in place of this one, while this one cannot sign.
+    /// Returns a fallback key to use for handshakes while this key cannot sign, for example during
+    /// an HSM outage.
     fn delegate(&self) -> Option<Arc<dyn Identity>> {
         None
     }
 }
 
-/// The members that are admitted *now*. Called at each handshake and each request, so it must be
-/// fast.
+/// The current members and their public keys. It is consulted for every handshake and request, so
+/// it must be fast.
 pub trait Roster: Send + Sync + 'static {
-    /// Whose key this is, or whose delegate.
+    /// Returns the member that owns this public key, either as its identity key or as its fallback
+    /// key.
     fn node(&self, spki: &[u8]) -> Option<NodeId>;
-    /// A member's own key.
+    /// Returns a member's public identity key.
     fn spki(&self, node: NodeId) -> Option<Vec<u8>>;
-    /// Where the members are. Connections from there do not compete with those of strangers.
+    /// Returns the members' addresses. Handshakes from these hosts have their own limit, so unknown
+    /// clients cannot crowd them out.
     fn addresses(&self) -> Vec<String> {
         Vec::new()
     }

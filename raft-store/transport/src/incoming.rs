@@ -1,7 +1,7 @@
-//! The body of an upload, as its receiver reads it.
+//! The receiving side of a streamed upload.
 //!
-//! An upload is complete only with its end mark. A sender that disappears sends none, so the
-//! receiver cannot take a part for the whole.
+//! An upload is complete only when its `End` frame arrives, so a dropped connection cannot be
+//! mistaken for a finished upload.
 
 use std::fmt;
 use std::sync::Arc;
@@ -15,10 +15,12 @@ use crate::lane::Caller;
 use crate::link::Reader;
 use crate::session::Session;
 
+/// The body of an upload, read chunk by chunk.
 pub struct Incoming {
     pub(crate) session: Arc<Session>,
     pub(crate) reader: Option<Reader>,
-    /// Returns the reader on drop: the connection must outlive the service's interest in it.
+    /// Hands the reader back to the server on drop, so that the connection stays open if the
+    /// service stops reading early.
     pub(crate) back: Option<oneshot::Sender<Reader>>,
     pub(crate) ended: bool,
 }
@@ -30,7 +32,7 @@ impl Incoming {
             return Ok(None);
         }
         let Some(reader) = &mut self.reader else {
-            return Err(UploadCut::Vanished("the upload broke off before".into()));
+            return Err(UploadCut::Vanished("the upload was already interrupted".into()));
         };
         let next = tokio::select! {
             biased;
@@ -43,9 +45,9 @@ impl Incoming {
                 Ok(Some(frame)) if frame.kind == Kind::Chunk => Ok(Some(frame.payload)),
                 Ok(Some(frame)) if frame.kind == Kind::End => Ok(None),
                 Ok(Some(frame)) => {
-                    Err(UploadCut::Vanished(format!("it sent a {:?}", frame.kind)))
+                    Err(UploadCut::Vanished(format!("unexpected {:?} frame", frame.kind)))
                 }
-                Ok(None) => Err(UploadCut::Vanished("it closed before the end".into())),
+                Ok(None) => Err(UploadCut::Vanished("the connection closed before the upload was complete".into())),
                 Err(error) => Err(UploadCut::Vanished(error.to_string())),
             },
         };
@@ -67,7 +69,7 @@ impl fmt::Debug for Incoming {
 impl Drop for Incoming {
     fn drop(&mut self) {
         if let (Some(reader), Some(back)) = (self.reader.take(), self.back.take()) {
-            // If the connection is gone, nobody waits for the reader.
+            // Sending fails only if the connection's task has already ended.
             let _ = back.send(reader);
         }
     }

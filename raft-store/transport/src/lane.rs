@@ -1,9 +1,10 @@
-//! The lanes, and who may use them.
+//! The channels that separate traffic between nodes, and the kinds of caller that use them.
 
-/// A member's number. Never reused in the life of a cluster.
+/// A member's ID. It is never reused within a cluster.
 pub type NodeId = u64;
 
-/// The purpose of a connection. Lanes share no connection, so none waits behind another's bytes.
+/// The kind of traffic that a connection carries. Channels never share a connection, which avoids
+/// head-of-line blocking between them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Lane {
     Raft,
@@ -16,7 +17,8 @@ pub enum Lane {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Caller {
     Member(NodeId),
-    /// A peer that proved the key in `spki` and is not in the roster. Only on [`Lane::Join`].
+    /// A peer that holds the key `spki` but is not a cluster member. It may use only the `Join`
+    /// channel.
     Stranger {
         spki: Vec<u8>,
     },
@@ -25,7 +27,7 @@ pub enum Caller {
 impl Lane {
     pub(crate) const ALL: [Self; 4] = [Self::Raft, Self::Snapshot, Self::Forward, Self::Join];
 
-    /// Whether its payloads hold credentials and plaintexts.
+    /// Whether this channel's payloads can contain credentials or plaintext.
     pub(crate) const fn carries_secrets(self) -> bool {
         match self {
             Self::Forward | Self::Join => true,
@@ -33,8 +35,8 @@ impl Lane {
         }
     }
 
-    /// The name in ALPN (RFC 7301). It makes lane and version of the framing part of the handshake,
-    /// so that a peer without them is refused before any byte of a request is sent.
+    /// Returns the channel's ALPN name (RFC 7301). It includes the protocol version, so an
+    /// incompatible peer is rejected during the handshake, before any request is sent.
     pub(crate) const fn protocol(self) -> &'static str {
         match self {
             Self::Raft => "strongroom-peers/1/raft",

@@ -1,21 +1,19 @@
-//! Connections between members: mutual TLS 1.3 on raw public keys (RFC 7250), divided into four
-//! lanes.
+//! The transport between cluster members: mutual TLS 1.3 with raw public keys (RFC 7250).
 //!
-//! Each side proves an ECDSA P-256 key whose private half stays where [`Identity`] keeps it, or a
-//! delegate of that key while it cannot sign. The [`Roster`] decides who is admitted, at the handshake and again at each request. So a removed
-//! member is refused at once, whatever connections it still has.
+//! Each side authenticates with the ECDSA P-256 key behind its [`Identity`], or with a delegate key
+//! while that one cannot sign. The [`Roster`] of members is checked at the handshake and on every
+//! request, so a removed member is rejected immediately, even on open connections.
 //!
-//! Each lane has its own connections, so traffic on one lane never delays another. The lanes raft,
-//! forward and join carry calls, many at a time on one connection. The lane snapshot carries one
-//! upload per connection.
+//! Traffic is split into four channels with separate connections, so that none delays another. The
+//! raft, forward and join channels multiplex calls. The snapshot channel carries one upload per
+//! connection.
 //!
-//! [`CallError`] tells the caller what it may conclude, and all code above relies on it: `NotSent`
-//! and `Refused` are definite, `Unknown` is not.
+//! Callers rely on [`CallError`] to know whether a request may have been processed: only `Unknown`
+//! means that it may. This crate never retries such requests, uses no names or certificates, and
+//! treats payloads as opaque.
 //!
-//! Deliberately not here: retries of requests that may have been processed, names and certificates,
-//! and any knowledge of what the bytes mean. A node's key also signs things other than handshakes:
-//! no such statement may begin with 64 spaces, because that prefix marks a TLS 1.3 signature (RFC
-//! 8446 section 4.4.3).
+//! A node's key also signs statements outside TLS. They must not begin with 64 spaces, the prefix
+//! of a TLS 1.3 signature (RFC 8446 section 4.4.3).
 
 #![forbid(unsafe_code)]
 

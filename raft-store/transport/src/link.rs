@@ -1,10 +1,11 @@
-//! An authenticated connection: its lane, the key that the peer proved, and its bytes.
+//! An authenticated connection: its channel, the peer's public key and the byte stream.
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadHalf, WriteHalf};
 
 use crate::frame::{FrameReader, FrameWriter};
 use crate::lane::Lane;
 
+/// A bidirectional stream that can carry a connection, such as a TCP socket.
 pub trait ByteStream: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
 
 impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> ByteStream for T {}

@@ -1,4 +1,5 @@
-//! This node as both sides of a connection need it: its transport, its roster, its limits, and whom it heard.
+//! State shared by this node's client and server sides: transport, member list, limits and
+//! last-seen times.
 
 use std::sync::Arc;
 

@@ -13,7 +13,7 @@ use crate::error::SignError;
 use crate::identity::Identity;
 use crate::tls::{P256_PREFIX, is_p256};
 
-/// Clones share the key.
+/// A P-256 signing key held in process memory. Clones share the key.
 #[derive(Clone)]
 pub struct MemoryKey {
     key: Arc<EcdsaKeyPair>,
@@ -25,7 +25,7 @@ impl MemoryKey {
         let key = EcdsaKeyPair::generate(&ECDSA_P256_SHA256_ASN1_SIGNING);
         let key = key.map_err(|error| SignError(error.to_string()))?;
         let mut spki = P256_PREFIX.to_vec();
-        // `P256_PREFIX` already ends in the mark that the point begins with.
+        // Skip the point's leading 0x04 byte, which `P256_PREFIX` already includes.
         spki.extend_from_slice(&key.public_key().as_ref()[1..]);
         Ok(Self { key: Arc::new(key), spki })
     }
@@ -48,7 +48,7 @@ impl Identity for MemoryKey {
     }
 }
 
-/// Whether [`Identity::sign`] made this signature with the key of `spki`.
+/// Verifies a signature made by [`Identity::sign`] against the public key `spki`.
 pub fn is_signed(spki: &[u8], message: &[u8], signature: &[u8]) -> bool {
     let key = |spki: &[u8]| {
         UnparsedPublicKey::new(&ECDSA_P256_SHA256_ASN1, spki[P256_PREFIX.len() - 1..].to_vec())

@@ -1,44 +1,50 @@
-//! Limits and timeouts. The defaults suit members a few milliseconds apart.
+//! The transport's limits and timeouts. The defaults assume a few milliseconds of latency between
+//! members.
 
 use std::time::Duration;
 
 use crate::error::SetupError;
 
+/// Limits and timeouts for connections between members.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The largest request, answer or chunk. The lower limit of the two sides applies.
+    /// The maximum size of a request, response or upload chunk. A connection uses the lower of the
+    /// two peers' limits.
     pub frame_bytes_max: usize,
-    /// Concurrent calls on one connection. Further calls wait until one ends or their deadline
-    /// passes.
+    /// The maximum number of concurrent calls per connection. Further calls wait until one finishes
+    /// or their deadline passes.
     pub calls_max: usize,
     pub connect_timeout: Duration,
-    /// From the TCP connection to the peer's welcome. Includes two signatures made in HSM slots.
+    /// The time allowed from TCP connect until the server accepts the client. It includes one HSM
+    /// signature on each side.
     pub handshake_timeout: Duration,
-    /// How often a ping is sent.
+    /// How often the client sends a keepalive ping.
     pub ping_interval: Duration,
-    /// After so long without a byte from the peer a connection is closed, and its calls fail.
+    /// A connection that receives no data for this long is closed, and its calls fail.
     pub silence_max: Duration,
-    /// The same for the receiver of an upload: its sender may have to wait for a disk.
+    /// The idle timeout when receiving an upload. It is longer because the sender may be waiting
+    /// for its disk.
     pub upload_silence_max: Duration,
-    /// How long a stop waits for running calls.
+    /// How long shutdown waits for running calls to finish.
     pub drain_timeout: Duration,
     /// After a failed attempt to connect, calls fail at once for this long.
     pub backoff: Duration,
-    /// Concurrent inbound handshakes from the addresses of members, and as many from elsewhere. For
-    /// one more, an old one is closed.
+    /// The maximum number of concurrent inbound handshakes, counted separately for members'
+    /// addresses and all others. At the limit, a new handshake evicts an old one.
     pub handshakes_max: usize,
-    /// The same for connections of peers that have proved a key which is not in the roster.
+    /// The maximum number of connections from non-members, such as joining nodes. At the limit, a
+    /// new one evicts an old one.
     pub strangers_max: usize,
-    /// How long such a connection lasts.
+    /// The maximum lifetime of a connection from a non-member.
     pub stranger_time_max: Duration,
 }
 
-/// How long an upload may make no progress.
+/// The timeouts of a streamed upload.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
-    /// For each chunk: to come from the source, and to be accepted by the receiver.
+    /// The time allowed to read each chunk from the source, and again to send it.
     pub chunk: Duration,
-    /// From the last chunk to the answer.
+    /// The time allowed for the response after the last chunk is sent.
     pub answer: Duration,
 }
 
@@ -74,7 +80,7 @@ impl Options {
             return Err(SetupError::Options("handshakes_max and ping_interval must not be zero"));
         }
         if self.silence_max <= self.ping_interval {
-            return Err(SetupError::Options("silence_max must be longer than ping_interval"));
+            return Err(SetupError::Options("the idle timeout must be longer than ping_interval"));
         }
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! The handle: call members, send them uploads, connect to an unknown server, and serve.
+//! The transport's public API: calls and uploads to members, connections for joining, and the
+//! server loop.
 
 use std::fmt;
 use std::io;
@@ -24,7 +25,7 @@ use crate::tls::Tls;
 use crate::transport::{Expect, Listener, Transport};
 use crate::upload;
 
-/// This node among its peers. Clones share their connections.
+/// This node's endpoint for calling and serving its peers. Clones share the connections.
 #[derive(Clone)]
 pub struct Peers {
     local: Arc<Local>,
@@ -32,8 +33,8 @@ pub struct Peers {
     inbound: Arc<Inbound>,
 }
 
-/// A connection to a server that is not in the roster. The caller decides from the first answer
-/// whether to trust `server_spki`.
+/// A joining node's connection to a server whose key it does not know yet. The caller must decide
+/// from the first response whether to trust `server_spki`.
 #[derive(Debug)]
 pub struct Introduction {
     pub server_spki: Vec<u8>,
@@ -41,6 +42,7 @@ pub struct Introduction {
 }
 
 impl Peers {
+    /// Creates an endpoint that uses mutual TLS over TCP.
     pub fn new(
         identity: Arc<dyn Identity>,
         roster: Arc<dyn Roster>,
@@ -72,9 +74,10 @@ impl Peers {
         serve::serve(local, inbound, listener, service, &stop).await;
     }
 
-    /// One request to a member, on any lane except snapshot.
+    /// Sends a request to a member and waits for the response. Any channel except `Snapshot` can be
+    /// used.
     ///
-    /// Dropping the future withdraws the request if it was not sent yet.
+    /// Dropping the future cancels the request if it has not been sent yet.
     pub async fn call(
         &self,
         to: NodeId,
@@ -98,9 +101,11 @@ impl Peers {
         }
     }
 
-    /// One upload to a member, on its own connection. The receiver sets the pace, and may get the
-    /// chunks in smaller pieces. Dropping the future closes the connection, which the receiver sees
-    /// as an error. Once connected, only the receiver's refusal is definite.
+    /// Streams an upload to a member on a dedicated connection, with backpressure. Chunks may be
+    /// split.
+    ///
+    /// Dropping the future closes the connection, which the receiver sees as an error. Once the
+    /// upload has started, every error except a rejection leaves the outcome unknown.
     pub async fn send(
         &self,
         to: NodeId,
@@ -116,7 +121,7 @@ impl Peers {
         upload::send(dialed, header, body, pace).await
     }
 
-    /// Opens the join lane to a server that is not in the roster.
+    /// Connects to the `Join` channel of a server whose public key is not known yet.
     pub async fn introduce(
         &self,
         address: &str,
@@ -129,12 +134,13 @@ impl Peers {
         Ok(Introduction { server_spki, connection })
     }
 
-    /// When anything last came from a member; `None` if nothing did since this node was started.
+    /// Returns when data last arrived from a member, or `None` if none has since startup.
     pub fn last_heard(&self, node: NodeId) -> Option<Instant> {
         self.local.heard.last(node)
     }
 
-    /// Closes all connections from and to a member, after its removal from the roster.
+    /// Closes all connections to and from a member. Call this after removing the member from the
+    /// cluster.
     pub fn forget(&self, node: NodeId) {
         self.pool.forget(node);
         self.inbound.cut(node);

@@ -1,4 +1,4 @@
-//! The outbound connections: one per member and lane, opened on first use.
+//! The pool of outbound connections: one per member and channel, opened on first use.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -15,7 +15,7 @@ use crate::transport::Expect;
 
 type Outcome = Result<Arc<Connection>, NotSent>;
 
-/// Clones share the connections.
+/// The outbound connection pool. Clones share the connections.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Pool(Arc<Mutex<Slots>>);
 
@@ -27,7 +27,8 @@ struct Slots {
 
 #[derive(Debug)]
 struct Slot {
-    /// The number of the dial that created this slot: an earlier dial may still be running.
+    /// The ID of the connection attempt that owns this entry, so that an older attempt cannot
+    /// overwrite it.
     dial: u64,
     address: String,
     spki: Vec<u8>,
@@ -47,8 +48,8 @@ enum Found {
 }
 
 impl Pool {
-    /// The open connection, or a new one. Concurrent callers share one dial. It continues even if a
-    /// caller gives up.
+    /// Returns the pooled connection, or opens a new one. Concurrent callers share one attempt,
+    /// which continues even if they give up.
     pub(crate) async fn connection(
         &self,
         local: &Arc<Local>,
@@ -128,7 +129,8 @@ impl Pool {
         Found::Pending(pending)
     }
 
-    /// Stores the result of a dial in its slot, unless the slot was removed or replaced meanwhile.
+    /// Stores the result of a connection attempt, unless its pool entry was removed or replaced
+    /// meanwhile.
     fn keep(&self, local: &Local, place: (NodeId, Lane), dial: u64, outcome: Outcome) -> Outcome {
         let mut slots = self.slots();
         let Some(slot) = slots.slots.get_mut(&place).filter(|slot| slot.dial == dial) else {

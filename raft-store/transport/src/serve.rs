@@ -1,4 +1,4 @@
-//! The side that is called: accepts connections, checks who connects, and welcomes them.
+//! The server side: accepts connections, authenticates the peers and serves their requests.
 
 mod arrivals;
 mod calls;
@@ -29,10 +29,11 @@ use crate::service::Service;
 use crate::session::Session;
 use crate::transport::Listener;
 
-/// Limits for a peer that is not in the roster: it has proved a key, and nothing else.
+/// The frame size limit for peers that are not cluster members and so are untrusted.
 const STRANGER_FRAME_BYTES_MAX: usize = 1 << 20;
 const STRANGER_CALLS_MAX: usize = 4;
-/// After a failed accept, which usually means that the process has no file descriptors left.
+/// The delay after a failed `accept`, which usually means that the process is out of file
+/// descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 struct Server {
@@ -100,7 +101,7 @@ impl Server {
             let mut stream = BufReader::with_capacity(1, stream);
             match stream.fill_buf().await {
                 Ok([_, ..]) => Some(self.local.transport.accept(Box::new(stream)).await),
-                // Who looks whether the port is open says nothing.
+                // Port probes close without sending data. Do not log them as failed handshakes.
                 Ok([]) | Err(_) => None,
             }
         };
@@ -119,8 +120,8 @@ impl Server {
         let (cut, stop) = (CancellationToken::new(), self.stop.clone());
         let _entry = member.map(|node| self.inbound.enter(node, cut.clone()));
         let session = Session { roster, lane, spki, cut, stop };
-        // Asks the roster again, now that the connection is listed: a member that was removed just
-        // before was not cut.
+        // Check membership again now that the connection is registered. A removal just before the
+        // registration would not have closed it.
         let (frame_bytes_max, calls_max, stranger) = match session.caller() {
             Some(Caller::Member(_)) => (options.frame_bytes_max, options.calls_max, None),
             Some(Caller::Stranger { .. }) => {

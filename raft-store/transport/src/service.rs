@@ -1,4 +1,4 @@
-//! What answers the peers' requests. The caller implements it.
+//! The trait that the application implements to handle requests from peers.
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -7,10 +7,11 @@ use crate::error::Refusal;
 use crate::incoming::Incoming;
 use crate::lane::{Caller, Lane, NodeId};
 
-/// A call runs to its end even if its caller goes away. If it panics, the caller receives
-/// [`CallError::Unknown`](crate::CallError::Unknown).
+/// Handles requests from peers. A call runs to completion even if the client disconnects. If it
+/// panics, the client gets [`CallError::Unknown`](crate::CallError::Unknown).
 pub trait Service: Send + Sync + 'static {
-    /// One request on the lane raft, forward or join. A refusal promises that nothing was done.
+    /// Handles a request on the raft, forward or join channel. Returning an error tells the client
+    /// that the request had no effect.
     fn call(
         &self,
         from: Caller,
@@ -18,7 +19,8 @@ pub trait Service: Send + Sync + 'static {
         request: Bytes,
     ) -> BoxFuture<'_, Result<Bytes, Refusal>>;
 
-    /// One upload on the lane snapshot. The sender sends only as fast as this reads.
+    /// Handles an upload on the snapshot channel. The sender is slowed to the rate at which `body`
+    /// is read.
     fn receive(
         &self,
         from: NodeId,

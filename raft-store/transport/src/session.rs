@@ -1,4 +1,4 @@
-//! One inbound connection: who is on its other end, and whether that peer may still use it.
+//! The state of one inbound connection: the peer's identity, and whether it is still authorized.
 
 use std::sync::Arc;
 
@@ -18,7 +18,8 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// The caller as the roster knows it now, or `None` if it may no longer use this lane.
+    /// Identifies the peer from the current member list. Returns `None` if it may no longer use
+    /// this channel.
     pub(crate) fn caller(&self) -> Option<Caller> {
         match (self.roster.node(&self.spki), self.lane) {
             (Some(node), _) => Some(Caller::Member(node)),

@@ -1,4 +1,4 @@
-//! An identity, a roster and a network in memory, for tests of the crates above this one.
+//! Test doubles for other crates: an in-memory node key, member list and network.
 
 mod memory;
 
@@ -11,7 +11,7 @@ use crate::identity::{Identity, Roster};
 use crate::lane::NodeId;
 use crate::memory_key::MemoryKey;
 
-/// A key in memory. Clones share it.
+/// A node identity whose key is in memory instead of an HSM. Clones share the key.
 #[derive(Clone, Debug)]
 pub struct SoftwareIdentity(MemoryKey);
 
@@ -31,7 +31,7 @@ impl Identity for SoftwareIdentity {
     }
 }
 
-/// A roster that tests change by hand. Clones share it.
+/// A member list that tests edit directly. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct FixedRoster(Arc<RwLock<BTreeMap<NodeId, Vec<u8>>>>);
 

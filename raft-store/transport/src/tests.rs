@@ -1,4 +1,4 @@
-//! Tests on real sockets.
+//! Tests of the transport, mostly over real sockets.
 
 mod admission;
 mod calls;

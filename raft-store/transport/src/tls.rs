@@ -24,9 +24,8 @@ use crate::identity::{Identity, Roster};
 use crate::lane::Lane;
 use crate::transport::Expect;
 
-/// The `SubjectPublicKeyInfo` of `id-ecPublicKey` on `prime256v1` up to the point (RFC 5480), with
-/// the mark of an uncompressed point. Each key has only this encoding, so keys can be compared as
-/// bytes.
+/// The fixed DER prefix of a P-256 `SubjectPublicKeyInfo` (RFC 5480), including the 0x04 tag of an
+/// uncompressed point. Only this encoding is accepted, so keys can be compared as bytes.
 pub(crate) const P256_PREFIX: [u8; 27] = [
     0x30, 0x59, 0x30, 0x13, 0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01, 0x06, 0x08, 0x2a,
     0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07, 0x03, 0x42, 0x00, 0x04,
@@ -107,7 +106,7 @@ fn server_config(
         .with_client_cert_verifier(Arc::new(verifier))
         .with_cert_resolver(key.clone());
     config.alpn_protocols = vec![lane.protocol().into()];
-    // A resumed session would skip the proof of the key and the check against the roster.
+    // Disable resumption, which would skip both client authentication and the membership check.
     config.session_storage = Arc::new(NoServerSessionStorage {});
     config.send_tls13_tickets = 0;
     config.max_tls13_tickets = 0;
@@ -119,7 +118,8 @@ pub(crate) fn is_p256(spki: &[u8]) -> bool {
     spki.len() == P256_SPKI && spki.starts_with(&P256_PREFIX)
 }
 
-/// The key that this node proves: its own, or the delegate while its own cannot sign.
+/// Selects the key for each handshake: the node's identity key, or its fallback key while the
+/// identity key cannot sign.
 #[derive(Debug)]
 struct OwnKey {
     identity: SlotKey,
@@ -284,7 +284,8 @@ fn one_p256_key(key: &[u8], more: &[CertificateDer<'_>]) -> Result<(), Error> {
     if more.is_empty() && is_p256(key) { Ok(()) } else { Err(CertificateError::BadEncoding.into()) }
 }
 
-/// rustls sends this to the peer as the alert `access_denied`.
+/// Returns the error for a key that is not a member's. rustls sends it as the `access_denied`
+/// alert.
 fn not_admitted() -> Error {
     CertificateError::ApplicationVerificationFailure.into()
 }
@@ -328,7 +329,7 @@ impl SigningKey for SlotKey {
 
 impl Signer for SlotKey {
     fn sign(&self, message: &[u8]) -> Result<Vec<u8>, Error> {
-        // A slot that hangs must delay this handshake only, not the threads that run Raft.
+        // Use `block_in_place`, so that a hung HSM delays only this handshake and not Raft's tasks.
         let signed = match Handle::try_current().map(|handle| handle.runtime_flavor()) {
             Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(|| self.0.sign(message)),
             Ok(_) | Err(_) => self.0.sign(message),

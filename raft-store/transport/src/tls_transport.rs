@@ -1,4 +1,4 @@
-//! The transport in use: mutual TLS over TCP.
+//! The production transport: mutual TLS over TCP.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -48,8 +48,8 @@ impl Transport for Tls {
     ) -> BoxFuture<'_, io::Result<Link>> {
         Box::pin(async move {
             let config = self.client(lane, expect).map_err(io::Error::other)?;
-            // Required by the API only: it is not sent (no SNI), and keys are checked instead of
-            // names.
+            // rustls requires a server name, but it is unused: SNI is off, and the server is
+            // verified by its key.
             let name = ServerName::try_from("peer.invalid").expect("a DNS name");
             let stream = TlsConnector::from(Arc::new(config)).connect(name, stream).await?;
             let session = stream.get_ref().1;
@@ -72,9 +72,9 @@ impl Transport for Tls {
                 let names: Vec<_> =
                     offered.iter().map(|name| name.escape_ascii().to_string()).collect();
                 let error = format!("the peer offers {names:?}, this node speaks {:?}", Lane::ALL);
-                // The configuration of any lane tells the peer so, by the alert
-                // `no_application_protocol`. A peer that offers no protocol at all would pass that
-                // check, so it is disconnected instead.
+                // Continue the handshake with any channel's configuration, so that rustls sends the
+                // `no_application_protocol` alert. A client that offers no ALPN would not trigger
+                // the alert, so it is just disconnected.
                 if !offered.is_empty() {
                     let _ = start.into_stream(self.server(Lane::Raft)).await;
                 }
@@ -83,7 +83,7 @@ impl Transport for Tls {
             let stream = start.into_stream(self.server(lane)).await?;
             let session = stream.get_ref().1;
             if !speaks(session, lane) {
-                return Err(invalid("the handshake ended on another lane"));
+                return Err(invalid("the handshake negotiated a different channel"));
             }
             Ok(Link { lane, spki: proved_key(session)?, stream: Box::new(stream) })
         })
@@ -96,5 +96,5 @@ fn speaks(session: &CommonState, lane: Lane) -> bool {
 
 fn proved_key(session: &CommonState) -> io::Result<Vec<u8>> {
     let key = session.peer_certificates().and_then(|keys| keys.first());
-    Ok(key.ok_or_else(|| invalid("the peer proved no key"))?.to_vec())
+    Ok(key.ok_or_else(|| invalid("the peer presented no key"))?.to_vec())
 }

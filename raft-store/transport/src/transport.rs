@@ -1,8 +1,7 @@
-//! How members reach one another and prove their keys.
+//! The traits for opening and authenticating connections between members.
 //!
-//! Lanes, calls, uploads and the roster's checks at each request are built on top and are the same
-//! on every transport. Members use mutual TLS over TCP ([`crate::tls_transport`]). Tests can
-//! replace it by one in memory.
+//! Channels, calls, uploads and per-request membership checks are built on top of them. Production
+//! uses mutual TLS over TCP ([`crate::tls_transport`]), and tests can use an in-memory transport.
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -12,25 +11,25 @@ use futures_util::future::BoxFuture;
 use crate::lane::{Lane, NodeId};
 use crate::link::{ByteStream, Link};
 
-/// Which key a server must prove.
+/// Which public key the client accepts from the server.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Expect {
-    /// One that the roster has for this member.
+    /// Only a key that belongs to this member.
     Member(NodeId),
-    /// The caller checks the key afterwards.
+    /// Any key. The caller must check it after the handshake.
     AnyKey,
 }
 
 pub(crate) trait Transport: Send + Sync + 'static {
-    /// Opens a connection to an address. Nothing is proved yet.
+    /// Opens an unauthenticated connection to `address`.
     fn open<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn ByteStream>>>;
 
-    /// The hosts behind an address.
+    /// Resolves `address` to its IP addresses.
     fn resolve<'a>(&'a self, _address: &'a str) -> BoxFuture<'a, Vec<IpAddr>> {
         Box::pin(async { Vec::new() })
     }
 
-    /// The handshake of the side that calls. Fails unless the server proves the expected key.
+    /// Runs the client handshake. Fails unless the server authenticates with the expected key.
     fn connect(
         &self,
         stream: Box<dyn ByteStream>,
@@ -38,13 +37,13 @@ pub(crate) trait Transport: Send + Sync + 'static {
         expect: Expect,
     ) -> BoxFuture<'_, io::Result<Link>>;
 
-    /// The handshake of the side that is called. Fails unless the roster admits the client's key to
-    /// the lane that the client asks for.
+    /// Runs the server handshake. Fails unless the client's key is allowed on the requested
+    /// channel.
     fn accept(&self, stream: Box<dyn ByteStream>) -> BoxFuture<'_, io::Result<Link>>;
 }
 
 /// Accepts connections, before their handshake.
 pub trait Listener: Send + Sync {
-    /// The next connection, and where it comes from.
+    /// Accepts the next connection, and returns it with the remote address.
     fn accept(&self) -> BoxFuture<'_, io::Result<(Box<dyn ByteStream>, SocketAddr)>>;
 }

@@ -15,10 +15,12 @@ use crate::frame::Kind;
 use crate::link::{Reader, Writer};
 use crate::options::Pace;
 
-/// How long to read on after writing failed: the receiver's refusal may still arrive.
+/// How long to keep reading after a write error, in case the receiver sent a rejection before
+/// closing.
 const REFUSAL_WAIT: Duration = Duration::from_secs(1);
 
-/// Sends header, chunks and end mark, and reads meanwhile: the receiver may refuse at any time.
+/// Sends an upload's header, chunks and end frame. Reads concurrently, because the receiver may
+/// reject the upload at any time.
 pub(crate) async fn send(
     dialed: Dialed,
     header: Bytes,
@@ -82,7 +84,7 @@ async fn put(
 async fn answer(reader: &mut Reader) -> Result<Bytes, CallError> {
     let frame = match reader.next().await {
         Ok(Some(frame)) => outcome(frame.kind, frame.payload),
-        Ok(None) => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the peer closed it")),
+        Ok(None) => Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the peer closed the connection")),
         Err(error) => Err(error),
     };
     frame.unwrap_or_else(|error| Err(Lost::Connection(error.to_string()).into()))

@@ -1,28 +1,32 @@
-//! The values that a log takes and returns.
+//! The public data types of the write-ahead log.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::files::{Files, RealFiles};
 
-/// The owner of a log. It is written in every file; a directory of another node is refused.
+/// The cluster and node that own a log. Every file records them, so that another node's files are
+/// rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Identity {
     pub cluster: [u8; 16],
     pub node: u64,
 }
 
+/// The configuration of a write-ahead log.
 #[derive(Clone, Debug)]
 pub struct Options {
     pub identity: Identity,
-    /// Size of a segment. An entry larger than that gets a segment of its own size.
+    /// The size of each segment file. A larger entry gets a segment sized to fit.
     pub segment_bytes: u64,
-    /// How long the log is idle before the tail marker is moved to its end. Five times as long after a batch of 4 KiB.
+    /// How long the log must be idle before its durable end is recorded in the tail marker file.
+    /// The delay is five times longer after a batch of 4 KiB or more.
     pub idle_mark: Duration,
-    /// Payload bytes of recent entries cached in memory. Entries not yet written do not count.
+    /// The payload size limit of the cache of recent entries. Entries not yet on disk are kept
+    /// regardless.
     pub cache_bytes: usize,
     pub files: Arc<dyn Files>,
-    /// Told how long each sync of a segment took, on the thread that writes.
+    /// Called on the writer thread with the duration of each segment fsync.
     pub on_sync: fn(Duration),
 }
 
@@ -39,6 +43,7 @@ impl Options {
     }
 }
 
+/// A log entry with an opaque payload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
     pub index: u64,
@@ -46,7 +51,7 @@ pub struct Entry {
     pub payload: Vec<u8>,
 }
 
-/// The entries up to and including `index` were purged. `note` is the owner's.
+/// The last purged entry. `note` holds opaque bytes that the caller stores with it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Purged {
     pub index: u64,
@@ -54,13 +59,13 @@ pub struct Purged {
     pub note: Vec<u8>,
 }
 
-/// What a log held when it was opened.
+/// The state of the log as found by recovery.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Recovered {
     pub vote: Option<Vec<u8>>,
     pub committed: Option<Vec<u8>>,
     pub purged: Option<Purged>,
-    /// Index and term of the last entry, or of the purge if no entry is left.
+    /// The index and term of the last entry or, if the log is empty, of the last purged entry.
     pub last: Option<(u64, u64)>,
     /// Index of the first readable entry.
     pub first: Option<u64>,
@@ -68,21 +73,21 @@ pub struct Recovered {
     pub trimmed_bytes: u64,
 }
 
-/// What readers see now; some of it may not be durable yet.
+/// The log's current metadata, including changes that are not durable yet.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogState {
     pub vote: Option<Vec<u8>>,
     pub committed: Option<Vec<u8>>,
     pub purged: Option<Purged>,
-    /// As [`Recovered::last`].
+    /// The index and term of the last entry or, if the log is empty, of the last purged entry.
     pub last: Option<(u64, u64)>,
     pub first: Option<u64>,
 }
 
-/// Counted since the log was opened, except `segments`, the present number of segments.
+/// Write counters since the log was opened, and the current number of segments.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Syncs of segments. Syncs of the tail marker are counted in `marks`.
+    /// The number of segment fsyncs. Those of the tail marker file are counted in `marks`.
     pub syncs: u64,
     pub marks: u64,
     pub appended: u64,

@@ -1,4 +1,4 @@
-//! The errors, by what the caller can do about them.
+//! Errors from opening, writing and reading the write-ahead log.
 
 use std::io;
 use std::path::PathBuf;
@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use crate::entry::Identity;
 
+/// An error from creating or opening a log.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     #[error(
@@ -17,32 +18,32 @@ pub enum OpenError {
     NewerFormat { file: PathBuf, found: u32, supported: u32 },
     #[error("{} is damaged at byte {offset}: {what}. {advice}", file.display())]
     Damaged { file: PathBuf, offset: u64, what: &'static str, advice: &'static str },
-    #[error("{} is not empty: a log is created in an empty directory only", dir.display())]
+    #[error("{} is not empty: a log must be created in an empty directory", dir.display())]
     NotEmpty { dir: PathBuf },
     #[error("{}: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
 }
 
 impl OpenError {
-    /// Damage is never repaired here: a node that forgot a vote or an acknowledgement can make a
-    /// cluster lose committed entries.
+    /// Creates the error for a corrupt log. The log is never repaired, because a node that loses a
+    /// vote or an acknowledged entry can make the cluster lose committed data.
     pub(crate) fn damaged(file: impl Into<PathBuf>, offset: u64, what: &'static str) -> Self {
         Self::Damaged {
             file: file.into(),
             offset,
             what,
-            advice: "Nothing was changed. Do not delete or edit files of the log: remove this \
-                     member from the cluster and let it rejoin, empty, under a new id; or put back \
-                     the undamaged disk",
+            advice: "Nothing was changed. Do not delete or edit the log's files. Either restore the \
+                 undamaged disk, or remove this member from the cluster and let it rejoin with \
+                 an empty data directory under a new id",
         }
     }
 }
 
-/// Why a write was not done, or is not known to be done.
+/// An error from a write to the log.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum WriteError {
-    /// A write or sync failed, now or earlier. What was not reported durable may be on disk or not.
-    /// The log accepts nothing more; the process should stop and open it again.
+    /// A write or fsync has failed, and unacknowledged data may or may not be on disk. The log
+    /// rejects all further writes, so the process should restart.
     #[error("the log has stopped: {cause}")]
     Poisoned { cause: Arc<str> },
     #[error("the log is closed")]
@@ -53,10 +54,11 @@ pub enum WriteError {
     TooLarge { found: usize, limit: usize },
 }
 
+/// An error from reading log entries.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     #[error("entry {index} is damaged on disk: stop this node, and replace it under a new id")]
     Damaged { index: u64 },
-    #[error("entry {index} can not be read: {source}")]
+    #[error("cannot read entry {index}: {source}")]
     Io { index: u64, source: io::Error },
 }

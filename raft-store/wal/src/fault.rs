@@ -1,13 +1,12 @@
-//! A disk in memory that fails on demand, for tests of this crate and of the crates above it.
+//! An in-memory file system with fault injection, for tests of this and other crates.
 //!
-//! Faults: the machine stops at the n-th operation, the n-th operation fails (EIO, ENOSPC), the
-//! disk is full, operations are slow. [`FaultFiles::after_crash`] is what a loss of power leaves:
-//! any subset of the unsynced 512-byte sectors, and any prefix of the unsynced changes of names,
-//! which are synced by directory. A failed sync loses its bytes for good, though they can still be
-//! read, as on Linux.
+//! It can crash or fail (EIO, ENOSPC) at the n-th operation, fill up, or run slowly.
+//! [`FaultFiles::after_crash`] simulates a power loss: any subset of the unsynced 512-byte sectors
+//! and any prefix of the unsynced directory changes may survive. As on Linux, data from a failed
+//! fsync stays readable but never becomes durable.
 //!
-//! Not modelled: a disk that reports a sync it did not do, damage to synced bytes (tests do that
-//! with [`FaultFiles::put`]), and reordered changes of names.
+//! It does not model disks that lie about fsync, reordered directory changes, or corruption of
+//! synced data (use [`FaultFiles::put`] for that).
 
 mod disk;
 mod random;
@@ -23,7 +22,7 @@ pub use self::disk::{Failure, Operation};
 pub use self::random::Random;
 use crate::files::{DataFile, Files};
 
-/// What happens to unsynced bytes and names in a crash.
+/// What a simulated crash does to unsynced file data and directory entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unsynced {
     Lost,
@@ -32,7 +31,7 @@ pub enum Unsynced {
     Torn(u64),
 }
 
-/// A handle to a disk. Clones share it.
+/// An in-memory file system with fault injection. Clones share it.
 #[derive(Clone, Debug, Default)]
 pub struct FaultFiles(Arc<Mutex<Disk>>);
 
@@ -41,7 +40,7 @@ impl FaultFiles {
         Self::default()
     }
 
-    /// The number of operations so far.
+    /// Returns the number of modifying file operations so far.
     pub fn operations(&self) -> u64 {
         self.lock().operations
     }
@@ -50,12 +49,13 @@ impl FaultFiles {
         self.lock().counts.get(&operation).copied().unwrap_or(0)
     }
 
-    /// Stops the machine during the operation with this number, counted from 0. A write may still
-    /// reach the disk; a sync does not complete.
+    /// Simulates a crash during file operation number `operation`, counted from 0. An interrupted
+    /// write may still reach the disk; an interrupted fsync does not complete.
     pub fn crash_at(&self, operation: u64) {
         self.lock().crash_at = Some(operation);
     }
 
+    /// Makes file operation number `operation` fail with the given error.
     pub fn fail_at(&self, operation: u64, failure: Failure) {
         self.lock().failures.insert(operation, failure);
     }
@@ -65,12 +65,13 @@ impl FaultFiles {
         self.lock().capacity = bytes;
     }
 
+    /// Delays every file operation of this kind.
     pub fn slow(&self, operation: Operation, delay: Duration) {
         self.lock().delays.insert(operation, delay);
     }
 
-    /// Runs an operation on something outside this disk, but counts it and applies the faults as if
-    /// it were on this disk.
+    /// Runs an operation on a real file, but counts it and injects faults as if it were on this
+    /// simulated disk.
     pub fn elsewhere<T>(
         &self,
         operation: Operation,
@@ -79,7 +80,7 @@ impl FaultFiles {
         self.change(operation, |_| act())
     }
 
-    /// The disk after a loss of power, without faults.
+    /// Returns a copy of the disk as a power loss would leave it, with fault injection cleared.
     #[must_use]
     pub fn after_crash(&self, unsynced: Unsynced) -> Self {
         let disk = self.lock();
@@ -113,7 +114,8 @@ impl FaultFiles {
         Self(Arc::new(Mutex::new(Disk { inodes, names, durable_names, ..Disk::default() })))
     }
 
-    /// What a new process on the same, still running machine finds, without faults.
+    /// Returns a copy of the disk as a restarted process would see it, with unsynced data intact
+    /// and fault injection cleared.
     #[must_use]
     pub fn after_restart(&self) -> Self {
         let disk = self.lock();
@@ -135,7 +137,8 @@ impl FaultFiles {
         disk.names.get(path).map(|inode| disk.inodes[*inode].bytes.clone())
     }
 
-    /// Replaces a file, durably and without counting: to damage it, or to repair it.
+    /// Durably replaces a file's contents, bypassing fault injection. Tests use this to corrupt or
+    /// repair files.
     pub fn put(&self, path: &Path, bytes: Vec<u8>) {
         let mut disk = self.lock();
         let inode = disk.inodes.len();
@@ -144,7 +147,7 @@ impl FaultFiles {
         disk.durable_names.insert(path.to_owned(), inode);
     }
 
-    /// Removes a file, durably and without counting.
+    /// Durably deletes a file, bypassing fault injection.
     pub fn lose(&self, path: &Path) {
         let mut disk = self.lock();
         disk.names.remove(path);
@@ -155,7 +158,7 @@ impl FaultFiles {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Does one counted operation, or as much of it as its fault allows.
+    /// Counts and runs one file operation, applying any fault scheduled for it.
     fn change<T>(
         &self,
         operation: Operation,
@@ -173,8 +176,8 @@ impl FaultFiles {
             Some(crash) if number > crash => return Err(crashed()),
             Some(crash) if number == crash => {
                 if !matches!(operation, Operation::Sync | Operation::SyncDir) {
-                    // The operation may have happened: its effect is unsynced, and so may be kept
-                    // or lost.
+                    // An operation interrupted by the crash still takes effect, but unsynced, so it
+                    // may or may not survive.
                     let _ = act(&mut disk);
                 }
                 return Err(crashed());
@@ -184,7 +187,8 @@ impl FaultFiles {
         match disk.failures.remove(&number) {
             Some(Failure::Broken) => {
                 if operation == Operation::Sync {
-                    // As on Linux, the pages now count as clean, and a second sync writes nothing.
+                    // As on Linux, a failed fsync marks the dirty pages clean, so a retry writes
+                    // nothing.
                     disk.inodes.iter_mut().for_each(|inode| inode.unsynced.clear());
                 }
                 Err(io::Error::from_raw_os_error(5))
@@ -194,7 +198,7 @@ impl FaultFiles {
         }
     }
 
-    /// Whether the machine has stopped.
+    /// Whether the simulated crash has happened.
     pub fn stopped(&self) -> bool {
         let disk = self.lock();
         disk.crash_at.is_some_and(|crash| disk.operations > crash)

@@ -1,5 +1,5 @@
-//! The file operations of the log and of the crates above it. [`RealFiles`] uses the disk;
-//! [`crate::fault`] is a disk that fails on demand.
+//! The file system abstraction used by the log and the replica. [`RealFiles`] uses the real disk,
+//! and [`crate::fault`] injects faults for tests.
 
 use std::fmt::Debug;
 use std::fs;
@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use crate::shortage::outlast;
 
-/// A directory tree, with the few operations that a log and its neighbouring files need.
+/// The file system operations that the log and the replica need.
 pub trait Files: Debug + Send + Sync {
     fn create_dir_all(&self, dir: &Path) -> io::Result<()>;
     /// The names in a directory, in no particular order.
@@ -23,23 +23,25 @@ pub trait Files: Debug + Send + Sync {
     fn remove(&self, path: &Path) -> io::Result<()>;
     /// Removes a directory with its content. `NotFound` if it does not exist.
     fn remove_dir_all(&self, dir: &Path) -> io::Result<()>;
-    /// Makes changes of names durable: creations, renames and removals.
+    /// Syncs a directory, making its file creations, renames and removals durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
 }
 
+/// An open file with positional reads and writes.
 pub trait DataFile: Debug + Send + Sync {
     fn size(&self) -> io::Result<u64>;
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
     fn write_all_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
     /// Makes written bytes durable. After an error their state is unknown.
     fn sync_data(&self) -> io::Result<()>;
-    /// Frees the space beyond `length`, when a file is removed in pieces. May do nothing.
+    /// Truncates the file to `length` to free disk space. Implementations may do nothing.
     fn give_back(&self, length: u64) -> io::Result<()> {
         let _ = length;
         Ok(())
     }
 }
 
+/// The operating system's file system.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealFiles;
 

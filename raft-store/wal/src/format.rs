@@ -1,9 +1,9 @@
-//! The format of a segment: a header of 128 bytes, then records aligned to 8.
+//! The segment file format: a 128-byte header, followed by records aligned to 8 bytes.
 //!
 //! A record is `length u32 | crc32c u32 | kind u8 | flag u8 | zero [6] | index u64 | term u64 |
 //! synced_upto u64 | payload | zero padding`, little-endian. The checksum also covers the segment's
-//! salt and the record's offset. So leftovers of a recycled segment, and records written to a wrong
-//! place, are not accepted as records.
+//! salt and the record's offset, so that stale data in a recycled segment and misdirected writes
+//! are rejected.
 
 use crate::entry::Identity;
 
@@ -21,11 +21,11 @@ pub(crate) struct Header {
     pub(crate) salt: u64,
     /// Size of the whole file. A shorter file has lost data.
     pub(crate) bytes: u64,
-    /// The file was filled with zeros before, not recycled.
+    /// Whether the file was newly zero-filled, as opposed to recycled from an old segment.
     pub(crate) fresh: bool,
 }
 
-/// Why a header or marker was not accepted.
+/// An error from decoding a segment header or the tail marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unreadable {
     Damaged(&'static str),
@@ -61,7 +61,8 @@ impl Header {
     }
 }
 
-/// Writes the checksum of a header or marker to bytes 12..16, its place in every version.
+/// Writes the checksum of a segment header or tail marker into bytes 12..16, where every format
+/// version keeps it.
 pub(crate) fn seal(bytes: &mut [u8]) {
     bytes[12..16].fill(0);
     let crc = crc32c::crc32c(bytes);
@@ -84,16 +85,18 @@ pub(crate) fn unseal(bytes: &[u8], magic: [u8; 8]) -> Result<(), Unreadable> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
-    /// First in every segment: the metadata at that point, so that older segments can be removed.
+    /// The first record of every segment. It repeats the log's metadata, so that older segments can
+    /// be deleted.
     State = 1,
     Entry = 2,
-    /// `index` is the vote's number.
+    /// A saved Raft vote. The record's `index` field holds the vote's sequence number.
     Vote = 3,
     Committed = 4,
-    /// `index` and `term` of the last entry kept. With the flag, no entry is kept.
+    /// A log truncation. `index` and `term` identify the last entry kept; if `flag` is set, none is
+    /// kept.
     Truncate = 5,
     Purged = 6,
-    /// Last in every segment that has a successor.
+    /// The last record of every segment except the newest.
     End = 7,
 }
 
@@ -153,7 +156,7 @@ impl<'a> Record<'a> {
     pub(crate) fn decode(salt: u64, offset: u64, bytes: &'a [u8]) -> Option<Self> {
         let head = bytes.get(..RECORD_HEAD_BYTES)?;
         let kind = Kind::of(head[8])?;
-        // No log counts to the last index, and nothing could follow it.
+        // Reject index `u64::MAX` too: no real log reaches it, and the next index would overflow.
         if head[9] > 1 || head[10..16] != [0; 6] || u64_at(head, 16) == u64::MAX {
             return None;
         }
@@ -190,8 +193,7 @@ pub(crate) fn u32_at(bytes: &[u8], at: usize) -> u32 {
     u32::from_le_bytes(bytes[at..at + 4].try_into().expect("four bytes"))
 }
 
-/// A number that the log counts up by itself. It never gets near the end of its range, where counting on
-/// would overflow.
+/// Reads a counter, rejecting implausibly large values that could overflow when incremented.
 pub(crate) fn count_at(bytes: &[u8], at: usize) -> Option<u64> {
     Some(u64_at(bytes, at)).filter(|count| *count < 1 << 63)
 }

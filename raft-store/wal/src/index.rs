@@ -1,4 +1,4 @@
-//! Where each entry is: in memory, in a segment, or in both.
+//! Maps each log index to the entry's cached copy, its location in a segment file, or both.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ pub(crate) struct Slot {
     pub(crate) id: u64,
     pub(crate) term: u64,
     pub(crate) length: usize,
-    /// `None` until the entry is durable; until then it is in memory.
+    /// The entry's location on disk, or `None` until it is durable.
     pub(crate) place: Option<Place>,
     pub(crate) cached: Option<Arc<Entry>>,
 }
@@ -28,7 +28,7 @@ pub(crate) struct Index {
     first: u64,
     slots: VecDeque<Slot>,
     ids: u64,
-    /// Entries below this index are not in memory.
+    /// Entries below this index have been evicted from the cache.
     cached_from: u64,
     cached_bytes: usize,
 }

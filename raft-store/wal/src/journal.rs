@@ -1,6 +1,7 @@
-//! The end of the log: what is written, in which order, and when it is durable.
+//! Appends records to the segment files, and orders the writes and fsyncs that make them durable.
 //!
-//! No threads and no callbacks: [`crate::recover`] creates it, [`crate::writer`] calls it.
+//! This code is synchronous. [`crate::recover`] creates the journal and [`crate::writer`] drives
+//! it.
 
 use std::collections::VecDeque;
 use std::io;
@@ -15,20 +16,22 @@ use crate::metadata::Metadata;
 use crate::segment::{Segment, SegmentPool};
 use crate::tail::{Mark, Tail};
 
-/// So many bytes in one sync come from many writers, whose next batch may take a while to gather.
+/// A batch of at least this size indicates heavy load, under which the next batch may take a while
+/// to fill.
 const BUSY_BYTES: usize = 4 << 10;
-/// After such a sync the log counts as idle so many times later, or each batch would cost two syncs.
+/// After a large batch, the idle delay before syncing the tail marker is multiplied by this factor.
+/// Otherwise every batch would cost two fsyncs.
 const BUSY_PATIENCE: u32 = 5;
 
-/// A segment in use, and the highest index ever written to it. If that is above the purge, the
-/// segment is kept, even if the entry was truncated since.
+/// A segment in use, and the highest entry index ever written to it. The segment is kept until the
+/// log is purged up to that index, even if the entry was truncated.
 #[derive(Debug)]
 pub(crate) struct LiveSegment {
     pub(crate) segment: Arc<Segment>,
     pub(crate) highest: Option<u64>,
 }
 
-/// An entry that has become durable, and its place.
+/// The location on disk of a newly written entry.
 #[derive(Debug)]
 pub(crate) struct Placed {
     pub(crate) index: u64,
@@ -40,17 +43,17 @@ pub(crate) struct Placed {
 pub(crate) struct Journal {
     pool: SegmentPool,
     tail: Tail,
-    /// Oldest first; the last one is written to. Never empty.
+    /// The segments in use, oldest first. There is always at least one, and writes go to the last.
     live: VecDeque<LiveSegment>,
     metadata: Metadata,
-    /// A committed marker that waits for the next batch.
+    /// A new commit position, to be written with the next batch.
     committed: Option<Vec<u8>>,
     buffer: Vec<u8>,
     /// Offset in the last segment at which the buffer begins.
     end: u64,
     /// Everything below this offset in the last segment is durable.
     synced: u64,
-    /// Sequence and offset in the newest tail marker.
+    /// The segment number and offset last written to the tail marker file.
     marked: (u64, u64),
     synced_at: Instant,
     was_busy: bool,
@@ -62,8 +65,8 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// The segments are durable up to `end`. Call [`Journal::settle`] next, so that the tail marker
-    /// says so.
+    /// Creates a journal whose last segment is durable up to offset `end`. After a recovery, call
+    /// `settle` next to update the tail marker.
     pub(crate) fn new(
         pool: SegmentPool,
         tail: Tail,
@@ -93,8 +96,8 @@ impl Journal {
         }
     }
 
-    /// Completes a recovery: writes what was found to both slots of the tail marker. If `ended`,
-    /// the last segment was full and has no successor yet.
+    /// Completes recovery by writing the log's end to both copies of the tail marker. If `ended`,
+    /// the last segment is full, so a new one is started first.
     pub(crate) fn settle(&mut self, ended: bool) -> io::Result<()> {
         if ended {
             self.make_segment(0)?;
@@ -139,7 +142,7 @@ impl Journal {
         self.committed = Some(committed);
     }
 
-    /// Makes everything put so far durable, and returns the places of its entries.
+    /// Writes and syncs all buffered records, and returns the locations of the new entries.
     pub(crate) fn commit(&mut self) -> io::Result<Vec<Placed>> {
         if !self.buffer.is_empty() {
             self.put_committed()?;
@@ -154,7 +157,7 @@ impl Journal {
         Ok(mem::take(&mut self.placed))
     }
 
-    /// Writes what is pending and moves both slots of the tail marker to the end.
+    /// Syncs pending records, and records the log's end in both copies of the tail marker.
     pub(crate) fn close(&mut self) -> io::Result<()> {
         self.put_committed()?;
         if !self.buffer.is_empty() {
@@ -163,7 +166,8 @@ impl Journal {
         self.mark_twice()
     }
 
-    /// When the tail marker should be updated if nothing else happens; `None` if it is up to date.
+    /// Returns when an idle log should record its end in the tail marker file, or `None` if that
+    /// file is up to date.
     pub(crate) fn mark_due(&self, idle: Duration) -> Option<Instant> {
         let idle = if self.was_busy { idle.saturating_mul(BUSY_PATIENCE) } else { idle };
         (self.marked != self.position()).then(|| self.synced_at + idle)
@@ -176,7 +180,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Prepares a little of the next segment. Called when no caller waits.
+    /// Preallocates part of the next segment file. Called between batches, after callers have been
+    /// notified.
     pub(crate) fn prepare(&mut self) {
         if self.end > self.last().segment.bytes / 4 {
             self.pool.prepare();
@@ -221,7 +226,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Makes the end of the segment durable before its successor exists.
+    /// Starts a new segment. The current segment's end record is synced before the new file is
+    /// created.
     fn roll(&mut self, room: u64) -> io::Result<()> {
         self.encode(Kind::End, false, 0, 0, &[]);
         self.write_and_sync()?;
@@ -256,8 +262,8 @@ impl Journal {
         Ok(())
     }
 
-    /// Releases the segments that hold only purged entries. Both slots of the tail marker are
-    /// updated first, because neither may name a removed segment.
+    /// Recycles the segments that hold only purged entries. Both copies of the tail marker are
+    /// updated first, so that neither refers to a removed segment.
     fn recycle(&mut self) -> io::Result<()> {
         let Some(upto) = self.metadata.purged.as_ref().map(|purged| purged.index) else {
             return Ok(());

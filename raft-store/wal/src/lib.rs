@@ -1,25 +1,26 @@
-//! An append-only log of numbered entries, a vote and two markers. It distinguishes a torn tail
-//! from damage.
+//! A write-ahead log that stores entries, a vote, and the commit and purge positions. It
+//! distinguishes a torn tail from corruption.
 //!
-//! One thread writes. It takes everything from its queue, writes it with one `pwrite`, syncs it
-//! with one `fdatasync`, and only then reports success, in order. Segments are preallocated and
-//! recycled, so that a sync never has to journal a new file size. After a crash or a loss of power,
-//! everything that was reported durable is found again; if it is not, the log is refused with an
-//! [`OpenError`] that says what to do. Damaged data is never treated as absent or replaced by older
-//! data.
+//! A single thread does group commit: it writes all queued requests with one `pwrite` and one
+//! `fdatasync`, then reports success in order. Segments are preallocated and recycled, so an fsync
+//! never has to journal a new file size. After a crash, either all acknowledged data is recovered
+//! or opening fails with an [`OpenError`]. Corrupt data is never treated as missing or replaced by
+//! older data.
 //!
-//! After a crash the last batch may be incomplete. Three things distinguish that from damage: every
-//! record carries the offset that was known to be durable when it was written; every segment except
-//! the last ends with an end record; and a separate file, `tail`, holds the last synced position
-//! and the vote. A bad record above all of these is a torn tail and is trimmed. At or below any of
-//! them, it is damage.
+//! A crash can leave the last batch incomplete. Recovery has three kinds of evidence that data was
+//! durable:
 //!
-//! Deliberately not here: locking the directory, retrying a failed sync (the error is final; the
-//! owner should stop the process), repairing damage, encryption, and noticing that a whole
-//! directory was restored from an older copy. Damage to the *last unmarked batch* looks like a torn
-//! tail. The tail marker is updated at votes, new segments, purges, stops, and after
-//! [`Options::idle_mark`] without work. Payloads are opaque bytes; this crate knows neither Raft
-//! nor keys.
+//! - Every record stores the offset that was durable when it was written.
+//! - Every segment except the last has an end record.
+//! - The tail marker, a separate file named `tail`, stores a synced position and the vote.
+//!
+//! A bad record beyond all three is a torn tail and is trimmed. Any other is corruption. Corruption
+//! of the last batch therefore looks like a torn tail until the marker covers it. The marker is
+//! updated on votes, new segments, purges and shutdown, and after [`Options::idle_mark`] without
+//! writes.
+//!
+//! This crate does not lock the directory, retry a failed fsync (stop the process instead), repair
+//! or encrypt data, interpret payloads, or detect a directory restored from an older copy.
 
 #![forbid(unsafe_code)]
 

@@ -1,4 +1,5 @@
-//! The handle: checks requests, makes them visible to readers and queues them for the writer.
+//! The public handle to the log. It validates writes, makes them visible to readers and queues them
+//! for the writer thread.
 
 use std::fmt;
 use std::io;
@@ -30,21 +31,22 @@ struct Inner {
 
 #[expect(clippy::needless_pass_by_value, reason = "options are made for one log")]
 impl Log {
-    /// Creates an empty log in an empty or new directory. If this does not return, the directory
-    /// holds no log.
+    /// Creates an empty log in an empty or new directory. An interrupted call leaves no usable
+    /// partial log.
     pub fn create(dir: &Path, options: Options) -> Result<Self, OpenError> {
         let journal = recover::create(dir, &options)?;
         Self::start(dir, &options, journal, Index::default())
     }
 
-    /// Opens a log with everything that was reported durable, or refuses.
+    /// Opens and recovers an existing log. Fails if data that was reported durable is corrupt or
+    /// missing.
     pub fn open(dir: &Path, options: Options) -> Result<(Self, Recovered), OpenError> {
         let (journal, index, recovered) = recover::open(dir, &options)?;
         Ok((Self::start(dir, &options, journal, index)?, recovered))
     }
 
-    /// Appends entries. They can be read at once, and are durable when `done` is called. The queue
-    /// has no limit; the owner limits what it has in flight.
+    /// Appends entries. They are readable immediately, and durable when `done` is called. The queue
+    /// is unbounded, so the caller must limit the writes in flight.
     pub fn append(&self, entries: Vec<Entry>, done: Done) {
         self.submit(done, |state, done| {
             let mut expected = state.metadata.next();
@@ -68,7 +70,8 @@ impl Log {
         });
     }
 
-    /// Replaces the vote. When `done` is called, it is durable and in the tail marker.
+    /// Saves the vote. When `done` is called, the vote is durable in both the log and the tail
+    /// marker file.
     pub fn save_vote(&self, vote: Vec<u8>, done: Done) {
         self.submit(done, |state, done| {
             if let Err(error) = check_size(&vote, VOTE_BYTES_MAX) {
@@ -79,7 +82,8 @@ impl Log {
         });
     }
 
-    /// Replaces the committed marker. It is written with the next batch, or when the log is closed.
+    /// Saves the commit position lazily. It is written with the next batch, or when the log is
+    /// closed.
     pub fn save_committed(&self, committed: Vec<u8>) {
         self.submit(Box::new(drop), |state, done| {
             if let Err(error) = check_size(&committed, NOTE_BYTES_MAX) {
@@ -90,7 +94,8 @@ impl Log {
         });
     }
 
-    /// Removes all entries after `index`, or all entries. When `done` is called, that is durable.
+    /// Removes the entries after `index`, or all entries for `None`. `done` is called once the
+    /// truncation is durable.
     pub fn truncate_after(&self, index: Option<u64>, done: Done) {
         self.submit(done, |state, done| {
             let keep = match (index, state.metadata.last) {
@@ -110,8 +115,8 @@ impl Log {
         });
     }
 
-    /// Removes all entries up to and including `upto.index`, which may be above the last one. When
-    /// `done` is called, that is durable, and segments without other entries are released.
+    /// Removes all entries up to and including `upto.index`, which may be past the end of the log.
+    /// `done` is called once the purge is durable and unused segments are released.
     pub fn purge(&self, upto: Purged, done: Done) {
         self.submit(done, |state, done| {
             if let Err(error) = check_size(&upto.note, NOTE_BYTES_MAX) {
@@ -127,8 +132,8 @@ impl Log {
         });
     }
 
-    /// The entries in this range, as far as the log holds them. Recent ones come from memory, the
-    /// others from the files, where they are checked.
+    /// Returns the entries in `range` that the log still has. Recent ones come from the cache; the
+    /// rest are read from disk and checksummed.
     pub fn read(&self, range: impl RangeBounds<u64>) -> Result<Vec<Entry>, ReadError> {
         enum Pick {
             Memory(Arc<Entry>),
@@ -186,6 +191,7 @@ impl Log {
             .collect()
     }
 
+    /// Returns the vote, the commit and purge positions, and the range of entries.
     pub fn state(&self) -> LogState {
         let state = self.0.shared.lock();
         LogState {
@@ -197,8 +203,8 @@ impl Log {
         }
     }
 
-    /// The highest index known to be durable; also 0 if there is none. [`Log::on_durable`]
-    /// distinguishes the two.
+    /// Returns the highest durable index, or 0 if no entry is durable. Use [`Log::on_durable`] to
+    /// wait for entry 0 itself.
     pub fn durable_index(&self) -> u64 {
         self.0.shared.lock().durable.unwrap_or(0)
     }
@@ -223,8 +229,8 @@ impl Log {
         self.0.shared.lock().stats
     }
 
-    /// Writes what is queued, moves the tail marker to the end and stops the writer. Other clones
-    /// find the log closed. Must not be called by a [`Done`].
+    /// Writes all queued requests, updates the tail marker and stops the writer thread, closing the
+    /// log for all clones. Must not be called from a completion callback.
     pub fn close(self) -> Result<(), WriteError> {
         self.0.stop()
     }
@@ -254,8 +260,8 @@ impl Log {
         Ok(Self(Arc::new(Inner { shared, writer: Mutex::new(Some(writer)) })))
     }
 
-    /// Calls `decide` under the lock, so that the queue has the order in which readers see the
-    /// changes.
+    /// Queues the write that `decide` returns. It runs under the lock, so that writes reach the
+    /// disk in the order in which readers saw them.
     fn submit(&self, done: Done, decide: impl FnOnce(&mut State, Done) -> Operation) {
         let mut state = self.0.shared.lock();
         if let Some(error) = state.stopped.clone() {
@@ -263,7 +269,7 @@ impl Log {
             return done(Err(error));
         }
         let operation = decide(&mut state, done);
-        // The marker is written with the next batch anyway.
+        // Do not wake the writer just for a commit position, which is written with the next batch.
         let is_work = !matches!(operation, Operation::Committed(_));
         state.queue.push_back(operation);
         drop(state);
@@ -293,7 +299,8 @@ impl Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        // The error was logged, and every waiting caller has received it.
+        // Ignore the error: the writer thread has already logged it and passed it to all waiting
+        // callers.
         let _ = self.stop();
     }
 }

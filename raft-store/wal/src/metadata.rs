@@ -1,14 +1,15 @@
-//! The log's metadata: the vote, the two markers and the id of the last entry.
+//! The log's metadata: the vote, the commit and purge positions, and the ID of the last entry.
 //!
-//! The writer, the handle and recovery each keep a copy and update it by the same three rules. So
-//! the metadata at the start of a segment can be compared with what recovery computed.
+//! The writer, the public handle and recovery each keep a copy and update it the same way. Recovery
+//! can therefore check its copy against the one stored at the start of each segment.
 
 use crate::entry::Purged;
 use crate::format::{count_at, u32_at, u64_at};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Metadata {
-    /// Votes are opaque, so they are numbered: the highest number is the latest vote.
+    /// Incremented for each saved vote. Votes are opaque bytes, so this number identifies the
+    /// latest one.
     pub(crate) vote_number: u64,
     pub(crate) vote: Option<Vec<u8>>,
     pub(crate) committed: Option<Vec<u8>>,
@@ -18,7 +19,8 @@ pub(crate) struct Metadata {
 }
 
 impl Metadata {
-    /// The only index that may come next. `None` if the log never held an entry: then any may.
+    /// Returns the index that the next entry must have, or `None` if the log is empty and unpurged,
+    /// so that any index is allowed.
     pub(crate) fn next(&self) -> Option<u64> {
         self.last_or_purged().map(|(index, _)| index + 1)
     }
@@ -77,11 +79,11 @@ pub(crate) fn put_id(bytes: &mut Vec<u8>, id: Option<(u64, u64)>) {
 pub(crate) fn take_id(bytes: &mut &[u8]) -> Option<Option<(u64, u64)>> {
     let id = take(bytes, 24)?;
     let id = (u64_at(id, 0) == 1).then(|| (u64_at(id, 8), u64_at(id, 16)));
-    // As in a record: nothing could follow the last index.
+    // Reject index `u64::MAX`, because the next index would overflow.
     id.is_none_or(|(index, _)| index < u64::MAX).then_some(id)
 }
 
-/// `None` is encoded as a length that no value has.
+/// Appends length-prefixed bytes. `None` is encoded as the length `u32::MAX`.
 pub(crate) fn put_bytes(bytes: &mut Vec<u8>, value: Option<&[u8]>) {
     let length =
         value.map_or(u32::MAX, |value| u32::try_from(value.len()).expect("bounded by the handle"));

@@ -1,6 +1,6 @@
-//! Creates a log, and opens an existing one.
+//! Creates a new log or recovers an existing one.
 //!
-//! Files are changed only after all of them were checked: a refused log is left as it was found.
+//! Recovery verifies all files before it modifies any, so a corrupt log is left untouched.
 
 use std::collections::VecDeque;
 use std::io;
@@ -17,7 +17,8 @@ use crate::metadata::Metadata;
 use crate::segment::{Segment, SegmentPool, is_spare, segment_path, segment_sequence};
 use crate::tail::{Mark, Tail};
 
-/// If this does not return, the directory holds no log.
+/// Creates an empty log. The tail marker file is written last, so a partly created log cannot be
+/// opened.
 pub(crate) fn create(dir: &Path, options: &Options) -> Result<Journal, OpenError> {
     let files = &options.files;
     let io = |source| OpenError::Io { path: dir.to_owned(), source };
@@ -67,7 +68,7 @@ pub(crate) fn open(
     let rest = replay.last(newest)?;
     replay.check_ends_agree()?;
 
-    // Everything was checked. From here on files are changed.
+    // All files have been verified, so it is now safe to modify them.
     let Replay { mark, metadata, index, live, .. } = replay;
     let pool = SegmentPool::new(dir, Arc::clone(files), options.identity, options.segment_bytes);
     let settled = || {
@@ -102,13 +103,13 @@ pub(crate) fn open(
     Ok((journal, index, recovered))
 }
 
-/// What remains to be done with the last segment.
+/// Where the last segment's valid records end, and what recovery must rewrite in it.
 struct Rest {
     end: u64,
     ended: bool,
-    /// Everything above the marker, to be written once more: after a failed sync of an earlier run,
-    /// pages may be readable but not on disk, and no later sync would write them. Beyond the end
-    /// these are zeros, so that trimmed records never become valid again.
+    /// The offset from which the segment is rewritten. After an earlier failed fsync, pages past
+    /// the tail marker may be readable but not on disk, and no later fsync would write them.
+    /// Trimmed records are overwritten with zeros, so that they cannot become valid again.
     rewrite_at: u64,
     rewrite: Vec<u8>,
     trimmed_bytes: u64,
@@ -126,7 +127,7 @@ struct Replay<'a> {
     live: VecDeque<LiveSegment>,
 }
 
-/// A segment as it was read.
+/// A segment's contents and the extent of its valid records.
 struct Found {
     path: PathBuf,
     segment: Arc<Segment>,
@@ -134,7 +135,8 @@ struct Found {
     bytes: Vec<u8>,
     /// Offset of the first byte after the last valid record.
     end: u64,
-    /// Offset after the first record, which was durable before the segment got its name.
+    /// The offset after the first record, which is always durable because it is synced before the
+    /// file is renamed into place.
     start: u64,
     ended: bool,
 }
@@ -160,8 +162,8 @@ impl<'a> Replay<'a> {
         let end = at(found.end);
         let mut trimmed_upto = end;
         if !found.ended {
-            // Valid records after the first bad one are of the same batch. If one of them says that
-            // the bad record was durable, it is damage.
+            // Scan past the first bad record. If a later valid record shows that the bad one had
+            // been synced, this is corruption and not a torn write.
             let mut offset = end + 8;
             while offset < found.bytes.len() {
                 let rest = &found.bytes[offset..];
@@ -170,7 +172,7 @@ impl<'a> Replay<'a> {
                     continue;
                 };
                 if record.synced_upto > found.end {
-                    let what = "a record is damaged that a later one says was durable";
+                    let what = "a record is damaged, and a later record shows that it was durable";
                     return Err(OpenError::damaged(found.path, found.end, what));
                 }
                 offset += record.bytes();
@@ -197,11 +199,11 @@ impl<'a> Replay<'a> {
         let (header, file, bytes) = self.load(&path)?;
         let damaged = |offset, what| OpenError::damaged(path.clone(), offset, what);
         if header.sequence != sequence {
-            return Err(damaged(0, "it is not the segment that its name says"));
+            return Err(damaged(0, "the segment's header does not match its file name"));
         }
         let marked = sequence == self.mark.sequence;
         if marked && header.salt != self.mark.salt {
-            return Err(damaged(0, "it is not the segment that the tail marker names"));
+            return Err(damaged(0, "the segment does not match the tail marker"));
         }
         let Header { salt, bytes: size, fresh, .. } = header;
         let segment = Arc::new(Segment { sequence, salt, bytes: size, file });
@@ -229,7 +231,7 @@ impl<'a> Replay<'a> {
                     || self.metadata.vote_number != self.mark.vote_number
                     || self.metadata.vote != self.mark.vote
                 {
-                    return Err(damaged(offset as u64, "the tail marker names another entry"));
+                    return Err(damaged(offset as u64, "the last entry or the vote does not match the tail marker"));
                 }
             }
         }
@@ -238,7 +240,7 @@ impl<'a> Replay<'a> {
             return Err(damaged(end, "its first record is damaged"));
         }
         if marked && !mark_found {
-            return Err(damaged(end, "a record is damaged that was marked as durable"));
+            return Err(damaged(end, "a record that was marked as durable is damaged"));
         }
         Ok(Found { path, segment, fresh, bytes, end, start, ended })
     }
@@ -285,14 +287,15 @@ impl<'a> Replay<'a> {
                 if self.live.len() == 1 {
                     self.metadata = metadata;
                 } else if self.metadata != metadata {
-                    return Err("it does not continue the segment before it");
+                    return Err("the segment does not continue the previous segment");
                 }
             }
             Kind::Entry => {
-                // A truncation that names an entry which is not there makes the two differ.
+                // Check against both the index and the metadata. They disagree if a truncation
+                // record named a nonexistent entry.
                 let held = self.index.last().map(|(last, _)| last + 1);
                 if [self.metadata.next(), held].into_iter().flatten().any(|next| next != index) {
-                    return Err("an entry does not continue the one before it");
+                    return Err("an entry is out of sequence");
                 }
                 self.metadata.last = Some((index, term));
                 let place = Place { segment: Arc::clone(segment), offset };
@@ -303,7 +306,7 @@ impl<'a> Replay<'a> {
             Kind::Vote => {
                 self.metadata.set_vote(payload.to_vec());
                 if self.metadata.vote_number != index {
-                    return Err("a vote does not continue the one before it");
+                    return Err("a vote is out of sequence");
                 }
             }
             Kind::Committed => self.metadata.committed = Some(payload.to_vec()),
@@ -320,7 +323,8 @@ impl<'a> Replay<'a> {
         Ok(())
     }
 
-    /// Entries of released segments must have been purged.
+    /// Checks that the replayed entries end where the metadata says, which fails if a segment with
+    /// unpurged entries was deleted.
     fn check_ends_agree(&self) -> Result<(), OpenError> {
         if self.index.last() == self.metadata.last {
             return Ok(());

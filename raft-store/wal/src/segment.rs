@@ -1,8 +1,7 @@
-//! Segments, and the pool that supplies new ones.
+//! Segment files, and the pool that preallocates and recycles them.
 //!
-//! A file becomes a segment by a rename, after its header and first record are durable. So every
-//! file with a segment's name has a complete header. Purged segments become spares and are
-//! overwritten.
+//! A spare file is renamed to a segment only after its header and first record are durable, so
+//! every segment has a complete header. Purged segments become spares and are overwritten.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -14,13 +13,14 @@ use crate::files::{DataFile, Files};
 use crate::format::{END_BYTES, HEADER_BYTES, Header, Kind, Record, record_bytes};
 use crate::metadata::Metadata;
 
-/// The next one to be used, and one from the last purge.
+/// The number of spare segment files to keep: the next one to be used, and one from the last purge.
 const SPARES_MAX: usize = 2;
 const PAGE: u64 = 4096;
-/// After a failure, for example on a full disk, wait this long before preparing a spare again.
+/// The delay before retrying a failed segment preallocation, for example on a full disk.
 const TRY_AGAIN: Duration = Duration::from_secs(1);
 const CHUNK_BYTES_MAX: u64 = 1 << 20;
-/// Linux caches one write as one folio, and walks all its blocks for each later write and sync in it.
+/// Files are zero-filled in writes of at most this size. Linux caches a large write as one
+/// page-cache folio, which slows every later write and fsync within it.
 const ZEROS_BYTES_MAX: u64 = 64 << 10;
 
 #[derive(Debug)]
@@ -39,7 +39,8 @@ pub(crate) fn segment_sequence(name: &str) -> Option<u64> {
     name.strip_prefix("segment-")?.strip_suffix(".wal")?.parse().ok()
 }
 
-/// Spares of an earlier run are not used: if a sync failed, their zeros may not be on disk.
+/// Whether this is a preallocated spare file. Recovery deletes these, because after a failed fsync
+/// their zeros may not be on disk.
 pub(crate) fn is_spare(name: &str) -> bool {
     name.starts_with("spare-")
 }
@@ -51,7 +52,7 @@ struct Spare {
     fresh: bool,
 }
 
-/// Turns spares into segments, and purged segments into spares; creates new spares as needed.
+/// Supplies segment files by preallocating new ones and recycling purged ones.
 #[derive(Debug)]
 pub(crate) struct SegmentPool {
     pub(crate) dir: PathBuf,
@@ -59,9 +60,9 @@ pub(crate) struct SegmentPool {
     identity: Identity,
     segment_bytes: u64,
     spares: Vec<Spare>,
-    /// A spare that is being filled with zeros, and how far it is filled.
+    /// The spare file being zero-filled, and the number of bytes filled so far.
     filling: Option<(Spare, u64)>,
-    /// When preparing a spare last failed.
+    /// When preallocating a segment file last failed.
     gave_up: Option<Instant>,
     numbers: u64,
 }
@@ -85,8 +86,8 @@ impl SegmentPool {
         }
     }
 
-    /// Creates segment `sequence` durably, with the metadata as its first record and space for a
-    /// record of `room` bytes. Returns it with the offset after its first record.
+    /// Durably creates segment number `sequence`, with the metadata as its first record and space
+    /// for one more record of the given size. Returns the segment and its write offset.
     pub(crate) fn make(
         &mut self,
         sequence: u64,
@@ -117,8 +118,8 @@ impl SegmentPool {
         Ok((Segment { sequence, salt, bytes, file: spare.file }, start))
     }
 
-    /// Fills a part of the next spare, so that a new segment seldom has to wait for a whole file of
-    /// zeros. A failure, for example on a full disk, has no effect yet.
+    /// Zero-fills part of the next segment file in advance, so that a segment switch rarely has to
+    /// wait. A failure is only logged.
     pub(crate) fn prepare(&mut self) {
         let gave_up = self.gave_up.is_some_and(|at| at.elapsed() < TRY_AGAIN);
         if !self.spares.is_empty() || gave_up {
@@ -129,13 +130,13 @@ impl SegmentPool {
             tracing::warn!(%error, "no spare segment could be prepared");
             self.gave_up = Some(Instant::now());
             if let Some((spare, _)) = self.filling.take() {
-                // The next start removes what is left of it.
+                // If deleting the partial file fails, the next startup deletes it.
                 let _ = self.files.remove(&spare.path);
             }
         }
     }
 
-    /// Turns segments that are no longer needed into spares, or removes them.
+    /// Keeps purged segment files for reuse, or deletes them if they are not needed.
     pub(crate) fn recycle(&mut self, segments: Vec<Arc<Segment>>) -> io::Result<()> {
         for segment in segments {
             let path = segment_path(&self.dir, segment.sequence);
@@ -148,7 +149,8 @@ impl SegmentPool {
                 self.files.remove(&path)?;
             }
         }
-        // The old name must be gone durably before the spare is overwritten.
+        // Sync the renames before the files are reused, so that a crash cannot leave new data under
+        // an old segment's name.
         self.files.sync_dir(&self.dir)
     }
 

@@ -1,4 +1,5 @@
-//! A file that can not be opened for want of descriptors or memory is not a broken disk.
+//! Retries opening a file when the process is out of file descriptors or memory, instead of
+//! treating that as a disk failure.
 
 use std::io;
 use std::time::Duration;
@@ -7,11 +8,13 @@ use std::time::Duration;
 const SHORTAGES: [i32; 3] = [12, 23, 24];
 const PAUSE: Duration = Duration::from_millis(20);
 
+/// Whether the error means that file descriptors or memory are exhausted.
 pub fn is_shortage(error: &io::Error) -> bool {
     error.raw_os_error().is_some_and(|number| SHORTAGES.contains(&number))
 }
 
-/// Tries until it is over. Meanwhile the node is one with a slow disk.
+/// Retries `open` for as long as file descriptors or memory are exhausted. To the caller, this
+/// looks like a slow disk.
 pub(crate) fn outlast<T>(mut open: impl FnMut() -> io::Result<T>) -> io::Result<T> {
     let mut is_told = false;
     loop {

@@ -1,8 +1,7 @@
-//! The tail marker, in a file of its own: up to where the log is known to be durable.
+//! The tail marker: a separate file that records how far the log is known to be durable.
 //!
-//! It has two slots of one page each, written in turn, so that a torn write leaves the other one
-//! valid. Everything that the newer valid slot names must be in the segments; if anything is
-//! missing, that is damage, not a torn tail.
+//! The file has two one-page slots that are written alternately, so a torn write leaves one valid.
+//! Missing data before the position in the newer valid slot is corruption, not a torn tail.
 
 use std::io;
 use std::path::Path;
@@ -18,18 +17,19 @@ const MAGIC: [u8; 8] = *b"STRMTAIL";
 const SLOT_BYTES: usize = 4096;
 const FILE: &str = "tail";
 
-/// A vote must fit into a slot.
+/// The maximum size of an encoded vote, which must fit in one page of the tail marker file.
 pub(crate) const VOTE_BYTES_MAX: usize = 2048;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Mark {
-    /// The oldest segment in use.
+    /// The sequence number of the oldest segment in use.
     pub(crate) oldest: u64,
-    /// The last segment, its salt, and the offset below which it was durable.
+    /// The sequence number of the newest segment. `salt` identifies its file, which is durable up
+    /// to `offset`.
     pub(crate) sequence: u64,
     pub(crate) salt: u64,
     pub(crate) offset: u64,
-    /// The last entry below that offset.
+    /// The index and term of the last durable entry.
     pub(crate) last: Option<(u64, u64)>,
     pub(crate) vote_number: u64,
     pub(crate) vote: Option<Vec<u8>>,
@@ -39,12 +39,14 @@ pub(crate) struct Mark {
 pub(crate) struct Tail {
     file: Arc<dyn DataFile>,
     identity: Identity,
-    /// Number of the last mark written. Even numbers are in the first slot.
+    /// The sequence number of the last marker written. Even numbers go to the file's first page,
+    /// odd ones to the second.
     count: u64,
 }
 
 impl Tail {
-    /// Completes the file before giving it its name: if it exists, the log was created.
+    /// Creates the tail marker file atomically, by a rename. Its presence means that the log was
+    /// fully created.
     pub(crate) fn create(
         files: &dyn Files,
         dir: &Path,
@@ -112,7 +114,7 @@ impl Tail {
         }
     }
 
-    /// Replaces the older slot.
+    /// Overwrites the older of the file's two marker copies, and syncs it.
     pub(crate) fn write(&mut self, mark: &Mark) -> io::Result<()> {
         self.count += 1;
         let slot = (self.count % 2) * SLOT_BYTES as u64;
@@ -120,7 +122,8 @@ impl Tail {
         self.file.sync_data()
     }
 
-    /// Replaces both slots, one after the other, so that neither names what is about to be removed.
+    /// Overwrites both marker copies in turn, so that neither refers to a segment that is about to
+    /// be removed.
     pub(crate) fn write_twice(&mut self, mark: &Mark) -> io::Result<()> {
         self.write(mark)?;
         self.write(mark)

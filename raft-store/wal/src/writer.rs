@@ -1,4 +1,5 @@
-//! The one thread that writes: takes the queue, commits it as one batch, and reports in order.
+//! The writer thread. It commits all queued requests as one batch, then runs their callbacks in
+//! order.
 
 use std::collections::VecDeque;
 use std::io;
@@ -18,15 +19,14 @@ const BUSY: usize = 4;
 /// batches cost the disk and the processor less, and the delay is small compared with a sync.
 const LINGER: Duration = Duration::from_millis(1);
 
-/// Called once, by the writer thread, in the order of the requests, when the outcome is known. Keep
-/// it short: the log waits for it. If the log has already stopped, the caller's own thread calls it
-/// at once.
+/// A completion callback. The writer thread calls it once, in request order, so a slow callback
+/// delays the log. If the log has already stopped, it runs immediately on the caller's thread.
 pub type Done = Box<dyn FnOnce(Result<(), WriteError>) + Send>;
 
 pub(crate) enum Operation {
-    /// Entries with the ids of their slots.
+    /// Appends entries, each paired with its unique ID in the in-memory index.
     Append(Vec<(u64, Arc<Entry>)>, Done),
-    /// Writes nothing; reported in order with the others.
+    /// Writes nothing, but completes only after all earlier requests.
     Barrier(Done),
     Committed(Vec<u8>),
     Purge(Purged, Done),
@@ -35,16 +35,16 @@ pub(crate) enum Operation {
     Vote(Vec<u8>, Done),
 }
 
-/// Shared by the handles and the writer. `index` and `metadata` change under the same lock as the
-/// queue, so the queue has the order of those changes.
+/// State shared between the log handles and the writer thread. One lock covers the queue, index and
+/// metadata, so they all see writes in the same order.
 pub(crate) struct State {
     pub(crate) queue: VecDeque<Operation>,
-    /// What readers see. It is ahead of the disk by the content of the queue.
+    /// The entries visible to readers, including those still queued for writing.
     pub(crate) index: Index,
     pub(crate) metadata: Metadata,
     pub(crate) durable: Option<u64>,
     pub(crate) waiters: Vec<(u64, Done)>,
-    /// Why the log accepts nothing more.
+    /// Set once the log is closed or has failed. Further writes get this error.
     pub(crate) stopped: Option<WriteError>,
     pub(crate) stats: Stats,
 }
@@ -110,8 +110,8 @@ impl Shared {
                         Ok(placed) => self.publish(journal, placed, dones),
                         Err(error) => {
                             let error = poisoned(&error);
-                            // Set before any callback runs, so that no callback can add to the
-                            // queue.
+                            // Mark the log as stopped before running callbacks, so that none of
+                            // them can queue another write.
                             self.lock().stopped = Some(error.clone());
                             for (done, _) in dones {
                                 done(Err(error.clone()));
@@ -157,7 +157,8 @@ impl Shared {
         }
     }
 
-    /// Tells readers where the entries are, then calls the waiting callbacks, in order.
+    /// Records the disk locations of a synced batch in the index, then runs the completion
+    /// callbacks in order.
     fn publish(
         &self,
         journal: &Journal,

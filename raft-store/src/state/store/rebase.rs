@@ -1,4 +1,4 @@
-//! Moves the state onto a new snapshot while it goes on changing.
+//! Switches the state to a new base snapshot while writes continue.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -9,15 +9,16 @@ use crate::snapshots::SnapshotFile;
 use crate::state::freeze::Frozen;
 use crate::state::loaded::Loaded;
 
-/// Records of a new base that are hidden under the lock, while nothing is applied.
+/// Once at most this many changed keys remain, the rebase finishes under the write lock.
 const HIDDEN_AT_ONCE: usize = 64;
 
 impl Store {
-    /// Moves the state onto a snapshot of the frozen moment: copies the later runs into a new
-    /// generation, and hides in the snapshot what has changed since. The state keeps changing
-    /// meanwhile, except while the last few records are hidden. The next flush makes the move
-    /// durable and updates `CURRENT`; a start before that finds the old generation. Does nothing if
-    /// another generation was installed meanwhile.
+    /// Makes `snapshot`, which was built from `frozen`, the new base of the state.
+    ///
+    /// Newer sorted runs are copied into a fresh sled directory, and records changed since are
+    /// marked as superseded in the snapshot. Writes are blocked only for the last few keys. The
+    /// next flush makes the switch durable by updating `CURRENT`; a restart before then uses the
+    /// old directory. Does nothing if another snapshot was installed meanwhile.
     pub(crate) fn rebase(&self, frozen: &Frozen, snapshot: &SnapshotFile) -> io::Result<()> {
         let next = self.generations.over(snapshot)?;
         let number = next.number;
@@ -31,14 +32,15 @@ impl Store {
         moved.map(drop)
     }
 
-    /// Returns whether the state was moved.
+    /// Brings `next` up to date and makes it the live state. Returns `false` if another snapshot
+    /// was installed meanwhile.
     fn move_over(&self, frozen: &Frozen, mut next: Loaded) -> io::Result<bool> {
         {
             let mut named = self.named();
             self.make_durable(&mut named)?;
             let mut inner = self.inner_mut();
-            // From here on, changed names are collected. Earlier changes are in the runs or in
-            // `recent`.
+            // Start tracking changed keys, beginning with those in the memtable. Earlier changes
+            // are in the sorted runs.
             inner.watched = Some(inner.loaded.recent_names());
         }
         let mut adopted = frozen.run;
@@ -51,7 +53,7 @@ impl Store {
                 }
                 inner.loaded.runs_after(adopted).to_vec()
             };
-            // While this lock is held, no run is written.
+            // Once all sorted runs are copied, keep the lock so that no flush adds another.
             if runs.is_empty() {
                 break named;
             }
@@ -65,7 +67,8 @@ impl Store {
         let old = loop {
             let mut inner = self.inner_mut();
             let names = inner.watched.replace(BTreeSet::new()).unwrap_or_default();
-            // Few names are left, or their number no longer shrinks much.
+            // Finish under the write lock if few changed keys remain or the backlog has stopped
+            // halving.
             if names.len() <= HIDDEN_AT_ONCE || names.len() > before / 2 {
                 next.hide(&names).map_err(io::Error::other)?;
                 next.succeed(&mut inner.loaded, frozen.run).map_err(io::Error::other)?;

@@ -1,5 +1,5 @@
-//! Stops a replica's storage at every operation on its files, by a loss of power or a kill. It must
-//! come back with everything that it acknowledged.
+//! Simulates a power loss or a kill at every file operation of a replica, and checks that recovery
+//! loses nothing that was acknowledged.
 
 mod check;
 mod history;
@@ -28,9 +28,9 @@ use crate::recovery;
 struct Tally {
     crashes: BTreeMap<&'static str, u64>,
     starts: u64,
-    /// The crash left no replica yet.
+    /// The number of crashes that happened before the replica was fully created.
     absent: u64,
-    /// sled's files were a mixture of what was synced and what was written.
+    /// The number of restarts in which sled's files mixed synced and unsynced pages.
     torn: u64,
     paths: BTreeMap<String, u64>,
     quarantined: u64,
@@ -55,7 +55,8 @@ impl Tally {
     }
 }
 
-/// What a crash may leave of our own files and of sled's.
+/// Returns the crash outcomes to test: whether unsynced writes are lost, kept or torn, in this
+/// crate's files and in sled's.
 fn survivals(crash: u64) -> [(Unsynced, Unsynced); 6] {
     use Unsynced::{Kept, Lost, Torn};
     [
@@ -68,7 +69,8 @@ fn survivals(crash: u64) -> [(Unsynced, Unsynced); 6] {
     ]
 }
 
-/// Runs the history up to one crash, then starts on everything that the crash may leave.
+/// Runs a workload until file operation number `crash`, then checks recovery from each possible
+/// disk image.
 async fn crash_at(reference: &Reference, seed: u64, crash: u64) -> Tally {
     let root = scratch();
     let disk = SimulatedDisk::new(root.path());
@@ -106,7 +108,8 @@ async fn crash_on(
     tally
 }
 
-/// Starts on what a crash left, twice: the first start is stopped again during its recovery.
+/// Checks recovery from one crash image, first uninterrupted and then with a second crash during
+/// recovery.
 async fn start(
     checked: &Checked<'_>,
     image: &CrashImage,
@@ -145,8 +148,8 @@ async fn start(
     twice.map(drop).map_err(|why| format!("after a crash in the recovery: {why}"))
 }
 
-/// An interrupted creation was never acknowledged. It must leave a complete replica or none, and a
-/// new replica in the same place must not find anything of it.
+/// Whether a crash during creation left no replica. It must leave a complete replica or none, and a
+/// new replica in the same directory must not inherit any data.
 fn is_absent(config: &Config) -> Result<bool, String> {
     match recovery::open(config, &Fatal::new(), &recovery::no_peers) {
         Err(OpenError::Absent(_)) => {}
@@ -156,7 +159,7 @@ fn is_absent(config: &Config) -> Result<bool, String> {
             return Ok(false);
         }
     }
-    // Usually refused, because the directory is not empty.
+    // Creating a new replica here usually fails, because the directory is not empty.
     if let Ok(made) = recovery::create(config, &Fatal::new()) {
         let node = Node::of(made, config);
         let fresh = node.store.note().applied.is_none() && node.wal.state().vote.is_none();
@@ -166,8 +169,8 @@ fn is_absent(config: &Config) -> Result<bool, String> {
     Ok(true)
 }
 
-/// Interrupts, at every operation, a start that moves a damaged state to the quarantine and
-/// rebuilds it. The next start continues the rebuild: it is the same damage, not a second one.
+/// Crashes at every file operation while a corrupt state is quarantined and rebuilt. The next
+/// startup must resume the rebuild, and not count it as a second corruption.
 #[test]
 fn a_crash_while_a_damaged_state_is_rebuilt_is_no_second_damage() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -215,7 +218,8 @@ fn a_crash_while_a_damaged_state_is_rebuilt_is_no_second_damage() {
     });
 }
 
-/// Interrupts the seeding of a replica at every operation: that leaves a complete replica or none.
+/// Crashes at every file operation while a replica is created from existing records. Each crash
+/// must leave a complete replica or none.
 #[test]
 fn a_crash_while_a_replica_is_seeded_leaves_all_of_it_or_none() {
     let records: BTreeMap<Vec<u8>, Vec<u8>> =
@@ -332,34 +336,34 @@ fn a_crash_at_every_file_operation_loses_nothing_acknowledged() {
     assert!(only.is_some() || (tally.torn > 0 && tally.absent > 0), "the sweep is blind");
 }
 
-/// The effect of a skipped sync.
+/// How the crash test detects a deliberately skipped fsync.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Found {
-    /// Something acknowledged is lost, or nothing starts any more.
+    /// Acknowledged data is lost, or the replica fails to start.
     Loss,
     /// The state is rebuilt, and nothing is lost.
     Rebuild,
 }
 
-/// Proves that the sweep can fail: each of these stands for a sync that the code might have
-/// forgotten.
+/// The fsyncs to skip, one at a time, to show that the crash test would catch a missing fsync in
+/// the code.
 const SKIPPED_SYNCS: [(SkippedSync, Found); 10] = [
-    // Entries are acknowledged before the log is synced.
+    // Skip syncing the log before entries are acknowledged.
     (SkippedSync::Bytes("log/"), Found::Loss),
-    // The vote, and the position up to which the log was synced.
+    // Skip syncing the tail marker, which holds the vote and the log's durable position.
     (SkippedSync::Bytes("log/tail"), Found::Loss),
-    // The directory, after a segment got its name.
+    // Skip syncing the log directory after a segment file is renamed.
     (SkippedSync::Names("log"), Found::Loss),
-    // Snapshots, by bytes or by name, before the log is purged.
+    // Skip syncing a snapshot's contents or directory entry before the log is purged.
     (SkippedSync::Bytes("snapshots/"), Found::Loss),
     (SkippedSync::Names("snapshots"), Found::Loss),
-    // The audit files, before the state says that their entries are applied.
+    // Skip syncing the audit files before the applied index becomes durable.
     (SkippedSync::Bytes("audit/"), Found::Loss),
     (SkippedSync::Names("audit"), Found::Loss),
-    // CURRENT, by bytes or by name: nothing depends on it alone.
+    // Skip syncing the `CURRENT` file or its directory. The state can be rebuilt without it.
     (SkippedSync::Bytes("state/"), Found::Rebuild),
     (SkippedSync::Names("state"), Found::Rebuild),
-    // The state, before it is relied on.
+    // Skip syncing sled's files when the state is flushed.
     (SkippedSync::Sled, Found::Rebuild),
 ];
 

@@ -1,8 +1,8 @@
-//! Damages one member of a cluster while it is stopped, in every file and at every page, and starts
-//! it again with its two peers in reach.
+//! Corrupts each page of each file of a stopped member in turn, and restarts it with both peers
+//! running.
 //!
-//! It may be intact, be repaired, or refuse to start. It must never hold other records than its
-//! peers, and never take part with less than it had acknowledged or voted.
+//! The member may be unaffected, repair itself or fail to start. It must never serve different
+//! records than its peers, or participate in Raft after losing a vote or an acknowledged entry.
 
 mod case;
 mod leaves;
@@ -55,7 +55,8 @@ impl AddAssign<&Row> for Row {
 
 type Judged = Vec<(Case, Verdict)>;
 
-/// One case of every kind and damage, and from there every so many; of those, one cluster's share.
+/// Samples every `stride`-th case, and at least one, per file kind and corruption type. Returns the
+/// part assigned to test cluster number `cluster`.
 fn sample(cases: Vec<Case>, stride: u64, (cluster, clusters): (u64, u64)) -> Vec<Case> {
     let mut groups: BTreeMap<_, Vec<Case>> = BTreeMap::new();
     for case in cases {
@@ -65,7 +66,7 @@ fn sample(cases: Vec<Case>, stride: u64, (cluster, clusters): (u64, u64)) -> Vec
     let mut taken = Vec::new();
     for ((kind, damage), group) in groups {
         let first = random.below(stride.min(group.len() as u64));
-        // Spread equal cases over the clusters: their files are similar, but not the same.
+        // Spread similar cases over the test clusters, whose files differ slightly.
         let shift = kind.len() as u64 + damage as u64;
         let mine = |at: u64| at % stride == first && (at / stride + shift) % clusters == cluster;
         taken.extend((0..).zip(group).filter(|(at, _)| mine(*at)).map(|(_, case)| case));
@@ -73,10 +74,10 @@ fn sample(cases: Vec<Case>, stride: u64, (cluster, clusters): (u64, u64)) -> Vec
     taken
 }
 
-/// One cluster's share of the cases.
+/// Runs the corruption cases assigned to one of the parallel test clusters.
 async fn share(cluster: u64, clusters: u64, stride: u64, done: &AtomicU64) -> Judged {
     let mut scene = Scene::set().await;
-    // Undamaged files must be judged intact, before and after; otherwise the sweep itself is wrong.
+    // As a control, uncorrupted files must be reported as intact before and after the cases.
     scene.restore();
     assert_eq!(scene.start().await, Verdict::Intact);
     let mut cases = scene.cases();
@@ -128,14 +129,15 @@ fn damage_is_repaired_or_refused_and_never_believed() {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// Proves that the sweep can fail: without asking the other members, a node starts with lost
-/// promises.
+/// Shows that the corruption test can fail: a rolled-back node that does not query its peers starts
+/// with acknowledged entries missing.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn who_does_not_ask_the_others_forgets() {
     let mut scene = Scene::set().await;
     let case =
         Case { kind: "the whole disk", damage: Damage::OlderCopy, path: PathBuf::new(), at: 0 };
-    assert_eq!(scene.judge(&case).await, Verdict::Refused("WentBack".into()));
+    let expected = crate::OpenError::WentBack { knows: String::new(), what: String::new() };
+    assert_eq!(scene.judge(&case).await, Verdict::Refused(scene::name(&expected)));
     scene.cluster.hide(true);
     assert_eq!(scene.judge(&case).await, Verdict::Forgot);
 }

@@ -1,18 +1,18 @@
-//! Sweeps: every crash point and every kind of damage, one by one.
+//! Exhaustive tests that try every crash point and every kind of file corruption.
 //!
-//! `cargo test` runs a sample of each; `cargo xtask prove crash-sweep` and `damage-sweep` run all.
+//! `cargo test` runs a sample. `cargo xtask prove crash-sweep` and `damage-sweep` run all cases.
 
 mod crash;
 mod damage;
 mod simulated_disk;
 
-/// The size of a sweep: the value of the environment variable, or that of the sample.
+/// Reads a test size from an environment variable, defaulting to `sample`.
 fn size(variable: &str, sample: u64) -> u64 {
     std::env::var(variable).map_or(sample, |text| text.parse().expect("a number"))
 }
 
-/// A directory for sled's files, in memory if possible. The sweeps decide themselves what is
-/// durable there, so waiting for a disk would add nothing.
+/// Creates a temporary directory for sled, in memory if possible. Durability is simulated, so a
+/// real disk would only be slower.
 fn scratch() -> tempfile::TempDir {
     let memory = std::path::Path::new("/dev/shm");
     tempfile::tempdir_in(memory).or_else(|_| tempfile::tempdir()).expect("a directory")

@@ -1,13 +1,10 @@
-//! A disk for a whole replica that can be stopped at any operation, and the files it leaves then.
+//! A simulated disk for a whole replica, which can crash at any operation.
 //!
-//! Our own files are in memory ([`FaultFiles`]). sled opens its files itself, so its directories
-//! are real ones under a root; our operations on them (sync, rename, remove) are counted and
-//! stopped like the others. Of a generation, the content at its last sync is durable. A loss of
-//! power leaves that content, or the one that a killed process leaves, or any mixture of both, page
-//! by page.
+//! This crate's files are in memory ([`FaultFiles`]). sled opens its own files, so its directories
+//! are real, but syncing, renaming and removing them count as crash points too. After a power loss,
+//! a sled directory has its last synced contents, its latest contents, or a page-by-page mixture.
 //!
-//! The disk can also skip a sync and report success. That shows that the sweeps find what a missing
-//! sync loses.
+//! The disk can also skip an fsync and report success, to show that the tests detect a missing one.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -20,10 +17,11 @@ use wal::{DataFile, Files};
 
 const PAGE: usize = 4096;
 
-/// The replica's directory, under the root. It always exists; a crash may remove its files.
+/// The name of the replica's data directory. The directory survives every crash, though its files
+/// may not.
 pub(super) const REPLICA: &str = "n1";
 
-/// The files of one of sled's directories, by their names in it.
+/// The contents of the files in one sled directory, by relative path.
 type Tree = BTreeMap<PathBuf, Vec<u8>>;
 
 #[derive(Clone, Debug)]
@@ -32,18 +30,18 @@ pub(super) struct SimulatedDisk {
     root: PathBuf,
     sled: Arc<Mutex<Sled>>,
     skipped: Option<SkippedSync>,
-    /// sled's files are a mixture of what was synced and what was written.
+    /// Whether the simulated crash left sled's files with a mixture of synced and unsynced pages.
     pub(super) torn: bool,
 }
 
-/// The sync that the disk skips. Paths are relative to the replica's directory.
+/// An fsync that the simulated disk silently skips. Paths are relative to the replica's directory.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum SkippedSync {
-    /// Of the bytes of our files whose path begins like this.
+    /// Skips the fsync of files whose path starts with this prefix.
     Bytes(&'static str),
-    /// Of the names in this directory.
+    /// Skips the fsync of this directory.
     Names(&'static str),
-    /// Of sled's files, after the first sync of a generation.
+    /// Skips every fsync of a sled directory except the first.
     Sled,
 }
 
@@ -64,7 +62,8 @@ fn within(inner: &Path) -> &Path {
     parts.as_path()
 }
 
-/// What a loss of power would leave of sled's directories. Paths are relative to the root.
+/// The durable contents of sled's directories, and the directory changes not yet synced. Paths are
+/// relative to the disk's root.
 #[derive(Clone, Debug, Default)]
 struct Sled {
     durable: BTreeMap<PathBuf, Tree>,
@@ -78,10 +77,10 @@ enum Naming {
     Remove(PathBuf),
 }
 
-/// The disk of a stopped machine.
+/// The synced and unsynced contents of the disk at the moment of a crash.
 pub(super) struct CrashImage {
     files: FaultFiles,
-    /// As a killed process leaves it.
+    /// sled's files including unsynced writes, as a process kill would leave them.
     live: BTreeMap<PathBuf, Tree>,
     sled: Sled,
 }
@@ -101,8 +100,8 @@ impl SimulatedDisk {
         Self { skipped: Some(skipped), ..Self::new(root) }
     }
 
-    /// The disk as it is now, to examine what a crash may leave. Take it before closing sled,
-    /// because closing writes.
+    /// Captures the disk for simulating a crash. Call this before closing sled, which writes on
+    /// close.
     pub(super) fn image(&self) -> CrashImage {
         CrashImage { files: self.files.clone(), live: self.live(), sled: self.sled().clone() }
     }
@@ -119,9 +118,9 @@ impl SimulatedDisk {
     pub(super) fn overwrite_sled(&self, damage: impl Fn(&mut [u8])) {
         for dir in self.sled_dirs() {
             let path = self.root.join(dir).join("db");
-            let mut bytes = fs::read(&path).expect("it reads");
+            let mut bytes = fs::read(&path).expect("read succeeds");
             damage(&mut bytes);
-            fs::write(path, bytes).expect("it is written");
+            fs::write(path, bytes).expect("write succeeds");
         }
         self.sled().durable = self.live();
     }
@@ -142,7 +141,7 @@ impl SimulatedDisk {
         found
     }
 
-    /// The path relative to the root, so that it names the same file under another root.
+    /// Strips the disk's root from `path`, so that the file can be recreated under another root.
     fn inner(&self, path: &Path) -> PathBuf {
         path.strip_prefix(&self.root).expect("everything is under the root").to_path_buf()
     }
@@ -164,8 +163,8 @@ impl SimulatedDisk {
 }
 
 impl CrashImage {
-    /// The disk after a restart, under another root. `ours` decides about the unsynced content of
-    /// our own files, `sleds` about that of sled's.
+    /// Builds the disk as seen after a reboot, under a new root. `ours` and `sleds` choose what
+    /// happens to unsynced writes in this crate's files and in sled's.
     pub(super) fn after(&self, ours: Unsynced, sleds: Unsynced, root: &Path) -> SimulatedDisk {
         let found = match sleds {
             Unsynced::Lost => self.sled.durable.clone(),
@@ -178,8 +177,8 @@ impl CrashImage {
             fs::create_dir_all(&dir).expect("a directory");
             for (name, bytes) in files {
                 let path = dir.join(name);
-                fs::create_dir_all(path.parent().expect("it has one")).expect("a directory");
-                fs::write(path, bytes).expect("it is written");
+                fs::create_dir_all(path.parent().expect("the value is present")).expect("a directory");
+                fs::write(path, bytes).expect("write succeeds");
             }
         }
         let torn = found != self.sled.durable && found != self.live;
@@ -193,7 +192,8 @@ impl CrashImage {
         }
     }
 
-    /// Chooses every page at random. A file or directory whose name was not synced may be gone.
+    /// Simulates torn writes by randomly keeping or dropping each unsynced page and directory entry
+    /// of sled.
     fn torn(&self, seed: u64) -> BTreeMap<PathBuf, Tree> {
         let mut coin = Random(seed);
         let mut found = self.sled.durable.clone();
@@ -362,7 +362,7 @@ impl DataFile for SledFile {
     }
 }
 
-/// One of our files whose sync does nothing.
+/// A file whose fsync reports success but does nothing.
 #[derive(Debug)]
 struct Unsyncable {
     file: Arc<dyn DataFile>,
@@ -387,7 +387,7 @@ impl DataFile for Unsyncable {
     }
 }
 
-/// Whether the path is a generation, in its place or in the quarantine, or a file in one.
+/// Whether the path is, or is inside, a sled directory, including a quarantined one.
 fn is_sleds(path: &Path) -> bool {
     path.components().any(|part| {
         let part = part.as_os_str().to_string_lossy();
@@ -404,7 +404,7 @@ fn tree(dir: &Path) -> Tree {
             if path.is_dir() {
                 open.push(path);
             } else if let Ok(bytes) = fs::read(&path) {
-                let name = path.strip_prefix(dir).expect("it is in it").to_path_buf();
+                let name = path.strip_prefix(dir).expect("the path is under the directory").to_path_buf();
                 found.insert(name, bytes);
             }
         }

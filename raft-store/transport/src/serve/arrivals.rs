@@ -1,4 +1,4 @@
-//! Connections whose handshake is not over, by where they come from.
+//! Limits concurrent TLS handshakes, separately for members' addresses and all other sources.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -11,7 +11,7 @@ use tokio::time::sleep;
 
 use crate::local::Local;
 
-/// How often the names of the members are resolved.
+/// How often the members' host names are resolved to IP addresses.
 const RESOLVE: Duration = Duration::from_secs(10);
 
 pub(super) struct Arrivals {
@@ -37,7 +37,7 @@ impl Arrivals {
         Arrival { place: lobby.enter(from.into()).await, is_from_member }
     }
 
-    /// Keeps up with where the members are. It never returns.
+    /// Periodically resolves the members' IP addresses. Never returns.
     pub(super) async fn follow(&self, local: &Local) {
         loop {
             let addresses = local.roster.addresses();
@@ -50,8 +50,10 @@ impl Arrivals {
 }
 
 impl Arrival {
-    /// A TLS server signs before it learns who calls, and this one in the slot that also unwraps.
-    /// Those from elsewhere get one signature at a time, all together. `None` if it had to make room.
+    /// Runs the TLS handshake, or returns `None` if a newer connection evicts this one.
+    ///
+    /// The server signs before it authenticates the client, using the HSM that also unwraps keys.
+    /// To protect the HSM, unknown addresses share one signature at a time.
     pub(super) async fn shake_hands<T>(self, handshake: impl Future<Output = T>) -> Option<T> {
         let handshake = async {
             if self.is_from_member { handshake.await } else { self.place.in_turns(handshake).await }

@@ -1,5 +1,5 @@
-//! Answers the calls of one connection, many at a time, until the peer leaves or may no longer
-//! call.
+//! Serves the concurrent calls on one connection until the peer disconnects or loses its
+//! membership.
 
 use std::io;
 use std::sync::Arc;
@@ -18,16 +18,16 @@ use crate::link::{Reader, Writer};
 use crate::service::Service;
 use crate::session::Session;
 
-/// Answers that wait to be written. When there are more, the connection is not read.
+/// The capacity of the response queue. A full queue applies backpressure to the connection.
 const ANSWERS_MAX: usize = 1024;
-/// A stranger's frame waits for so long, and a microsecond for each byte: it is read on the threads
-/// that answer heartbeats.
+/// Each frame from a non-member is delayed by this much, plus 1 µs per byte, to protect the threads
+/// that also handle Raft heartbeats.
 const STRANGER_FRAME: Duration = Duration::from_millis(2);
 
 pub(super) struct CallHandler<'a> {
     pub(super) service: &'a Arc<dyn Service>,
     pub(super) session: Arc<Session>,
-    /// Running calls are tracked here, so that a stop can wait for them.
+    /// Tracks running calls, so that shutdown can wait for them.
     pub(super) tasks: &'a TaskTracker,
     pub(super) calls_max: usize,
     pub(super) drain_timeout: Duration,
@@ -37,7 +37,7 @@ struct Reply {
     id: u64,
     kind: Kind,
     payload: Bytes,
-    /// Counts the call until its answer is written.
+    /// Counts the call against the concurrency limit until its response is written.
     _permit: Option<OwnedSemaphorePermit>,
 }
 
@@ -50,15 +50,15 @@ impl CallHandler<'_> {
             broken = &mut answering => return broken,
             () = self.session.cut.cancelled() => return Ok(()),
         }
-        // Nothing more is read. The queue closes when the last running call has been answered.
+        // Reading has stopped. Wait for the responses of the calls that are still running.
         tokio::select! {
             ended = timeout(self.drain_timeout, answering) => ended?,
             () = self.session.cut.cancelled() => Ok(()),
         }
     }
 
-    /// Reads requests and starts them. When it stops reading, it sends a goodbye with the last
-    /// request that it took.
+    /// Reads requests and spawns a task for each. On shutdown or loss of membership, sends a
+    /// `Goodbye` frame with the ID of the last accepted request.
     async fn read_requests(
         &self,
         mut reader: Reader,
@@ -97,7 +97,8 @@ impl CallHandler<'_> {
                             }
                             let id = frame.id;
                             let reply = Reply { id, kind, payload, _permit: Some(permit) };
-                            // If the peer is gone, nobody needs the answer.
+                            // Sending fails only if the connection has closed, and then the
+                            // response is not needed.
                             let _ = replies.send(reply).await;
                         });
                         continue;
@@ -105,7 +106,7 @@ impl CallHandler<'_> {
                     let (kind, payload) = refusal(&Refusal::Busy);
                     Reply { id: frame.id, kind, payload, _permit: None }
                 }
-                (kind, Some(_)) => return Err(invalid(&format!("a {kind:?} from a caller"))),
+                (kind, Some(_)) => return Err(invalid(&format!("unexpected {kind:?} frame from a client"))),
             };
             if replies.send(reply).await.is_err() {
                 return Ok(());
@@ -122,12 +123,12 @@ impl Reply {
     }
 }
 
-/// Writes answers, each time as many as have gathered.
+/// Writes the queued responses in batches.
 async fn write_answers(mut writer: Writer, mut queue: mpsc::Receiver<Reply>) -> io::Result<()> {
     let mut batch = Vec::new();
     while queue.recv_many(&mut batch, ANSWERS_MAX).await > 0 {
-        // Tokio runs this task right after the first call that ends, so each answer would be written alone. The
-        // reader has a sender, and so has each call that still runs.
+        // If other calls are running (each holds a sender, as does the reader), yield so that their
+        // responses join this batch. Tokio would otherwise run this task after every single call.
         if queue.sender_strong_count() > 1 {
             tokio::task::yield_now().await;
             batch.extend(std::iter::from_fn(|| queue.try_recv().ok()).take(ANSWERS_MAX));

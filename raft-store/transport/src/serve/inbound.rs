@@ -1,4 +1,4 @@
-//! The members' inbound connections, so that all of a member's can be closed when it is removed.
+//! Tracks each member's inbound connections, so that they can be closed when the member is removed.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
@@ -7,7 +7,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::lane::NodeId;
 
-/// A member needs one for each lane, and a few that it has given up.
+/// The maximum number of inbound connections per member: one per channel, plus a margin for stale
+/// ones.
 const OF_MEMBER_MAX: usize = 16;
 
 #[derive(Debug, Default)]
@@ -19,7 +20,7 @@ struct Entries {
     open: BTreeMap<(NodeId, u64), CancellationToken>,
 }
 
-/// Removes its connection from the list when dropped.
+/// A guard that unregisters an inbound connection when dropped.
 pub(super) struct Entry<'a> {
     inbound: &'a Inbound,
     place: (NodeId, u64),

@@ -1,4 +1,4 @@
-//! The frame that reports how the service answered.
+//! Converts a service's response, rejection or panic into the frame sent to the client.
 
 use std::panic::AssertUnwindSafe;
 

@@ -1,4 +1,4 @@
-//! Receives one upload and answers it.
+//! Receives one upload and sends the response.
 
 use std::io;
 use std::sync::Arc;
@@ -15,7 +15,8 @@ use crate::link::{Reader, Writer};
 use crate::service::Service;
 use crate::session::Session;
 
-/// How long to read on after an early answer: closing at once could destroy it on its way.
+/// How long to keep reading after an early response. Closing with unread data could reset the
+/// connection before the response arrives.
 const DRAIN_MAX: Duration = Duration::from_secs(1);
 
 pub(super) async fn receive(
@@ -32,7 +33,7 @@ pub(super) async fn receive(
     let Some(first) = first else { return Ok(()) };
     let Some(Caller::Member(node)) = session.caller() else { return Ok(()) };
     if first.kind != Kind::Header {
-        return Err(invalid(&format!("a {:?} in place of the header", first.kind)));
+        return Err(invalid(&format!("expected a Header frame, got {:?}", first.kind)));
     }
     let (back, rest) = oneshot::channel();
     let body = Incoming {

@@ -1,7 +1,7 @@
-//! Members in one process, connected in memory: no sockets, and no cryptography.
+//! An in-process transport for tests, without sockets or TLS.
 //!
-//! Each side sends its public key in plain text and is believed, if it can sign at that time. The roster
-//! still decides who is admitted, so everything above the handshake behaves as it does over TLS.
+//! Each side sends its public key unauthenticated, provided that its key can currently sign.
+//! Membership is still checked, so everything after the handshake behaves as it does over TLS.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -25,7 +25,7 @@ use crate::options::Options;
 use crate::peers::Peers;
 use crate::transport::{Expect, Listener, Transport};
 
-/// Bytes in flight on a connection, in each direction.
+/// The buffer size of an in-memory connection, per direction.
 const BUFFER: usize = 64 << 10;
 const ADMITTED: u8 = 1;
 const REFUSED: u8 = 0;
@@ -39,7 +39,7 @@ pub struct MemoryNetwork {
     writes: Arc<AtomicUsize>,
 }
 
-/// Its address is free again when it is dropped.
+/// Accepts in-memory connections. Dropping it frees its address.
 pub struct MemoryListener(tokio::sync::Mutex<mpsc::UnboundedReceiver<Box<dyn ByteStream>>>);
 
 struct MemoryTransport {
@@ -56,7 +56,7 @@ impl MemoryNetwork {
         MemoryListener(tokio::sync::Mutex::new(queue))
     }
 
-    /// A node on this network.
+    /// Creates a node's endpoint on this in-memory network.
     pub fn peers(
         &self,
         identity: Arc<dyn Identity>,
@@ -68,7 +68,7 @@ impl MemoryNetwork {
         Peers::over(Arc::new(transport), roster, options)
     }
 
-    /// How often anybody has written. On a socket each would be a system call.
+    /// Returns the number of writes on all connections. On a socket, each would be a system call.
     pub fn writes(&self) -> usize {
         self.writes.load(Ordering::Relaxed)
     }
@@ -109,7 +109,8 @@ impl Listener for MemoryListener {
 }
 
 impl MemoryTransport {
-    /// The key that this node could prove now.
+    /// Returns the public key that this node would use in a handshake. Fails if that key cannot
+    /// sign.
     fn key(&self) -> io::Result<Vec<u8>> {
         let delegate = self.identity.delegate();
         let key = delegate.as_deref().unwrap_or(&*self.identity);
@@ -139,7 +140,7 @@ impl Transport for MemoryTransport {
             let number = Lane::ALL.iter().position(|one| *one == lane).expect("all are in it");
             stream.write_u8(u8::try_from(number).expect("there are four")).await?;
             write_key(&mut stream, &self.key()?).await?;
-            // `dial` recognises a refusal by the errors of rustls.
+            // Return the same errors as rustls, because `dial` uses them to recognize a rejection.
             if stream.read_u8().await? != ADMITTED {
                 let alert = TlsError::AlertReceived(AlertDescription::AccessDenied);
                 return Err(io::Error::other(alert));
@@ -156,7 +157,7 @@ impl Transport for MemoryTransport {
     fn accept(&self, mut stream: Box<dyn ByteStream>) -> BoxFuture<'_, io::Result<Link>> {
         Box::pin(async move {
             let number = usize::from(stream.read_u8().await?);
-            let lane = *Lane::ALL.get(number).ok_or_else(|| invalid("there is no such lane"))?;
+            let lane = *Lane::ALL.get(number).ok_or_else(|| invalid("unknown channel"))?;
             let spki = read_key(&mut stream).await?;
             if lane != Lane::Join && self.roster.node(&spki).is_none() {
                 stream.write_u8(REFUSED).await?;

@@ -1,4 +1,4 @@
-//! Who may connect, and for how long.
+//! Tests peer authentication, and that a removed member loses access immediately.
 
 use std::sync::Arc;
 
@@ -101,7 +101,7 @@ async fn a_stranger_may_only_join() {
         "one at a time, and the older one goes"
     );
 
-    // Once it is in the roster, the same connection counts as a member's.
+    // Once the peer becomes a member, its existing connection is treated as a member's.
     pair.roster.admit(9, stranger.spki());
     assert_eq!(introduction.call("who".into(), deadline).await.unwrap(), "Member(9)");
 }
@@ -111,7 +111,7 @@ async fn a_session_is_never_resumed() {
     let pair = pair(Options::default()).await;
     let roster: Arc<dyn Roster> = Arc::new(pair.roster.clone());
     let tls = Tls::new(pair.identities[0].shared(), &roster).unwrap();
-    // This client would resume a session if it could.
+    // Enable session resumption on the client, to check that the server does not allow it.
     let mut config = tls.client(Lane::Raft, Expect::AnyKey).unwrap();
     config.resumption = rustls::client::Resumption::in_memory_sessions(8);
     let config = Arc::new(config);
@@ -134,13 +134,13 @@ async fn a_removed_member_stops_at_once() {
     pair.server.called(2).await;
     pair.roster.remove(CLIENT);
 
-    // The open connection accepts no more requests, and reports that.
+    // The removed member's next request is rejected, although its connection was already open.
     let refused = pair.call(Lane::Raft, "hello").await;
     assert!(
         matches!(refused, Err(CallError::NotSent(NotSent::NotAdmitted(_)))),
-        "refused on the old connection, then at the door: {refused:?}"
+        "rejected on the old connection, then in the handshake: {refused:?}"
     );
-    // A call that was running at the removal gets no answer.
+    // A call that was running when the member was removed gets no response.
     pair.server.service.gate.add_permits(1);
     let running = at_once(running).await.unwrap();
     assert!(matches!(running, Err(CallError::Unknown(Lost::Connection(_)))), "{running:?}");
@@ -176,7 +176,7 @@ async fn another_version_is_named_as_such() {
         let outcome = pair.call(Lane::Raft, "hello").await;
         assert!(matches!(outcome, Err(CallError::NotSent(NotSent::Version { .. }))), "{outcome:?}");
     }
-    // A newer client is told the same by this server.
+    // The server also rejects a client that offers only a newer protocol version.
     let server = Server::start(&pair.identities[1], &pair.roster, Options::default()).await;
     let tls = Tls::new(pair.identities[0].shared(), &roster).unwrap();
     let mut config = tls.client(Lane::Raft, Expect::AnyKey).unwrap();

@@ -1,4 +1,5 @@
-//! Calls: what their errors promise, and how they share connections.
+//! Tests that call errors correctly report whether a request was sent, and that calls are
+//! multiplexed.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -47,7 +48,8 @@ async fn not_sent_is_said_of_what_stayed_and_unknown_of_what_left() {
     let tls = Tls::new(pair.identities[1].shared(), &roster).unwrap();
     let short = Duration::from_millis(300);
 
-    // Nobody answers the handshake, at one stage or another: the request was not sent.
+    // If the server stalls during or just after the TLS handshake, the request is reported as not
+    // sent.
     let hole = TcpListener::bind("127.0.0.1:0").await.unwrap();
     pair.server.address = hole.local_addr().unwrap().to_string();
     let outcome = pair.call_within(short, Lane::Raft, "hello").await;
@@ -57,7 +59,8 @@ async fn not_sent_is_said_of_what_stayed_and_unknown_of_what_left() {
     let outcome = pair.call_within(short, Lane::Raft, "hello").await;
     assert!(matches!(outcome, Err(CallError::NotSent(NotSent::Deadline))), "{outcome:?}");
 
-    // The peer reads nothing. The first request fills the sockets, so the second one is not sent.
+    // The server reads nothing. The first request fills the socket buffers, so the second is never
+    // sent.
     let (address, _deaf) = puppet(tls.server(Lane::Raft), true).await;
     pair.server.address = address;
     pair.call_within(Duration::from_secs(3), Lane::Raft, "hello").map(drop).await;
@@ -99,7 +102,8 @@ async fn many_callers_share_a_connection() {
         let pair = &pair;
         async move {
             for round in 0..50 {
-                // Some requests are too large to share a write.
+                // Vary the sizes, so that some requests are too large to be coalesced into one
+                // write.
                 let request = format!("{caller}/{round}").repeat(1 + caller % 3 * 1000);
                 let answer = pair.call(Lane::Raft, request.clone()).await.unwrap();
                 assert!(answer == request, "caller {caller} got another's answer");
@@ -148,7 +152,8 @@ async fn calls_beyond_the_limit_wait_or_are_not_sent() {
         at_once(running).await.unwrap().unwrap();
     }
 
-    // A call that its caller gave up still runs on the server, and still counts.
+    // A call that timed out on the client keeps running on the server, and counts against its
+    // concurrency limit.
     for _ in 0..2 {
         let left = pair.call_within(Duration::from_millis(200), Lane::Raft, "hang").await;
         assert!(matches!(left, Err(CallError::Unknown(Lost::Deadline))), "{left:?}");
@@ -167,7 +172,8 @@ async fn a_stop_answers_what_runs_and_takes_no_more() {
         loop {
             match pair.call(Lane::Raft, "hello").await {
                 Err(CallError::NotSent(NotSent::Connect { .. })) => break,
-                // The server is still closing its listener, or its goodbye has not arrived yet.
+                // Retry: the server is still closing its listener, or its shutdown frame has not
+                // arrived yet.
                 Ok(_) | Err(CallError::NotSent(_)) => sleep(Duration::from_millis(2)).await,
                 other => panic!("{other:?}"),
             }

@@ -1,4 +1,5 @@
-//! A member whose identity key cannot sign proves a delegate, and is who it is.
+//! Tests that a member whose identity key cannot sign can still authenticate with its fallback
+//! (delegate) key.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -11,7 +12,7 @@ use crate::{
     CallError, Identity, Lane, MemoryKey, NodeId, NotSent, Options, Peers, Roster, SignError,
 };
 
-/// An identity key that can be taken away.
+/// An identity whose key can be made unavailable, to simulate an HSM outage.
 #[derive(Clone)]
 struct Removable {
     key: SoftwareIdentity,
@@ -43,7 +44,7 @@ impl Identity for Removable {
     }
 }
 
-/// A roster that has the delegates of some members.
+/// A member list that also knows some members' fallback keys.
 #[derive(Clone)]
 struct Informed(FixedRoster, Vec<(NodeId, Vec<u8>)>);
 

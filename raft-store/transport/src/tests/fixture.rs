@@ -30,15 +30,15 @@ pub(super) const SERVER: NodeId = 2;
 /// A chunk of an upload.
 pub(super) static CHUNK: [u8; 64 << 10] = [7; 64 << 10];
 
-/// Far longer than any test takes: whoever waits this long has failed.
+/// A timeout far longer than any passing test needs.
 pub(super) const PATIENCE: Duration = Duration::from_mins(1);
 
 pub(super) const PACE: Pace = Pace { chunk: PATIENCE, answer: PATIENCE };
 
-/// A service that does what the request says.
+/// A test service that echoes, waits, hangs, panics or rejects, depending on the request text.
 pub(super) struct Obedient {
     pub(super) calls: AtomicUsize,
-    /// One permit lets one "wait", or one chunk of an upload, continue.
+    /// Each permit releases one blocked "wait" request or one upload chunk.
     pub(super) gate: Semaphore,
     pub(super) uploads: mpsc::UnboundedSender<Result<usize, UploadCut>>,
 }
@@ -81,7 +81,7 @@ impl Service for Obedient {
                     Err(cut) => break Err(cut),
                 }
             };
-            self.uploads.send(outcome.clone()).expect("the story listens");
+            self.uploads.send(outcome.clone()).expect("the test holds the receiver");
             outcome
                 .map(|bytes| bytes.to_string().into())
                 .map_err(|cut| Refusal::Unavailable(cut.to_string()))
@@ -166,7 +166,7 @@ impl<I: Identity + Clone> Cloneable for I {
     }
 }
 
-/// Claims one key and signs with another.
+/// An identity that presents one public key but signs with a different key.
 #[derive(Clone)]
 pub(super) struct Liar {
     pub(super) claims: SoftwareIdentity,
@@ -183,11 +183,11 @@ impl Identity for Liar {
     }
 }
 
-/// A client and a server that know each other.
+/// A client and a server that trust each other's keys.
 pub(super) struct Pair {
     pub(super) client: Peers,
     pub(super) server: Server,
-    /// The server's roster.
+    /// The members that the server accepts.
     pub(super) roster: FixedRoster,
     pub(super) identities: [SoftwareIdentity; 2],
 }
@@ -243,12 +243,13 @@ pub(super) async fn until(mut condition: impl FnMut() -> bool) {
     timeout(PATIENCE, waiting).await.expect("the condition never came true");
 }
 
-/// Fails the test if something that must happen at once does not.
+/// Awaits a future that should complete promptly, and fails the test on timeout.
 pub(super) async fn at_once<T>(what: impl Future<Output = T>) -> T {
     timeout(PATIENCE / 4, what).await.expect("it was to happen at once")
 }
 
-/// A server that completes the handshake, sends a welcome if told to, and then does nothing.
+/// Starts a server that completes the TLS handshake, optionally sends a `Welcome` frame, and then
+/// stalls.
 pub(super) async fn puppet(config: Arc<ServerConfig>, welcome: bool) -> (String, JoinHandle<()>) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
@@ -266,7 +267,7 @@ pub(super) async fn puppet(config: Arc<ServerConfig>, welcome: bool) -> (String,
                 writer.put(0, Kind::Welcome, &limits).await.unwrap();
                 writer.flush().await.unwrap();
             }
-            // Neither read from nor closed.
+            // Keep the connection open without reading from it.
             kept.push(writer);
         }
     });

@@ -1,4 +1,5 @@
-//! The transport in memory admits the same peers as TLS, and shows how often they write.
+//! Tests that the in-memory transport accepts the same peers as TLS, and uses it to check write
+//! batching.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -56,7 +57,7 @@ async fn the_roster_decides_in_memory_too() {
     assert_eq!(caller, format!("{:?}", Caller::Stranger { spki: stranger.spki().to_vec() }));
 }
 
-/// One worker, as on a busy node, where no other is free to take tasks over.
+/// Uses one worker thread to mimic a busy node, where no idle worker can steal tasks.
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn requests_and_answers_that_are_ready_together_are_written_together() {
     const CALLS: usize = 48;

@@ -1,4 +1,4 @@
-//! A measurement, not a test.
+//! A benchmark of round trips per second on one connection. It is ignored by default.
 
 use bytes::Bytes;
 use futures_util::future::join_all;
@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::fixture::{PATIENCE, SERVER, pair};
 use crate::{Lane, Options};
 
-/// `cargo test -p peers --release -- --ignored --nocapture round_trips`
+/// Run with `cargo test -p transport --release -- --ignored --nocapture round_trips`.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "a measurement"]
 async fn round_trips_on_one_connection() {

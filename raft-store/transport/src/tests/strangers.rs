@@ -1,4 +1,4 @@
-//! What those can take who are not in the roster.
+//! Tests the limits on the server resources that non-members can consume.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -43,7 +43,7 @@ async fn a_stranger_stays_for_a_while_however_much_it_says() {
     assert!((stranger_time_max..PATIENCE).contains(&began.elapsed()), "{:?}", began.elapsed());
 }
 
-/// A slot that takes its time, and counts how many signatures it makes at once.
+/// Simulates a slow HSM, and records the peak number of concurrent signatures.
 struct Slow {
     key: SoftwareIdentity,
     now: AtomicUsize,

@@ -1,4 +1,4 @@
-//! Uploads: their pace, and what the receiver sees when one breaks off.
+//! Tests upload backpressure, and that an interrupted upload never looks complete to the receiver.
 
 use std::io;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ async fn an_upload_goes_as_fast_as_it_is_read() {
         let (client, address) = (pair.client.clone(), pair.server.address.clone());
         tokio::spawn(async move { client.send(SERVER, &address, "".into(), chunks, PACE).await })
     };
-    // It makes no progress once the sockets are full.
+    // Wait until the upload stalls because the socket buffers are full.
     let still = async {
         let mut before = 0;
         loop {

@@ -1,4 +1,5 @@
-//! The content of the disk: what programs see, and what a loss of power would leave.
+//! The simulated disk's state: the contents that readers see, and the part that would survive a
+//! power loss.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -6,7 +7,8 @@ use std::time::Duration;
 
 const SECTOR: usize = 512;
 
-/// The operations that change something. They are counted; reading works until the crash.
+/// A modifying file operation. Only these are counted for fault injection; reads succeed until the
+/// crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Operation {
     Create,
@@ -17,11 +19,12 @@ pub enum Operation {
     Write,
 }
 
+/// An error to inject into a file operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
-    /// EIO.
+    /// An I/O error (`EIO`).
     Broken,
-    /// ENOSPC.
+    /// No space left on the device (`ENOSPC`).
     Full,
 }
 
@@ -59,8 +62,8 @@ impl Disk {
         self.unsynced_names.push(naming);
     }
 
-    /// Syncs the changes of names in this directory. A rename between two directories syncs the
-    /// other one as well, as a journal does.
+    /// Makes the pending changes to this directory durable. As on a journalling file system, a
+    /// rename across directories syncs both.
     pub(super) fn sync_names(&mut self, dir: &Path) {
         let mut dirs = vec![dir.to_path_buf()];
         for naming in &self.unsynced_names {

@@ -1,4 +1,5 @@
-//! Damaged, missing and foreign files: refused, or harmless.
+//! Tests that corrupt, missing or swapped log files either fail to open or have no effect on the
+//! contents.
 
 use std::path::Path;
 
@@ -8,7 +9,7 @@ use wal::{Files, Identity, Log, OpenError, Options, Purged};
 use crate::model::{Change, Model, must};
 use crate::{HOUR, IDENTITY, dir, entry, options};
 
-/// A log with purged, recycled, truncated and complete segments.
+/// Builds a log that has purged, recycled, truncated and full segments.
 fn specimen() -> (FaultFiles, Log) {
     let disk = FaultFiles::new();
     let log = Log::create(&dir(), options(&disk, HOUR)).unwrap();
@@ -23,7 +24,8 @@ fn specimen() -> (FaultFiles, Log) {
     (disk, log)
 }
 
-/// Opens a damaged image. Returns what the log holds, or `None` if it is refused with advice.
+/// Opens the log on a corrupted disk. Returns its contents, or `None` if the corruption was
+/// reported.
 fn verdict(image: &FaultFiles, what: &str) -> Option<Model> {
     match Log::open(&dir(), options(image, HOUR)) {
         Ok((log, _)) => Some(Model::of(&log)),
@@ -35,15 +37,15 @@ fn verdict(image: &FaultFiles, what: &str) -> Option<Model> {
     }
 }
 
-/// Flips one bit of every byte, zeroes pages, cuts and removes files, and calls `check` with each
-/// image.
+/// Calls `check` on many corrupted copies of the disk, with flipped bits, zeroed pages, and
+/// truncated or deleted files.
 fn damage(disk: &FaultFiles, mut check: impl FnMut(&FaultFiles, &str, &Path)) {
     let image = disk.after_restart();
     for path in disk.paths() {
         let bytes = disk.bytes(&path).unwrap();
         let name = path.file_name().unwrap().to_str().unwrap().to_owned();
         let mut try_with = |damaged: Vec<u8>, what: String| {
-            // Opening changes files, so each check gets its own image.
+            // Opening a log modifies its files, so each check gets its own copy of the disk.
             let image = image.after_restart();
             image.put(&path, damaged);
             check(&image, &format!("{name}: {what}"), &path);
@@ -95,7 +97,7 @@ fn damage_to_a_log_at_rest_is_refused_or_harmless() {
 #[test]
 fn damage_above_the_marker_trims_the_last_batch_at_most() {
     let (disk, log) = specimen();
-    // Batches that no tail marker covers.
+    // Append two batches beyond the durable position recorded in the tail marker.
     must(&log, Change::Append((34..=35).map(|index| entry(index, 3, 40)).collect()));
     let marked = Model::of(&log);
     must(&log, Change::Append((36..=38).map(|index| entry(index, 3, 40)).collect()));
@@ -111,7 +113,8 @@ fn damage_above_the_marker_trims_the_last_batch_at_most() {
     damage(&disk, |image, what, _| {
         if let Some(found) = verdict(image, what) {
             if what.contains("zeros") {
-                // Zeros can hide several unmarked batches, but never a marked one.
+                // A zeroed range can silently drop both batches after the tail marker, but nothing
+                // before it.
                 assert!(found.entries.len() >= whole.entries.len() - 5, "{what}");
                 assert!(found.vote == whole.vote && found.purged == whole.purged, "{what}");
             } else {
@@ -134,15 +137,15 @@ fn a_foreign_or_mixed_directory_is_refused() {
     };
     assert!(matches!(Log::open(&dir(), other), Err(OpenError::Foreign { .. })));
 
-    // A segment of another log of the same node replaces one of this log.
+    // Replace each segment in turn with one from a different log that has the same node ID.
     let (twin, log) = specimen();
     log.close().unwrap();
     for path in disk.paths().iter().filter(|path| path.to_str().unwrap().contains("segment")) {
         let image = disk.after_restart();
         image.put(path, twin.bytes(path).unwrap());
         let found = verdict(&image, "a twin's segment");
-        // Between equal metadata a foreign segment can pass. The marked one is recognised by its
-        // salt.
+        // An older segment from the other log can go unnoticed if its metadata matches. The newest
+        // cannot, because the tail marker records its salt.
         let newest =
             disk.paths().iter().filter(|path| path.to_str().unwrap().contains("segment")).max()
                 == Some(path);

@@ -1,4 +1,4 @@
-//! Crashes, failed operations and full disks: nothing acknowledged is lost.
+//! Tests that crashes, I/O errors and full disks never lose acknowledged writes.
 
 use std::sync::mpsc;
 use std::time::Duration;
@@ -9,15 +9,15 @@ use wal::{Log, Recovered, WriteError};
 use crate::model::{Change, Model, Outcome, Step, history, must, request};
 use crate::{HOUR, dir, entry, options};
 
-/// What a run did before the machine stopped.
+/// The writes that a test run submitted before the simulated crash.
 struct Run {
     changes: Vec<Change>,
-    /// Changes up to this many were acknowledged.
+    /// How many of the submitted changes, counted from the first, were acknowledged.
     acknowledged: usize,
     created: bool,
 }
 
-/// Runs a history until something fails. Some changes are awaited; others gather into batches.
+/// Runs the steps until one fails. Only some writes are awaited, so that the others form batches.
 fn run(disk: &FaultFiles, steps: &[Step], seed: u64) -> Run {
     let idle = if seed.is_multiple_of(2) { Duration::ZERO } else { HOUR };
     let mut random = Random(seed);
@@ -39,7 +39,8 @@ fn run(disk: &FaultFiles, steps: &[Step], seed: u64) -> Run {
             while outstanding > 0 {
                 outstanding -= 1;
                 match outcomes.recv().expect("done is called") {
-                    // The committed marker proves nothing about earlier requests.
+                    // Saving the commit position completes immediately, so it does not show that
+                    // earlier writes are durable.
                     (number, Ok(())) => {
                         if !matches!(run.changes[number - 1], Change::Committed(_)) {
                             run.acknowledged = run.acknowledged.max(number);
@@ -63,7 +64,8 @@ fn run(disk: &FaultFiles, steps: &[Step], seed: u64) -> Run {
 }
 
 impl Run {
-    /// Every content that a log may have if it lost nothing acknowledged and invented nothing.
+    /// Returns every valid log state after recovery: all acknowledged writes, plus any prefix of
+    /// the others.
     fn outcomes(&self) -> Vec<Model> {
         let mut model = Model::default();
         let mut outcomes = Vec::new();
@@ -84,7 +86,8 @@ impl Run {
         outcomes
     }
 
-    /// The committed marker is the last one saved before an acknowledged append, or a later one.
+    /// Whether the recovered commit position is valid: no older than the last one saved before an
+    /// acknowledged append or vote.
     fn may_be_committed(&self, committed: Option<&Vec<u8>>) -> bool {
         let written = self.changes[..self.acknowledged]
             .iter()
@@ -129,7 +132,8 @@ fn a_crash_at_every_operation_loses_nothing_acknowledged() {
     assert!(trimmed > 100, "torn tails were met: {trimmed}");
 }
 
-/// Returns whether a torn tail was trimmed.
+/// Checks that the log recovers correctly from a crashed disk. Returns whether a torn tail was
+/// trimmed.
 fn check_crash(run: &Run, disk: &FaultFiles, replay: &str) -> bool {
     let image = disk.after_restart();
     let (log, recovered) = match Log::open(&dir(), options(&image, HOUR)) {
@@ -140,7 +144,7 @@ fn check_crash(run: &Run, disk: &FaultFiles, replay: &str) -> bool {
     let mut model = Model::of(&log);
     run.check(&model, &recovered, replay);
 
-    // A crash during recovery loses nothing acknowledged, and neither does one after it.
+    // Crash again during recovery, which must not lose acknowledged writes either.
     let recovery = image.operations();
     let again = disk.after_restart();
     let mut random = Random(recovery + recovered.trimmed_bytes);
@@ -151,7 +155,8 @@ fn check_crash(run: &Run, disk: &FaultFiles, replay: &str) -> bool {
         .unwrap_or_else(|error| panic!("{replay}: {error}"));
     run.check(&Model::of(&twice), &recovered_twice, &format!("{replay}, twice"));
 
-    // Write a shorter, conflicting suffix: nothing trimmed or truncated may come back.
+    // Overwrite the end of the log with shorter entries, and check that no discarded entry
+    // reappears after another crash.
     for step in [
         Step::Append { count: 2, length: 8 },
         Step::Truncate { back: 4 },
@@ -167,8 +172,8 @@ fn check_crash(run: &Run, disk: &FaultFiles, replay: &str) -> bool {
     recovered.trimmed_bytes > 0
 }
 
-/// The first record of a batch of three is torn, so none of them counts. A new entry of the same
-/// size must not make the second and third valid again.
+/// If the first of three records in a batch is torn, all three are trimmed. Writing a new entry of
+/// the same size must not revive the other two.
 #[test]
 fn what_was_trimmed_never_becomes_valid_again() {
     let disk = FaultFiles::new();
@@ -202,9 +207,9 @@ fn an_error_is_final_and_loses_nothing_acknowledged() {
                 let disk = FaultFiles::new();
                 disk.fail_at(operation, failure);
                 let run = run(&disk, &steps, seed);
-                // A new process opens the log. What it then acknowledges survives a loss of power,
-                // although the failed sync left pages that count as clean, are wrong, and are never
-                // written again.
+                // Restart without a power loss. Everything that recovery then finds must be
+                // durable, even though the failed fsync left pages in the cache that are marked
+                // clean but are not on disk.
                 let restarted = disk.after_restart();
                 let opened = Log::open(&dir(), options(&restarted, HOUR));
                 if !run.created && opened.is_err() {

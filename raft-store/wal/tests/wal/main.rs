@@ -1,4 +1,4 @@
-//! The guarantees of a log, checked against a model, on a disk in memory that fails.
+//! Model-based tests of the write-ahead log on an in-memory disk with fault injection.
 
 mod damage;
 mod failing_disk;

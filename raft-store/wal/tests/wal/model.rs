@@ -1,4 +1,4 @@
-//! A log as it should be, and random histories of changes to it.
+//! A reference model of the log, and generators for random sequences of operations.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc;
@@ -18,7 +18,7 @@ pub(crate) enum Change {
     Vote(Vec<u8>),
 }
 
-/// The expected content of a log, without the committed marker, which may lag.
+/// The expected contents of a log. The commit position is left out, because it is saved lazily.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Model {
     pub(crate) vote: Option<Vec<u8>>,
@@ -61,7 +61,7 @@ impl Model {
     }
 }
 
-/// A step of a history. The change it makes depends on the content of the log at that point.
+/// A randomly generated operation, expressed relative to the log's current contents.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     Append { count: usize, length: usize },
@@ -74,7 +74,7 @@ pub(crate) enum Step {
 }
 
 impl Step {
-    /// `number` makes every change different from the others.
+    /// Turns this step into a concrete write. `number` makes its data unique.
     pub(crate) fn change(&self, model: &Model, number: u64) -> Option<Change> {
         let next = model.next();
         let bytes = number.to_le_bytes().to_vec();
@@ -115,7 +115,8 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// The same distribution from a seed, for histories that are run many times.
+/// Generates a reproducible sequence of steps from `seed`, with the same weights as the proptest
+/// strategy.
 pub(crate) fn history(seed: u64, steps: usize) -> Vec<Step> {
     let mut random = Random(seed);
     (0..steps)

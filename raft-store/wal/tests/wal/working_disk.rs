@@ -1,4 +1,4 @@
-//! A disk that works: the log does what the model does.
+//! Tests that the log matches its reference model on a fault-free disk.
 
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
@@ -106,7 +106,8 @@ fn after_a_large_batch_the_marker_waits_longer_for_the_next() {
     assert!(began.elapsed() >= 5 * idle);
 }
 
-/// Whether the tail marker covers this entry: then the log refuses to open without it.
+/// Whether the tail marker covers this entry, detected by erasing the entry in a copy and seeing if
+/// the log fails to open.
 fn marked(disk: &FaultFiles, index: u64) -> bool {
     let image = disk.after_restart();
     let path = dir().join("segment-0000000001.wal");
@@ -153,7 +154,8 @@ fn segments_are_recycled_and_readers_do_not_notice() {
     assert!(log.stats().segments <= 4, "{:?}", log.stats());
     assert!(disk.count(Operation::Create) <= 40, "{}", disk.count(Operation::Create));
     assert!(disk.paths().len() <= 8, "{:?}", disk.paths());
-    // Old records of the recycled segments stand where the next ones will be, and must not count.
+    // Recycled segments still contain old records past the write position. Recovery must ignore
+    // them.
     let (reopened, _) =
         Log::open(&dir(), options(&disk.after_crash(Unsynced::Lost), HOUR)).unwrap();
     assert_eq!(Model::of(&reopened), Model::of(&log));

@@ -1,4 +1,4 @@
-//! What must be true after a crash.
+//! The invariants that a replica must satisfy after recovering from a crash.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,8 @@ pub(super) struct Checked<'a> {
 }
 
 impl Checked<'_> {
-    /// Starts on what a crash left and compares it with what was acknowledged. Returns how the
-    /// files were found.
+    /// Recovers a crashed replica and checks that it has all acknowledged data. Returns the
+    /// recovery report.
     pub(super) async fn check(&self, config: &Config) -> Result<RecoveryReport, String> {
         let mut node = open(config)?;
         let report = node.report.clone();
@@ -55,7 +55,7 @@ impl Checked<'_> {
         })?;
 
         self.agree(node, purged)?;
-        // As openraft does at its start: apply what is known to be committed.
+        // Apply the entries known to be committed, as openraft does at startup.
         let mut helper = StorageHelper::new(&mut node.log, &mut node.machine).with_id(1);
         helper.get_initial_state().await.map_err(text)?;
         let applied = self.agree(node, purged)?;

@@ -1,4 +1,5 @@
-//! Histories of one replica's storage: random steps, and what should come of them.
+//! Generates random sequences of storage operations for the crash test, and models their expected
+//! results.
 
 use std::collections::BTreeMap;
 
@@ -17,18 +18,19 @@ use crate::types::{Vote, log_id};
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Step {
     Create,
-    /// Entries that are committed and applied.
+    /// Appends, commits and applies this many entries.
     Append(u64),
-    /// Entries of a leader that is then deposed. The next leader truncates them.
+    /// Appends this many entries without committing them, like a leader that is about to be
+    /// deposed.
     Uncommitted(u64),
     Truncate,
     Vote,
     Flush,
     Snapshot,
-    /// A snapshot during which so many entries are applied. The state moves onto it, and they are
-    /// copied.
+    /// Applies this many entries during a snapshot build, so they must be carried over when the
+    /// snapshot becomes the state's base.
     Rebase(u64),
-    /// A snapshot that is superseded by a leader's while it is built.
+    /// Installs a leader's snapshot while a local snapshot is being built.
     Overtaken,
     Purge,
     /// Installs a snapshot of a leader that is ahead.
@@ -55,7 +57,7 @@ impl Step {
     }
 }
 
-/// Every kind of step, in a different order for each seed.
+/// Generates a sequence of storage operations of every kind, in an order that depends on `seed`.
 pub(super) fn history(seed: u64) -> Vec<Step> {
     let mut random = Random(seed);
     let mut steps = vec![Step::Create, Step::Append(4), Step::Vote];
@@ -88,13 +90,13 @@ pub(super) struct Model {
     pub(super) created: bool,
     pub(super) vote: u64,
     pub(super) purged: Option<u64>,
-    /// Term and number by index.
+    /// The term and payload number of each log entry, by index.
     pub(super) entries: BTreeMap<u64, (u64, u64)>,
     /// Everything before this index is committed; later entries are not.
     pub(super) committed: u64,
-    /// The last snapshot from a leader. A start purges the log up to it if nothing else did.
+    /// The index of the last snapshot installed from a leader. Startup may purge the log up to it.
     pub(super) installed: Option<u64>,
-    /// Entries that came in a leader's snapshot, without their leaves.
+    /// The indexes of entries skipped by installing a snapshot. Their audit leaves may be missing.
     pub(super) skipped: Vec<u64>,
 }
 
@@ -118,14 +120,15 @@ impl Model {
     }
 }
 
-/// Runs a history on one disk until something fails.
+/// Runs a sequence of storage operations on one disk until one fails.
 pub(super) struct Run<'a> {
     reference: &'a Reference,
     config: Config,
     pub(super) node: Option<Node>,
-    /// What was acknowledged.
+    /// The expected contents of the storage after all acknowledged operations.
     pub(super) acknowledged: Model,
-    /// What was acknowledged or requested. All of the difference, or a part, may have happened.
+    /// The expected contents including the operation in progress, which a crash may leave undone or
+    /// partly done.
     pub(super) requested: Model,
     pub(super) step: Step,
 }
@@ -210,7 +213,7 @@ impl<'a> Run<'a> {
         model.entries.extend(new.iter().map(|(index, term, n)| (*index, (*term, *n))));
         model.committed = model.next();
         node.append(new).await?;
-        // From here on they are acknowledged, whatever happens to the rest of the step.
+        // The entries are now acknowledged, so they must survive a crash in the rest of this step.
         self.acknowledged = model.clone();
         node.log.save_committed(model.last_committed()).await.map_err(text)?;
         node.apply(first..=first + count - 1).await
@@ -226,12 +229,12 @@ impl<'a> Run<'a> {
         let path = node.snapshots.temporary_path();
         write_durably(&*self.config.files, &path, bytes).map_err(text)?;
         let file = node.snapshots.verify(&path).map_err(text)?;
-        // In openraft's order: first truncate what conflicts, last purge the log before the
-        // snapshot.
+        // Follow openraft's order: truncate conflicting entries, install the snapshot, then purge
+        // the log.
         model.truncate();
         node.log.truncate_after(model.last_committed()).await.map_err(text)?;
         self.acknowledged = model.clone();
-        // A leader's snapshot holds committed entries, whether it arrives or not.
+        // The entries in a leader's snapshot are committed, even if installing it fails.
         model.skipped.extend(model.committed..=*index);
         model.committed = index + 1;
         model.installed = Some(*index);

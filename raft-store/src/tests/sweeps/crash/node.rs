@@ -21,13 +21,16 @@ use crate::tests::commands::{
 };
 use crate::types::{Entry, Proposal, log_id};
 
-/// The number of entries in the reference, and so the length of the longest history.
+/// The number of log entries in the crash-free reference run, and so the most that any test run may
+/// write.
 pub(super) const LONGEST: u64 = 400;
-/// The reference keeps a snapshot of every so many entries, to be installed as a leader's.
+/// The reference run saves a snapshot at this interval of entries. Tests install these as if sent
+/// by a leader.
 pub(super) const LEADER_SNAPSHOT_EVERY: u64 = 20;
-/// This entry makes leaf 0, and each later one the next.
+/// The log index of the entry that produces audit leaf 0. Each later entry produces one more leaf.
 pub(super) const AUDIT_BEGINS: u64 = 3;
-/// Marks entries that are never committed.
+/// An offset added to the payload numbers of entries that are never committed, to keep them
+/// distinct.
 pub(super) const UNCOMMITTED: u64 = 1_000_000;
 
 pub(super) fn config(disk: &SimulatedDisk, root: &Path, idle_mark: Duration) -> Config {
@@ -40,7 +43,8 @@ pub(super) fn config(disk: &SimulatedDisk, root: &Path, idle_mark: Duration) -> 
     config
 }
 
-/// `number` distinguishes entries that had the same index.
+/// Builds a log entry. `number` selects the payload, so that entries written at the same index can
+/// differ.
 pub(super) fn entry(index: u64, term: u64, number: u64) -> Entry {
     let payload = match number {
         0 => EntryPayload::Membership(openraft::Membership::new_with_defaults(
@@ -55,8 +59,8 @@ pub(super) fn entry(index: u64, term: u64, number: u64) -> Entry {
     Entry { log_id: log_id(term, index), payload }
 }
 
-/// The term of a committed entry. Every one has its own, so that uncommitted entries fit in
-/// between.
+/// Returns the term of the committed entry at `index`. Each gets its own even term, leaving odd
+/// terms for uncommitted entries.
 pub(super) fn term(index: u64) -> u64 {
     2 * index + 2
 }
@@ -102,14 +106,14 @@ impl Node {
         self.machine.apply(futures_util::stream::iter(entries)).await.map_err(text)
     }
 
-    /// As `Replica::stop` does it.
+    /// Flushes and closes the storage cleanly, like `Replica::stop`.
     pub(super) async fn close(self) -> Result<(), String> {
         self.store.flush().await.map_err(text)?;
         self.store.close();
         self.wal.close().map_err(text)
     }
 
-    /// Closes the files like a killed process, once nothing can be written any more.
+    /// Releases the files without flushing, after the simulated disk has crashed.
     pub(super) fn abandon(self) {
         self.store.close();
         let _ = self.wal.close();

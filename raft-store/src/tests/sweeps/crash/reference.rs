@@ -1,4 +1,4 @@
-//! What is known to be right.
+//! A crash-free run that provides the expected results for the crash test.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,8 @@ use super::node::{LEADER_SNAPSHOT_EVERY, LONGEST, Node, config, term};
 use crate::fatal::Fatal;
 use crate::recovery;
 
-/// The digest at every index, and snapshots, from a replica without any failure.
+/// The state digest at every log index, the audit leaves and some snapshots, taken from a replica
+/// that never crashed.
 pub(super) struct Reference {
     pub(super) digests: Vec<[u8; 32]>,
     pub(super) leaves: Vec<Vec<u8>>,
@@ -34,8 +35,8 @@ impl Reference {
             digests.push(node.store.note().digest.to_bytes());
             if index > 0 && index.is_multiple_of(LEADER_SNAPSHOT_EVERY) {
                 let mut builder = node.machine.get_snapshot_builder().await;
-                let built = builder.build_snapshot().await.expect("it is built");
-                let bytes = crate::files::read(&disk, &built.snapshot.path).expect("it reads");
+                let built = builder.build_snapshot().await.expect("the snapshot is built");
+                let bytes = crate::files::read(&disk, &built.snapshot.path).expect("read succeeds");
                 leader_snapshots.insert(index, (built.meta, bytes));
             }
         }

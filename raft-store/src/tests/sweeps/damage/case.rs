@@ -1,9 +1,9 @@
-//! One damage to one file, and how the member took it.
+//! A single corruption test case and its possible outcomes.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-/// After this time, a member that does not take part again counts as hung.
+/// A restarted member that has not caught up within this time counts as hung.
 pub(super) const TAKE_PART_MAX: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, Debug, Eq, Ord, PartialEq, PartialOrd)]
@@ -15,7 +15,8 @@ pub(super) enum Damage {
     OlderCopy,
 }
 
-/// A damage to the stopped member. The path is relative to its directory; empty means all of it.
+/// One corruption to apply to the stopped member. `path` is relative to its data directory; an
+/// empty path means the whole directory.
 #[derive(Clone, Debug)]
 pub(super) struct Case {
     pub(super) kind: &'static str,
@@ -27,19 +28,20 @@ pub(super) struct Case {
 #[derive(Clone, Debug, Eq, Ord, PartialEq, PartialOrd)]
 pub(super) enum Verdict {
     Intact,
-    /// And how.
+    /// The member repaired the corruption. The string says how.
     Repaired(String),
-    /// And with which error.
+    /// The member failed to start or stopped itself, with this error.
     Refused(String),
-    /// It served other records or leaves, or has other entries, than its peers.
+    /// The member's records, audit leaves or log entries differ from its peers'.
     Wrong(String),
-    /// It took part with less than it had acknowledged or voted.
+    /// The member participated in Raft although it had lost a vote or an acknowledged entry.
     Forgot,
-    /// It started, and neither took part nor stopped.
+    /// The member started, but neither caught up nor stopped.
     Hung,
 }
 
-/// Panics on a file of an unknown kind, so that the sweep covers every kind.
+/// Classifies a file in the data directory. Panics on an unknown file, so that no new kind goes
+/// untested.
 pub(super) fn kind(path: &Path) -> &'static str {
     let (name, text) = (path.file_name().unwrap_or_default(), path.to_string_lossy());
     let name = name.to_str().expect("our names are plain");
@@ -47,7 +49,7 @@ pub(super) fn kind(path: &Path) -> &'static str {
         "LOCK" => "lock",
         "node.json" => "identity",
         "CURRENT" => "CURRENT",
-        // Left by a start that was killed.
+        // This marker remains if the process was killed while opening the state.
         "OPENING" => "opening marker",
         "tail" => "tail marker",
         _ if text.starts_with("quarantine/") => "quarantine",
@@ -60,9 +62,9 @@ pub(super) fn kind(path: &Path) -> &'static str {
         _ if name.starts_with("spare-") => "spare segment",
         _ if name.starts_with("snap.") => "sled snap",
         _ if name.ends_with(".snapshot") => "snapshot",
-        // Left by a stop during the build or the transfer of a snapshot.
+        // This temporary file remains if the node stopped while building or receiving a snapshot.
         _ if name.starts_with("aside-") => "unfinished snapshot",
         _ if text.contains("/blobs/") => "sled blob",
-        _ => panic!("a file that nobody thought of: {text}"),
+        _ => panic!("unknown kind of file: {text}"),
     }
 }

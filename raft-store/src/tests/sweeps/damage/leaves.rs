@@ -1,11 +1,11 @@
-//! The audit files of the damaged member, against those of its leader.
+//! Compares the corrupted member's audit files with the leader's.
 
 use crate::{AuditFiles, Stretch};
 
 pub(super) const SIDECAR: &[u8] = b"what a search knows of the first segment";
 
-/// Each leaf is served right or shown as a hole, and the leader's leaves fill the holes. Returns whether there
-/// were any.
+/// Checks that each audit leaf is either correct or reported as missing, then copies the missing
+/// ones from the leader. Returns whether any were missing.
 pub(super) fn mend(own: &AuditFiles, right: &AuditFiles) -> Result<bool, String> {
     let all: Vec<Stretch> = right.stretches(right.kept()).map(Result::unwrap).collect();
     let leaves: Vec<_> = all.iter().flat_map(Stretch::leaves).collect();
@@ -20,7 +20,7 @@ pub(super) fn mend(own: &AuditFiles, right: &AuditFiles) -> Result<bool, String>
             if let Some((index, _)) =
                 stretch.leaves().find(|leaf| leaves.binary_search(leaf).is_err())
             {
-                return Err(format!("leaf {index} is another"));
+                return Err(format!("leaf {index} differs from the leader's"));
             }
             next = stretch.end();
         }
@@ -28,14 +28,14 @@ pub(super) fn mend(own: &AuditFiles, right: &AuditFiles) -> Result<bool, String>
     };
     let (missing, holes) = (unserved()?, own.holes(own.kept()));
     if !holes.iter().cloned().flatten().eq(missing.iter().copied()) {
-        return Err(format!("it lacks {missing:?}, and shows {holes:?}"));
+        return Err(format!("leaves {missing:?} are missing, but {holes:?} are reported"));
     }
     for hole in holes.into_iter().rev() {
         own.fill(&right.stretches(hole).rev().map(Result::unwrap).collect::<Vec<_>>())
             .map_err(|why| why.to_string())?;
     }
     if !unserved()?.is_empty() || own.sidecar(0).is_some_and(|found| found != SIDECAR) {
-        return Err("leaves stay missing, or the sidecar is another".into());
+        return Err("leaves are still missing, or the sidecar differs".into());
     }
     Ok(!missing.is_empty())
 }

@@ -26,13 +26,14 @@ const VICTIM: u64 = 3;
 pub(super) struct Promised {
     /// The term of the last vote.
     vote: u64,
-    /// The entries it acknowledged.
+    /// The log entries, by index.
     entries: BTreeMap<u64, wal::Entry>,
     last: u64,
 }
 
 impl Promised {
-    /// Opens a copy, because opening changes the files. `None` if the log is refused.
+    /// Reads the vote and entries from a copy of the log, because opening a log modifies it.
+    /// Returns `None` if the log fails to open.
     pub(super) fn of(dir: &Path, scratch: &Path) -> Option<Self> {
         let _ = fs::remove_dir_all(scratch);
         if !dir.join("log").exists() {
@@ -57,11 +58,11 @@ pub(super) fn files(dir: &Path) -> Vec<PathBuf> {
     let mut found = Vec::new();
     let mut open = vec![dir.to_path_buf()];
     while let Some(at) = open.pop() {
-        for entry in fs::read_dir(at).expect("it reads").flatten() {
+        for entry in fs::read_dir(at).expect("read succeeds").flatten() {
             if entry.path().is_dir() {
                 open.push(entry.path());
             } else {
-                found.push(entry.path().strip_prefix(dir).expect("it is in it").to_path_buf());
+                found.push(entry.path().strip_prefix(dir).expect("the path is under the directory").to_path_buf());
             }
         }
     }
@@ -69,8 +70,8 @@ pub(super) fn files(dir: &Path) -> Vec<PathBuf> {
     found
 }
 
-/// Writes so many keys, and continues until the log is purged beyond `purged`, so that files are
-/// released and reused.
+/// Creates at least `keys` keys, and continues until the log is purged past `purged`, so that
+/// segment files get recycled.
 pub(super) async fn write(leader: &Replica, next: &mut u64, keys: u64, purged: u64) {
     let end = *next + keys;
     while *next < end || leader.status().purged_index <= purged {
@@ -79,7 +80,7 @@ pub(super) async fn write(leader: &Replica, next: &mut u64, keys: u64, purged: u
             tokio::spawn(async move { leader.propose(create_key(number), soon()).await })
         });
         for proposal in batch.collect::<Vec<_>>() {
-            proposal.await.expect("no panic").expect("it is committed");
+            proposal.await.expect("no panic").expect("the proposal commits");
         }
         *next += 20;
     }
@@ -91,7 +92,8 @@ pub(super) fn caught_up(replica: &Replica, leader: &Replica) -> bool {
 
 pub(super) const SEGMENT: u64 = 64 << 10;
 
-/// A cluster whose third member is stopped, with its present files and a copy of earlier ones.
+/// A cluster whose third member is stopped, with a current and an older copy of that member's
+/// files.
 pub(super) struct Scene {
     pub(super) cluster: TestCluster,
     leader: Replica,
@@ -106,13 +108,13 @@ impl Scene {
         cluster.adjust = |config| {
             config.segment_bytes = SEGMENT;
             config.snapshot_log_bytes = 48 << 10;
-            // Several clusters share a machine; that must not cause elections.
+            // Use long election timeouts, because several test clusters share the machine.
             config.election_min = Duration::from_secs(2);
             config.election_max = Duration::from_secs(4);
         };
         let replicas = cluster.form().await;
         for command in [switch_format(model::AUDIT_FORMAT), begin_audit(8)] {
-            replicas[0].propose(command, soon()).await.expect("it is committed");
+            replicas[0].propose(command, soon()).await.expect("the proposal commits");
         }
         let (mut next, keys) = (1, size("SWEEP_KEYS", 300));
         write(&replicas[0], &mut next, keys, 0).await;
@@ -121,12 +123,12 @@ impl Scene {
         within(20, cluster.stop(VICTIM)).await;
         let older = cluster.dir(VICTIM).with_extension("older");
         copy(&cluster.dir(VICTIM), &older);
-        let victim = cluster.open(VICTIM).await.expect("it comes back").0;
+        let victim = cluster.open(VICTIM).await.expect("the node restarts").0;
 
-        // Adds later votes, other snapshots, and a log that begins after the end of the older
-        // state.
+        // Move on from the older copy: cast new votes, build new snapshots, and purge the log past
+        // the copy's state.
         let (first, second) = (cluster.replica(1), cluster.replica(2));
-        first.transfer_leader(NodeId(2), soon()).await.expect("it is handed over");
+        first.transfer_leader(NodeId(2), soon()).await.expect("leadership is transferred");
         until("the second leads", || second.status().role == Role::Leader).await;
         second.transfer_leader(NodeId(1), soon()).await.expect("and back");
         until("the first leads", || first.status().role == Role::Leader).await;
@@ -134,26 +136,27 @@ impl Scene {
         write(&first, &mut next, keys / 2, purged).await;
         until("it has applied all", || caught_up(&victim, &first)).await;
         until("it has purged as well", || victim.status().purged_index > purged).await;
-        // It may have been sent a snapshot.
+        // If the member caught up by snapshot, it lacks some audit leaves. Fill them in first.
         leaves::mend(&victim.audit(), &first.audit()).expect("nothing is damaged yet");
-        victim.audit().keep_sidecar(0, leaves::SIDECAR).expect("it is written");
+        victim.audit().keep_sidecar(0, leaves::SIDECAR).expect("write succeeds");
         drop(victim);
         within(20, cluster.stop(VICTIM)).await;
         let whole = cluster.dir(VICTIM).with_extension("whole");
-        fs::rename(cluster.dir(VICTIM), &whole).expect("it moves");
+        fs::rename(cluster.dir(VICTIM), &whole).expect("rename succeeds");
         leave_behind(&whole, &older);
-        let promised = Promised::of(&whole, &whole.with_extension("scratch")).expect("it is whole");
+        let promised = Promised::of(&whole, &whole.with_extension("scratch")).expect("the data is intact");
         Self { cluster, leader: first, whole, older, promised }
     }
 
-    /// Every damage that changes a file, at every page.
+    /// Lists every kind of corruption for every page of every file, except those that would change
+    /// nothing.
     pub(super) fn cases(&self) -> Vec<Case> {
         let mut cases = Vec::new();
         let mut random = Random(1);
         for path in files(&self.whole) {
             let kind = kind(&path);
             let case = |damage, at| Case { kind, damage, path: path.clone(), at };
-            let bytes = fs::read(self.whole.join(&path)).expect("it reads");
+            let bytes = fs::read(self.whole.join(&path)).expect("read succeeds");
             for start in (0..bytes.len()).step_by(PAGE) {
                 let page = &bytes[start..bytes.len().min(start + PAGE)];
                 let within = usize::try_from(random.below(page.len() as u64)).expect("a page");
@@ -194,9 +197,9 @@ impl Scene {
         let dir = self.cluster.dir(VICTIM);
         let (path, older) = (dir.join(&case.path), self.older.join(&case.path));
         let change = |change: &dyn Fn(&mut Vec<u8>)| {
-            let mut bytes = fs::read(&path).expect("it reads");
+            let mut bytes = fs::read(&path).expect("read succeeds");
             change(&mut bytes);
-            fs::write(&path, bytes).expect("it is written");
+            fs::write(&path, bytes).expect("write succeeds");
         };
         match case.damage {
             Damage::BitFlip => change(&|bytes| bytes[case.at] ^= 1 << (case.at % 8)),
@@ -205,10 +208,10 @@ impl Scene {
                 bytes[case.at..end].fill(0);
             }),
             Damage::Truncation => change(&|bytes| bytes.truncate(case.at)),
-            Damage::Deletion if path.is_dir() => fs::remove_dir_all(&path).expect("it goes"),
-            Damage::Deletion => fs::remove_file(&path).expect("it goes"),
+            Damage::Deletion if path.is_dir() => fs::remove_dir_all(&path).expect("removal succeeds"),
+            Damage::Deletion => fs::remove_file(&path).expect("removal succeeds"),
             Damage::OlderCopy if path.is_dir() => {
-                fs::remove_dir_all(&path).expect("it goes");
+                fs::remove_dir_all(&path).expect("removal succeeds");
                 copy(&older, &path);
             }
             Damage::OlderCopy => drop(fs::copy(&older, &path).expect("it copies")),
@@ -221,7 +224,8 @@ impl Scene {
         copy(&self.whole, &dir);
     }
 
-    /// What is missing or wrong in the log, if the log opens.
+    /// Returns a failure verdict if the corrupted log opens but has lost or changed a vote or an
+    /// entry.
     pub(super) fn log_verdict(&self) -> Option<Verdict> {
         let dir = self.cluster.dir(VICTIM);
         let found = Promised::of(&dir, &dir.with_extension("scratch"))?;
@@ -232,7 +236,7 @@ impl Scene {
             self.promised.entries.get(&entry.index).is_some_and(|right| right != entry)
         };
         let wrong = found.entries.values().find(|entry| other(entry));
-        wrong.map(|entry| Verdict::Wrong(format!("entry {} is another", entry.index)))
+        wrong.map(|entry| Verdict::Wrong(format!("entry {} has changed", entry.index)))
     }
 
     pub(super) async fn judge(&mut self, case: &Case) -> Verdict {
@@ -258,9 +262,10 @@ impl Scene {
         verdict
     }
 
-    /// A member in doubt may take part only when it has again what it promised.
+    /// Waits for the member's fence to lift, and checks that it has recovered its lost term and
+    /// entries by then.
     async fn makes_good(&self, victim: &Replica, report: &RecoveryReport) -> Verdict {
-        until("the doubt is over", || doubted_by(victim).is_none()).await;
+        until("the fence is lifted", || doubted_by(victim).is_none()).await;
         let status = victim.status();
         if status.term < self.promised.vote
             || status.last_log_index.max(status.applied_index) < self.promised.last
@@ -305,8 +310,8 @@ impl Scene {
         }
     }
 
-    /// Compares the records with the leader's at the same index, and returns the difference if
-    /// there is one. The outer `None` means that the indexes never met.
+    /// Compares the member's records with the leader's at the same log index, and describes any
+    /// difference. The outer `None` means that the member did not catch up in time.
     pub(super) async fn agrees(
         &self,
         victim: &Replica,
@@ -332,21 +337,21 @@ impl Scene {
     }
 }
 
-/// Adds to both copies what a killed start and old damages leave, so that these files are swept
-/// too.
+/// Adds the files that an interrupted startup and an earlier quarantine leave behind, so that they
+/// are corrupted too.
 pub(super) fn leave_behind(whole: &Path, older: &Path) {
     for dir in [whole, older] {
-        fs::write(dir.join("state/OPENING"), "1\n").expect("it is written");
+        fs::write(dir.join("state/OPENING"), "1\n").expect("write succeeds");
         let quarantine = dir.join("quarantine");
         let state = quarantine.join("state-1000-gen-000001");
         fs::create_dir_all(&state).expect("a directory");
-        fs::write(state.join("db"), [7; 100]).expect("it is written");
+        fs::write(state.join("db"), [7; 100]).expect("write succeeds");
     }
-    fs::write(whole.join("snapshots/aside-0.tmp"), [7; 100]).expect("it is written");
+    fs::write(whole.join("snapshots/aside-0.tmp"), [7; 100]).expect("write succeeds");
 }
 
 pub(super) fn records(replica: &Replica) -> Vec<model::Record> {
-    replica.read(|view| view.scan(&[], None, usize::MAX).expect("it reads"))
+    replica.read(|view| view.scan(&[], None, usize::MAX).expect("read succeeds"))
 }
 
 pub(super) fn name(error: &OpenError) -> String {
