@@ -1,4 +1,4 @@
-//! Fills a cluster with principals and their rights.
+//! Helpers that populate a cluster with principals and permissions.
 
 use std::time::Duration;
 
@@ -8,16 +8,17 @@ use client::{Client, Request};
 use futures_util::{StreamExt, stream};
 use serde_json::Value;
 
-/// Requests in flight while a cluster is filled.
+/// The number of concurrent requests while populating a cluster.
 const WRITERS: usize = 64;
 
-/// A client of the leader with the bootstrap token. It repeats nothing: a failure is to be seen.
+/// Returns an admin client pinned to the leader. It does not retry, so that failures are visible.
 pub async fn admin(cluster: &DevCluster) -> Client {
     let patience = Duration::from_mins(1);
     cluster.client_with(patience).with_deadline(patience).pinned(cluster.leader().await)
 }
 
-/// A new issuer whose keys are fetched, and its key.
+/// Starts a test identity provider and registers it as a JWT issuer. Returns the provider and its
+/// signing key.
 pub async fn issuer(admin: &Client, name: &str) -> (Provider, Signer) {
     let provider = Provider::start().await;
     let key = Signer::es256(&provider.url);
@@ -26,18 +27,19 @@ pub async fn issuer(admin: &Client, name: &str) -> (Provider, Signer) {
     (provider, key)
 }
 
-/// Without an idempotency key, of which a principal has only so many.
+/// Sends a POST request without an idempotency key, because each principal has a limited quota of
+/// them.
 pub async fn post(client: &Client, path: &str, body: &Value) -> Value {
     let answer = client.call(Request::usage(path).json(body).expect("it is JSON")).await;
     answer.unwrap_or_else(|error| panic!("{path}: {error}")).value
 }
 
-/// The results of `one` for all numbers below `count`, in their order.
+/// Runs `one` concurrently for each number below `count`, and returns the results in order.
 pub async fn many<T>(count: usize, one: impl AsyncFn(usize) -> T) -> Vec<T> {
     stream::iter(0..count).map(|number| one(number)).buffered(WRITERS).collect().await
 }
 
-/// A field of an answer.
+/// Returns a string field of a JSON response.
 pub fn text(answer: &Value, field: &str) -> String {
-    answer[field].as_str().unwrap_or_else(|| panic!("the answer has no {field}")).to_owned()
+    answer[field].as_str().unwrap_or_else(|| panic!("the response has no field {field}")).to_owned()
 }

@@ -1,5 +1,5 @@
-//! The least that could serve the same bytes: axum, rustls, serde and the same encryption under
-//! one key in memory. No authentication, no state, no limits, no log, no metrics.
+//! A minimal baseline server with the same HTTP stack and cryptography as the KMS, using in-memory
+//! keys. It has no authentication, state, limits, logging or metrics.
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{Ipv4Addr, SocketAddr};
@@ -28,15 +28,16 @@ use wire::{
     Algorithm, Bytes64, Ciphertext, Decrypt, Encrypt, Plaintext, SecretBase64, Sign, Signature,
 };
 
-/// Each has a key that is named after it.
+/// The signature algorithms to benchmark. Each uses a key named after the algorithm.
 pub const SIGNERS: [Algorithm; 3] = [Algorithm::EcdsaP256, Algorithm::Rsa2048, Algorithm::MlDsa65];
 
-/// The bare handler in a process of its own, so that its time can be told from the load's.
+/// The baseline server. It runs in a child process, so that its CPU time is separate from the load
+/// generator's.
 #[derive(Debug)]
 pub struct Bare {
     child: Child,
     pub address: SocketAddr,
-    /// The authority to trust, in PEM.
+    /// The CA certificate that clients must trust, in PEM.
     pub ca: String,
 }
 
@@ -47,7 +48,8 @@ struct Hello {
 }
 
 impl Bare {
-    /// Starts this very program with the argument that makes it call [`serve`].
+    /// Starts the baseline server by running the current executable with `argument`, which must
+    /// make it call [`serve`].
     pub fn start(argument: &str) -> Self {
         let program = std::env::current_exe().expect("a program has a path");
         let mut command = Command::new(program);
@@ -72,7 +74,7 @@ impl Drop for Bare {
     }
 }
 
-/// Serves until it is killed, having said on its output where.
+/// Runs the baseline server until it is killed. Prints its address and certificate to stdout first.
 pub async fn serve() {
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).expect("a certificate");
     let (certificate, key) = (made.cert.pem(), made.signing_key.serialize_pem());
@@ -80,7 +82,7 @@ pub async fn serve() {
     let address = listener.local_addr().expect("it is bound");
     let hello = Hello { address, ca: certificate.clone() };
     let hello = serde_json::to_string(&hello).expect("strings are JSON");
-    writeln!(std::io::stdout(), "{hello}").expect("somebody reads it");
+    writeln!(std::io::stdout(), "{hello}").expect("stdout is open");
 
     let acceptor = TlsAcceptor::from(tls(&certificate, &key));
     let key = SecretBytes::random(Suite::XAes256Gcm.key_len()).expect("randomness");
@@ -99,7 +101,7 @@ pub async fn serve() {
                 router.clone().call(request.map(Body::new))
             });
             let connection = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
-            // Whoever drives the load may end it in the middle of a request.
+            // Ignore errors: the load generator may disconnect in the middle of a request.
             let _ = connection.await;
         });
     }

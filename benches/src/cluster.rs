@@ -1,4 +1,4 @@
-//! A cluster of ours as a target of load.
+//! Helpers for running the load generator against a local Strongroom cluster.
 
 use std::fs;
 use std::net::SocketAddr;
@@ -9,6 +9,7 @@ use wire::CreateKey;
 
 use crate::load::{Load, Request, Target};
 
+/// Returns a load target that spreads connections over all nodes.
 pub fn target(cluster: &DevCluster) -> Target {
     let addresses = cluster.nodes.iter().map(|node| address(&node.address)).collect();
     let processes = cluster.nodes.iter().map(|node| node.process_id).collect();
@@ -16,12 +17,12 @@ pub fn target(cluster: &DevCluster) -> Target {
     Target::new(addresses, processes, &cluster.token, &ca)
 }
 
-/// Where the nodes publish their metrics.
+/// Returns the address of each node's metrics endpoint.
 pub fn metrics(cluster: &DevCluster) -> Vec<SocketAddr> {
     cluster.nodes.iter().map(|node| address(&node.admin_address)).collect()
 }
 
-/// A new key each time; its name begins with this.
+/// Returns a workload in which each request creates a new key whose name starts with `prefix`.
 pub fn create(target: &Target, prefix: &str) -> Load {
     let (token, prefix) = (target.token.clone(), prefix.to_owned());
     Load::new(move |name| {
@@ -34,9 +35,9 @@ fn address(text: &str) -> SocketAddr {
     text.parse().expect("dev listens on 127.0.0.1")
 }
 
-/// A size from the environment.
+/// Reads a benchmark parameter from environment variable `name`, or returns the given default.
 pub fn size<T: FromStr>(name: &str, small: T) -> T {
     std::env::var(name).map_or(small, |text| {
-        text.parse().unwrap_or_else(|_| panic!("{name} is a number, got {text}"))
+        text.parse().unwrap_or_else(|_| panic!("{name} must be a number, got {text}"))
     })
 }

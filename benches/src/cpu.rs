@@ -1,11 +1,12 @@
-//! Processor time that processes have spent, from the kernel's accounts.
+//! Reads the CPU time of processes from `/proc`.
 
 use std::fs;
 
-/// Seconds that these processes have spent in all, in user and kernel mode.
+/// Returns the total user and system CPU time of the processes, in seconds.
 ///
 /// # Panics
-/// When one of them has ended: what it did is no longer known.
+///
+/// Panics if a process has exited.
 pub fn seconds(processes: &[u32]) -> f64 {
     let ticks: u32 = processes.iter().map(|process| ticks(*process)).sum();
     let a_second = u32::try_from(rustix::param::clock_ticks_per_second()).expect("it is 100");
@@ -18,7 +19,8 @@ fn ticks(process: u32) -> u32 {
     parse(&stat).expect("proc(5) describes the line")
 }
 
-/// The name may hold spaces and brackets, so what is counted follows the last bracket.
+/// Parses the CPU ticks from `/proc/<pid>/stat`. Fields are counted from the last `)`, because the
+/// process name may contain spaces and parentheses.
 fn parse(stat: &str) -> Option<u32> {
     let mut fields = stat.rsplit_once(')')?.1.split_ascii_whitespace().skip(11);
     let user: u32 = fields.next()?.parse().ok()?;

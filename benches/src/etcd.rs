@@ -1,8 +1,8 @@
-//! Three processes of etcd, with TLS for clients and between peers, and what a gRPC client says to
-//! them. Everything that is not named here is etcd's own default.
+//! Runs a three-node etcd cluster for comparison, with TLS for clients and peers and otherwise
+//! default settings.
 //!
-//! Two messages do not need a compiler for protocol buffers: their fields are written by hand, as
-//! `etcdserverpb` numbers them.
+//! Only two gRPC requests are needed, so they are encoded directly with the field numbers from
+//! `etcdserverpb`.
 
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -20,12 +20,13 @@ const NODES: usize = 3;
 const START_MAX: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(50);
 
+/// A local three-node etcd cluster, killed on drop.
 #[derive(Debug)]
 pub struct Etcd {
     nodes: Vec<Node>,
     ca: String,
     version: String,
-    // The last to go: the processes write to it.
+    // Declared last, so that the directory is deleted only after the etcd processes have stopped.
     folder: TempDir,
 }
 
@@ -74,7 +75,7 @@ impl Etcd {
         etcd
     }
 
-    /// All three, asked as gRPC is: over HTTP/2.
+    /// Returns a load target for all three etcd nodes, using HTTP/2 for gRPC.
     pub fn target(&self) -> Target {
         let addresses = self.nodes.iter().map(|node| node.client).collect();
         let processes = self.nodes.iter().map(|node| node.child.id()).collect();
@@ -93,7 +94,7 @@ impl Etcd {
         self.folder.path()
     }
 
-    /// Which node says that it leads, if one does.
+    /// Returns the index of the etcd node whose metrics report it as leader.
     pub fn leader(&self) -> Option<usize> {
         let mut pages = self.nodes.iter().map(|node| scrape::page(node.metrics));
         pages.position(|page| {
@@ -116,10 +117,10 @@ impl Etcd {
         }
     }
 
-    /// How many keys it holds.
+    /// Returns the number of keys stored in etcd.
     pub async fn count(&self) -> u64 {
         const COUNT: u64 = 4;
-        // Every key is above the byte 0, and a range's end of one byte 0 means no end.
+        // In etcd, a range whose start and end are both a single zero byte selects all keys.
         let all = [field(1, &[0]), field(2, &[0]), vec![9 << 3, 1]].concat();
         let answer = self.target().answer(&grpc("/etcdserverpb.KV/Range", &all)).await;
         let message = answer.get(5..).expect("a gRPC message has a prefix of five bytes");
@@ -136,7 +137,8 @@ impl Drop for Etcd {
     }
 }
 
-/// A value of so many bytes under a new name each time, which begins with `prefix`.
+/// Returns a workload in which each request puts a `bytes`-long value under a new key that starts
+/// with `prefix`.
 pub fn put(prefix: &str, bytes: usize) -> Load {
     let (prefix, value) = (prefix.to_owned(), vec![7; bytes]);
     Load::new(move |name| {
@@ -146,7 +148,7 @@ pub fn put(prefix: &str, bytes: usize) -> Load {
     })
 }
 
-/// One unary call: a byte that says "not compressed", the length, the message.
+/// Builds a unary gRPC request: a zero compression flag, the length, and the message.
 fn grpc(path: &str, message: &[u8]) -> Request {
     let length = u32::try_from(message.len()).expect("messages are short").to_be_bytes();
     let headers =
@@ -155,7 +157,7 @@ fn grpc(path: &str, message: &[u8]) -> Request {
     Request { path: path.to_owned(), headers, body }
 }
 
-/// A field of bytes, as protocol buffers encode it.
+/// Encodes a length-delimited protobuf field.
 fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     let mut field = vec![(number << 3) | 2];
     let mut length = bytes.len();
@@ -168,7 +170,8 @@ fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     field
 }
 
-/// The value of a field that is a number; 0 if it is left out. `None` if that is no message.
+/// Decodes protobuf varint field `wanted`. Returns 0 if it is absent, or `None` if the message is
+/// malformed.
 fn number(mut message: &[u8], wanted: u64) -> Option<u64> {
     let mut found = 0;
     while !message.is_empty() {
@@ -197,7 +200,7 @@ fn varint(message: &mut &[u8]) -> Option<u64> {
     None
 }
 
-/// `ETCD_BIN`, or what is on the path.
+/// Returns the etcd binary to run: `ETCD_BIN` if set, otherwise `etcd` from `PATH`.
 fn program() -> PathBuf {
     std::env::var_os("ETCD_BIN").map_or_else(|| "etcd".into(), PathBuf::from)
 }
@@ -210,7 +213,7 @@ fn version(program: &Path) -> String {
 }
 
 fn spawn(command: &mut Command, log: &Path) -> Child {
-    // Its settings are its arguments alone.
+    // Remove `ETCD_*` variables, so that only the command line configures etcd.
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("ETCD_") {
             command.env_remove(name);
@@ -222,7 +225,7 @@ fn spawn(command: &mut Command, log: &Path) -> Child {
     command.spawn().expect("etcd can be started: install Debian's etcd-server, or set ETCD_BIN")
 }
 
-/// Three of them, that nobody listened on a moment ago.
+/// Returns three local ports that are currently free.
 fn free_ports() -> [SocketAddr; 3] {
     let listeners = [(); 3].map(|()| TcpListener::bind((Ipv4Addr::LOCALHOST, 0)));
     listeners.map(|listener| {

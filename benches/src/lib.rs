@@ -1,9 +1,9 @@
-//! What the service costs, beside a handler that does nothing but the cryptography.
+//! Benchmarks that compare Strongroom with a baseline server that does only the cryptography.
 //!
-//! A figure of requests a second says more about the machine than about the service; the ratio to
-//! [`bare`], driven by the same [`load`] in the same run, says what authentication, consensus and
-//! storage cost. The load shares the machine with what it measures, so [`cpu`] tells what each side
-//! of the wire spent: that ratio is the quieter one.
+//! Absolute throughput mostly reflects the machine. The ratio to the [`bare`] server, under the
+//! same [`load`] in the same run, shows the cost of authentication, consensus and storage. The load
+//! generator shares the machine with the server, so [`cpu`] time is also measured for each, which
+//! gives a less noisy ratio.
 
 #![forbid(unsafe_code)]
 

@@ -1,8 +1,8 @@
-//! A load generator that does as little as possible, so that the measurement is about the server.
+//! A minimal load generator, kept cheap so that the results reflect the server.
 //!
-//! Each caller has its own connection (TLS 1.3, kept alive) with one request at a time, and reads
-//! only enough of an answer to detect a failure. Everything that would spoil a measurement panics;
-//! the message includes the answer to a failed request.
+//! Each client has one persistent TLS 1.3 connection with one request in flight, and parses a
+//! response only enough to detect failure. Anything that would invalidate a measurement causes a
+//! panic, which shows the failed response.
 
 mod http1;
 mod http2;
@@ -31,9 +31,10 @@ use crate::cpu;
 /// The server under load: its processes, addresses and credentials.
 #[derive(Clone)]
 pub struct Target {
-    /// Connections are spread over them.
+    /// The server addresses. Connections are assigned to them round-robin.
     pub addresses: Vec<SocketAddr>,
-    /// All its processes, including those without a connection.
+    /// The IDs of all server processes whose CPU time is measured, including nodes that get no
+    /// client connections.
     pub processes: Vec<u32>,
     pub token: String,
     protocol: Protocol,
@@ -41,31 +42,31 @@ pub struct Target {
     tls: Arc<ClientConfig>,
 }
 
+/// The HTTP version that the load generator uses.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Protocol {
     Http1,
     Http2,
 }
 
-/// What is sent.
+/// The requests that the load generator sends.
 #[derive(Clone)]
 pub enum Load {
     /// The same request each time.
     Same(Request),
-    /// Each connection has one of these, and sends it each time.
+    /// Each connection is assigned one of these requests and repeats it.
     Each(Arc<[Request]>),
     /// A new request each time, made from a unique name.
     New(Arc<dyn Fn(String) -> Request + Send + Sync>),
 }
 
-/// When it is sent.
+/// How the load generator schedules requests.
 #[derive(Clone, Copy, Debug)]
 pub enum Pace {
-    /// Each connection sends the next request after an answer.
+    /// Closed loop: each connection sends its next request when the previous response arrives.
     Closed,
-    /// So many requests a second in total, however long the answers take. The time of a request
-    /// counts from when it was due, so that a stall counts for all requests that were due during
-    /// it.
+    /// Open loop with this many requests per second in total. Latency is measured from each
+    /// request's scheduled time, to avoid coordinated omission.
     Open(u32),
 }
 
@@ -73,13 +74,13 @@ pub enum Pace {
 #[derive(Clone, Debug)]
 pub struct Round {
     pub requests: u64,
-    /// Includes the warm-up.
+    /// The number of completed requests, including those of the warm-up.
     pub answered: u64,
     pub seconds: f64,
     pub latency_us: Histogram<u64>,
-    /// Of the target's processes.
+    /// The CPU seconds used by the server processes.
     pub server_cpu: f64,
-    /// Of this process.
+    /// The CPU seconds used by the load generator.
     pub load_cpu: f64,
 }
 
@@ -106,7 +107,7 @@ impl Target {
         }
     }
 
-    /// The same, over HTTP/2.
+    /// Returns a copy of this target that uses HTTP/2.
     #[must_use]
     pub fn http2(&self) -> Self {
         let mut tls = ClientConfig::clone(&self.tls);
@@ -114,31 +115,32 @@ impl Target {
         Self { protocol: Protocol::Http2, tls: Arc::new(tls), ..self.clone() }
     }
 
-    /// The same for callers without a token, over HTTP/1.1. Every answer must be 401.
+    /// Returns a copy of this target that sends no token and expects every response to be 401.
+    /// Works only over HTTP/1.1.
     #[must_use]
     pub fn for_strangers(&self) -> Self {
         Self { token: String::new(), expects_refusals: true, ..self.clone() }
     }
 
-    /// The same, with all connections to one of its addresses.
+    /// Returns a copy of this target that connects only to the address at `index`.
     #[must_use]
     pub fn only(&self, index: usize) -> Self {
         Self { addresses: vec![self.addresses[index]], ..self.clone() }
     }
 
-    /// One request, outside any measurement.
+    /// Sends one unmeasured JSON request and parses the response.
     pub async fn ask<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> T {
         let answer = self.answer(&Request::json(&self.token, path, body)).await;
         serde_json::from_slice(&answer).expect("the answer is of this type")
     }
 
-    /// The body of the answer to one request, outside any measurement.
+    /// Sends one unmeasured request and returns the response body.
     pub async fn answer(&self, request: &Request) -> Vec<u8> {
         let mut connection = Connection::open(self, self.addresses[0]).await;
         connection.exchange(request).await
     }
 
-    /// How long each of these takes, one after another on one connection.
+    /// Sends the requests sequentially on one connection, and returns the latency of each.
     pub async fn time_each(&self, requests: impl IntoIterator<Item = &Request>) -> Vec<Duration> {
         let mut connection = Connection::open(self, self.addresses[0]).await;
         let mut times = Vec::new();
@@ -150,7 +152,8 @@ impl Target {
         times
     }
 
-    /// Keeps `connections` busy for so long. Handshakes come before, and so does a warm-up.
+    /// Runs the workload on `connections` connections and measures it for `span`, excluding
+    /// handshakes and a warm-up.
     pub async fn drive(
         &self,
         load: &Load,
@@ -184,8 +187,8 @@ impl Target {
 
         let (mut latency_us, mut answered) = (histogram(), 0);
         for caller in callers {
-            let (seen, sent) = caller.await.expect("a caller panics with what it was answered");
-            latency_us.add(&seen).expect("they are alike");
+            let (seen, sent) = caller.await.expect("a client task failed");
+            latency_us.add(&seen).expect("the histograms have the same bounds");
             answered += sent;
         }
         let (requests, seconds) = (latency_us.len(), span.as_secs_f64());
@@ -200,7 +203,7 @@ impl fmt::Debug for Target {
 }
 
 impl Load {
-    /// The same request to this path again and again.
+    /// Returns a workload that repeats one JSON request.
     pub fn same(target: &Target, path: &str, body: &impl Serialize) -> Self {
         Self::Same(Request::json(&target.token, path, body))
     }
@@ -227,8 +230,8 @@ struct Schedule {
 }
 
 impl Schedule {
-    /// Waits until the next request is due, and returns since when its caller waits. No request is
-    /// due at `end` or later.
+    /// Waits until the next request is due, and returns the instant from which to measure its
+    /// latency. Returns `None` from `end` on.
     async fn next(&self, end: Instant) -> Option<Instant> {
         let now = Instant::now();
         let Pace::Open(rate) = self.pace else { return (now < end).then_some(now) };
@@ -237,13 +240,14 @@ impl Schedule {
         if due >= end || due <= now {
             return (due < end).then_some(due);
         }
-        // The timer's delay does not count.
+        // Measure from the actual wake-up, so that timer inaccuracy is not counted as latency.
         sleep_until(due).await;
         Some(Instant::now())
     }
 }
 
-/// How long each measured request took, and how many there were in all.
+/// Runs one client. Returns the latencies within the measurement window and the total number of
+/// requests.
 async fn call(
     mut connection: Connection,
     index: usize,
@@ -262,7 +266,8 @@ async fn call(
         };
         answered += 1;
         let done = Instant::now();
-        // Counted by when it ended, so that a request a second is a request a second.
+        // Count requests by completion time, so that the rate is the true throughput during the
+        // window.
         if measured.contains(&done) {
             let waited = u64::try_from((done - since).as_micros()).unwrap_or(u64::MAX);
             latency_us.saturating_record(waited.max(1));
@@ -295,7 +300,7 @@ impl Connection {
         }
     }
 
-    /// The body of the answer.
+    /// Sends a request and returns the response body.
     async fn exchange(&mut self, request: &Request) -> Vec<u8> {
         match self {
             Self::Http1(connection) => connection.exchange(request).await,

@@ -1,18 +1,19 @@
-//! Memory and disk that a process and its files take, from the kernel's accounts.
+//! Measures the memory usage of a process and the disk usage of a directory.
 
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// MiB of this process in memory, now and at most so far.
+/// Returns the current and peak resident memory of this process, in MiB.
 ///
 /// # Panics
-/// When the kernel does not say.
+///
+/// Panics if `/proc` cannot be read.
 pub fn resident() -> (u64, u64) {
     resident_of(std::process::id())
 }
 
-/// The same of another process.
+/// Returns the current and peak resident memory of `process`, in MiB.
 pub fn resident_of(process: u32) -> (u64, u64) {
     let status = fs::read_to_string(format!("/proc/{process}/status")).expect("it runs");
     let field = |name: &str| {
@@ -23,7 +24,7 @@ pub fn resident_of(process: u32) -> (u64, u64) {
     (field("VmRSS"), field("VmHWM"))
 }
 
-/// Bytes that a directory takes on its disk. Files that vanish meanwhile take none.
+/// Returns a directory's disk usage in bytes. Files deleted during the scan count as zero.
 pub fn on_disk(dir: &Path) -> u64 {
     let entries = fs::read_dir(dir).into_iter().flatten().flatten();
     entries

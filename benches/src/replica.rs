@@ -1,4 +1,4 @@
-//! A replica by itself, on a real disk and a real socket, without the node around it.
+//! Runs a Raft replica with a real disk and socket, but without the rest of the server.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -25,17 +25,17 @@ use trust::Operators;
 const CLUSTER: ClusterId = ClusterId([7; 16]);
 const LINEAGE: Lineage = Lineage([8; 16]);
 
-/// Of a wrapped AES-256 key: see `crypto::wrapped`.
+/// The size of a wrapped AES-256 key.
 const BLOB_BYTES: usize = 87;
 
-/// Where the replicas of one run find each other: each leaves its key and its address in a file.
+/// File-based peer discovery: each replica writes its address and public key to a shared directory.
 #[derive(Clone, Debug)]
 pub struct Meeting {
     dir: PathBuf,
     roster: FixedRoster,
 }
 
-/// One replica that is served to the others.
+/// A running replica that accepts connections from its peers.
 #[derive(Debug)]
 pub struct Node {
     pub replica: Replica,
@@ -52,10 +52,11 @@ impl Meeting {
         self.dir.join(format!("n{node}.card"))
     }
 
-    /// Waits until the other one has come, and lets it in.
+    /// Waits until `node` has published its public key, and allows it to connect.
     ///
     /// # Panics
-    /// When its card is no card.
+    ///
+    /// Panics if the node's discovery file is malformed.
     pub async fn await_node(&self, node: u64) {
         let card = loop {
             match fs::read(self.card(node)) {
@@ -63,7 +64,7 @@ impl Meeting {
                 Err(_) => sleep(Duration::from_millis(20)).await,
             }
         };
-        let (_, spki): (String, Vec<u8>) = serde_json::from_slice(&card).expect("it is a card");
+        let (_, spki): (String, Vec<u8>) = serde_json::from_slice(&card).expect("the discovery file is valid");
         self.roster.admit(node, &spki);
     }
 }
@@ -74,17 +75,18 @@ impl Addresses for Meeting {
         serde_json::from_slice::<(String, Vec<u8>)>(&card).ok().map(|(address, _)| address)
     }
 
-    /// Nobody is asked at a start: how long it takes is to be this node's own doing.
+    /// Reports no members, so that the measured startup time includes no queries to peers.
     fn members(&self) -> Vec<NodeId> {
         Vec::new()
     }
 }
 
 impl Node {
-    /// A new replica, or the one that is there. Tells how long that took.
+    /// Creates or reopens a replica, and returns it with the time that this took.
     ///
     /// # Panics
-    /// When it does not start.
+    ///
+    /// Panics if the replica fails to start.
     pub async fn start(
         meeting: &Meeting,
         node: u64,
@@ -110,7 +112,7 @@ impl Node {
         let address = listener.local_addr().expect("an address").to_string();
         let card = serde_json::to_vec(&(address, identity.spki())).expect("it is plain data");
         let aside = meeting.dir.join(format!("n{node}.aside"));
-        fs::write(&aside, card).expect("it is written");
+        fs::write(&aside, card).expect("write succeeds");
         fs::rename(aside, meeting.card(node)).expect("it is published");
         let stop = CancellationToken::new();
         let service = Arc::new(replica.handler());
@@ -128,27 +130,30 @@ impl Node {
     }
 }
 
-/// Commits a command that must be applied.
+/// Commits a command, asserts that it succeeded, and returns its latency.
 pub async fn done(node: &Node, command: Command) -> Duration {
     let began = Instant::now();
-    let committed = node.replica.propose(command, in_time()).await.expect("it is committed");
+    let committed = node.replica.propose(command, in_time()).await.expect("the proposal commits");
     assert!(committed.outcome.is_ok(), "{:?}", committed.outcome);
     began.elapsed()
 }
 
-/// Far enough away for whatever is asked of a replica here.
+/// Returns a deadline long enough for any replica operation in the benchmarks.
 pub fn in_time() -> Instant {
     Instant::now() + Duration::from_mins(5)
 }
 
+/// Returns the current wall-clock time.
+///
 /// # Panics
-/// After the year 500 million.
+///
+/// Panics if the system clock is out of range.
 pub fn now() -> Time {
     let since = std::time::SystemTime::UNIX_EPOCH.elapsed().expect("it is later than 1970");
     Time(u64::try_from(since.as_millis()).expect("it is not that late"))
 }
 
-/// Sixteen bytes that look random, as real ids are, and are the same in every process of a run.
+/// Derives an ID that looks random, like a real one, but is the same in every benchmark process.
 fn id(kind: u64, number: u64) -> [u8; 16] {
     let mix = |mut x: u64| {
         x ^= x >> 33;
@@ -168,7 +173,8 @@ fn blob(number: u64, version: u32) -> Vec<u8> {
     (0..).flat_map(|part| id(u64::from(version) << 8 | part, number)).take(BLOB_BYTES).collect()
 }
 
-/// A command as `decision` proposes it for a caller. Each needs a number of its own.
+/// Wraps a change in a command, as if a client had requested it. `number` determines the operation
+/// ID and must be unique.
 fn told(number: u64, change: Change) -> Command {
     Command {
         at: now(),
@@ -186,7 +192,7 @@ pub fn key_id(key: u64) -> KeyId {
 
 fn name(key: u64) -> KeyName {
     let name = format!("tenant-{:03}.orders-{key:07}", key % 997);
-    KeyName::new(name).expect("it is one")
+    KeyName::new(name).expect("the value is valid")
 }
 
 pub fn create_key(number: u64, key: u64) -> Command {
@@ -199,14 +205,15 @@ pub fn rotate_key(number: u64, key: u64, from: u32) -> Command {
     told(number, Change::from(RotateKey { target, from: Version(from), wrapped }))
 }
 
-/// From then on each change has a leaf.
+/// Returns the commands that enable the audit log, after which every change produces an audit leaf.
 pub fn begin_audit() -> [Command; 2] {
     let begin = BeginAudit { name: "strongroom".into(), segment_level: 16 };
     [SwitchFormat { to: AUDIT_FORMAT }.into(), begin.into()]
         .map(|change| Command { by: Principal::Cluster, ..told(u64::MAX, change) })
 }
 
-/// A batch of encryptions under a key of [`create_key`]. Failed items get the same leaves, and are not counted.
+/// Builds the command that records `count` encryptions. Unless `is_counted`, they are marked as
+/// failed, which still produces audit leaves but skips the usage counters.
 pub fn encryptions(number: u64, key: u64, count: u64, is_counted: bool) -> Command {
     let (roles, namespace, policies, anchors, valid_until) = Default::default();
     let by = Principal::Token(TokenId(id(4, 1)));
@@ -243,19 +250,20 @@ pub fn encryptions(number: u64, key: u64, count: u64, is_counted: bool) -> Comma
     Command { by: Principal::Cluster, ..told(number, batch.into()) }
 }
 
-/// Carries the log's clock to now.
+/// Builds a command that advances the cluster's replicated clock to the current time.
 pub fn tick(number: u64) -> Command {
     let readings = BTreeMap::from([(NodeId(1), now())]);
     Command { by: Principal::Cluster, ..told(number, Change::from(Tick { readings })) }
 }
 
-/// Whether a key of [`create_key`] is there, and in which version.
+/// Returns the primary version of benchmark key number `key`, or `None` if it does not exist.
 ///
 /// # Panics
-/// When the records can not be read.
+///
+/// Panics if the records cannot be read.
 pub fn version(records: &impl model::Records, key: u64) -> Option<u32> {
     let found = model::view::key(records, &Namespace::default(), &name(key));
-    found.expect("it reads").map(|key| key.primary.0)
+    found.expect("read succeeds").map(|key| key.primary.0)
 }
 
 fn new_key(key: u64, namespace: Namespace, name: KeyName) -> CreateKey {
@@ -277,11 +285,14 @@ fn new_key(key: u64, namespace: Namespace, name: KeyName) -> CreateKey {
 }
 
 fn label(text: &str) -> Label {
-    Label::value(text).expect("it is one")
+    Label::value(text).expect("the value is valid")
 }
 
+/// Builds the command that bootstraps a single-node cluster.
+///
 /// # Panics
-/// Never: its names are good.
+///
+/// Panics only if the hard-coded names are invalid.
 pub fn initialise() -> Command {
     let node = NodeId(1);
     let ca = KeyName::new("ca").expect("it is a name");

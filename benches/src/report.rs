@@ -1,4 +1,4 @@
-//! Rounds of several subjects, what they come to, and how it is said.
+//! Aggregates benchmark rounds and formats the results.
 
 use std::fmt::Write as _;
 use std::process::ExitCode;
@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use crate::load::Round;
 
-/// The middle of some values, with the least and the greatest.
+/// The median, minimum and maximum of a set of values.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize)]
 pub struct Spread {
     pub median: f64,
@@ -15,15 +15,15 @@ pub struct Spread {
     pub max: f64,
 }
 
-/// What one subject did over all rounds.
+/// The results of one benchmark scenario, aggregated over all rounds.
 #[derive(Clone, Debug, Serialize)]
 pub struct Row {
     pub subject: String,
     pub requests: u64,
     pub rate: Spread,
-    /// Of all the subject's processes, for one request.
+    /// CPU microseconds per request, summed over all server processes.
     pub server_cpu_us: Spread,
-    /// Of the load, for one request.
+    /// The load generator's CPU microseconds per request.
     pub load_cpu_us: Spread,
     pub p50_us: u64,
     pub p99_us: u64,
@@ -32,13 +32,16 @@ pub struct Row {
 }
 
 impl Spread {
+    /// Computes the median, minimum and maximum.
+    ///
     /// # Panics
-    /// When there are none.
+    ///
+    /// Panics if `values` is empty.
     pub fn of(values: impl IntoIterator<Item = f64>) -> Self {
         let mut values: Vec<f64> = values.into_iter().collect();
         values.sort_by(f64::total_cmp);
         let (Some(min), Some(max)) = (values.first(), values.last()) else {
-            panic!("a spread of nothing");
+            panic!("there must be at least one value");
         };
         let half = values.len() / 2;
         let median = if values.len() % 2 == 1 {
@@ -49,7 +52,8 @@ impl Spread {
         Self { median, min: *min, max: *max }
     }
 
-    /// Round by round, as what disturbs one round disturbs both of its halves.
+    /// Summarizes the ratio of a metric between two scenarios. Ratios are taken per round, so that
+    /// noise common to both cancels out.
     pub fn of_ratios(over: &[Round], under: &[Round], of: impl Fn(&Round) -> f64) -> Self {
         Self::of(over.iter().zip(under).map(|(over, under)| of(over) / of(under)))
     }
@@ -64,7 +68,7 @@ impl Row {
     pub fn new(subject: &str, rounds: &[Round]) -> Self {
         let mut latency_us = rounds[0].latency_us.clone();
         for round in &rounds[1..] {
-            latency_us.add(&round.latency_us).expect("they are alike");
+            latency_us.add(&round.latency_us).expect("the histograms have the same bounds");
         }
         let at = |quantile| latency_us.value_at_quantile(quantile);
         Self {
@@ -81,15 +85,17 @@ impl Row {
     }
 }
 
+/// Returns the requests per second of a round.
 pub fn rate(round: &Round) -> f64 {
     count(round) / round.seconds
 }
 
+/// Returns the server's CPU microseconds per request.
 pub fn server_cpu_us(round: &Round) -> f64 {
     each_us(round, round.server_cpu)
 }
 
-/// Of the load.
+/// Returns the load generator's CPU microseconds per request.
 pub fn load_cpu_us(round: &Round) -> f64 {
     each_us(round, round.load_cpu)
 }
@@ -103,10 +109,11 @@ fn count(round: &Round) -> f64 {
     round.requests as f64
 }
 
-/// What a measurement must come to, and whether it did.
+/// The description of a performance threshold, and whether it was met.
 pub type Bar = (&'static str, bool);
 
-/// Says how each bar went. A miss is a failure at full size only: a sample is too short to tell.
+/// Prints whether each threshold was met. A miss fails only a full-size run, because short runs are
+/// too noisy.
 pub fn judge(bars: &[Bar], is_full_size: bool) -> ExitCode {
     for (bar, holds) in bars {
         println!("{}: {bar}", if *holds { "holds" } else { "MISSED" });
@@ -115,7 +122,7 @@ pub fn judge(bars: &[Bar], is_full_size: bool) -> ExitCode {
     if is_missed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
 }
 
-/// Markdown, which is good to read as it is.
+/// Formats the results as a Markdown table.
 pub fn table(rows: &[Row]) -> String {
     let mut table = "| subject | requests/s | server CPU µs/request | load CPU µs/request | p50 ms | p99 ms | p99.9 ms |\n\
                      |---|---|---|---|---|---|---|\n"
@@ -126,7 +133,7 @@ pub fn table(rows: &[Row]) -> String {
         let (p50, p99, p999) = (ms(row.p50_us), ms(row.p99_us), ms(row.p999_us));
         let (rate, server, load) = (rate.show(0), server_cpu_us.show(1), load_cpu_us.show(1));
         writeln!(table, "| {subject} | {rate} | {server} | {load} | {p50} | {p99} | {p999} |")
-            .expect("strings take everything");
+            .expect("writing to a String cannot fail");
     }
     table
 }

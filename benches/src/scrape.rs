@@ -1,13 +1,14 @@
-//! Figures that a process publishes for Prometheus over plain HTTP.
+//! Scrapes Prometheus metrics over plain HTTP.
 
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// The sum of all series of this name at each of these addresses.
+/// Sums all series of metric `name` across the addresses.
 ///
 /// # Panics
-/// When one of them does not answer.
+///
+/// Panics if an address does not respond.
 pub fn sum(addresses: &[SocketAddr], name: &str) -> f64 {
     let each = addresses.iter().map(|address| {
         let page = page(*address).unwrap_or_else(|error| panic!("{address}: {error}"));
@@ -16,10 +17,10 @@ pub fn sum(addresses: &[SocketAddr], name: &str) -> f64 {
     each.sum()
 }
 
-/// The buckets of a histogram, summed over these addresses: each upper bound, and how many are within it.
+/// Returns a histogram's buckets as (upper bound, cumulative count), summed across the addresses.
 pub fn buckets(addresses: &[SocketAddr], name: &str) -> Vec<(f64, f64)> {
     let pages: String =
-        addresses.iter().map(|address| page(*address).expect("it answers")).collect();
+        addresses.iter().map(|address| page(*address).expect("the node responds")).collect();
     let (prefix, mut all) = (format!("{name}_bucket{{le=\""), Vec::<(f64, f64)>::new());
     for (bound, count) in
         pages.lines().filter_map(|line| line.strip_prefix(&prefix)?.split_once("\"} "))
@@ -34,7 +35,7 @@ pub fn buckets(addresses: &[SocketAddr], name: &str) -> Vec<(f64, f64)> {
     all
 }
 
-/// Interpolated within its bucket, as Prometheus does.
+/// Estimates a histogram's median by linear interpolation within its bucket, as Prometheus does.
 pub fn median(buckets: &[(f64, f64)]) -> f64 {
     let half = buckets.last().map_or(0.0, |(_, all)| all / 2.0);
     let at = buckets.partition_point(|(_, count)| *count < half);
@@ -43,6 +44,7 @@ pub fn median(buckets: &[(f64, f64)]) -> f64 {
     from + (to - from) * (half - below) / (within - below)
 }
 
+/// Fetches `/metrics` from `address`.
 pub fn page(address: SocketAddr) -> io::Result<String> {
     let mut stream = TcpStream::connect(address)?;
     stream.set_read_timeout(Some(Duration::from_secs(5)))?;
@@ -52,7 +54,7 @@ pub fn page(address: SocketAddr) -> io::Result<String> {
     Ok(page)
 }
 
-/// The sum of all series of this name; 0 when there is none.
+/// Sums all series of metric `name` in a scraped page. Returns 0 if there are none.
 pub fn read(page: &str, name: &str) -> f64 {
     let values = page.lines().filter_map(|line| {
         let rest = line.strip_prefix(name)?;

@@ -1,7 +1,7 @@
-//! A token by itself, measured turn by turn.
+//! Benchmarks an HSM token directly, without a server.
 //!
-//! Each turn is a process of its own: this program, started again, since PKCS#11 modules read
-//! environment variables and are initialised once.
+//! Each phase runs in a child process, because a PKCS#11 module reads its environment and is
+//! initialized only once per process.
 
 use std::fs;
 use std::path::PathBuf;
@@ -22,10 +22,12 @@ use serde::{Deserialize, Serialize};
 const NODE: &str = "raw";
 const IV: usize = 12;
 
-/// Starts this program again for a turn on the token of a home; gives what it printed.
+/// Runs one benchmark phase in a child process against the HSM token in `home`, and returns its
+/// stdout.
 ///
 /// # Panics
-/// When it fails.
+///
+/// Panics if the child fails.
 pub fn ask(home: &Home, turn: &str) -> String {
     let mut command = Command::new(std::env::current_exe().expect("this program"));
     command.arg(turn).arg(&home.folder);
@@ -39,25 +41,28 @@ pub fn ask(home: &Home, turn: &str) -> String {
     said.into_owned()
 }
 
-/// The same for a turn that prints a rate.
+/// Runs one benchmark phase in a child process, and parses its output as a rate.
 ///
 /// # Panics
-/// When it prints none.
+///
+/// Panics if the output is not a number.
 pub fn ask_rate(home: &Home, turn: &str) -> f64 {
     let said = ask(home, turn);
     said.trim().parse().unwrap_or_else(|_| panic!("{turn}: no rate in {said:?}"))
 }
 
-/// The token of a turn, and the folder with its PIN and with what a turn leaves for the next.
+/// The HSM token under test, and the directory that holds its PIN and the data passed between
+/// phases.
 #[derive(Clone, Debug)]
 pub struct Subject {
     folder: PathBuf,
-    /// Module and label; none for the embedded token.
+    /// The PKCS#11 module path and token label, or `None` for the embedded software token.
     pkcs11: Option<(PathBuf, String)>,
 }
 
 impl Subject {
-    /// The turn that this process was started for by [`ask`], and on which token.
+    /// Parses the phase name and the HSM token from a child process's arguments. Returns `None` in
+    /// the parent process.
     pub fn asked() -> Option<(String, Self)> {
         let mut words = std::env::args().skip(1);
         let (turn, folder) = (words.next()?, words.next()?.into());
@@ -65,24 +70,31 @@ impl Subject {
         Some((turn, Self { folder, pkcs11 }))
     }
 
+    /// Saves a value as JSON for a later benchmark phase.
+    ///
     /// # Panics
-    /// When it can not be written.
+    ///
+    /// Panics if the file cannot be written.
     pub fn leave(&self, name: &str, what: &impl Serialize) {
         let text = serde_json::to_vec(what).expect("JSON");
         fs::write(self.folder.join(name), text).expect("written");
     }
 
+    /// Loads a value that an earlier benchmark phase saved.
+    ///
     /// # Panics
-    /// When no earlier turn left it.
+    ///
+    /// Panics if the file is missing.
     pub fn find<T: DeserializeOwned>(&self, name: &str) -> T {
         let text = fs::read(self.folder.join(name)).expect("it was left");
         serde_json::from_slice(&text).expect("JSON")
     }
 
-    /// The token as a node has it.
+    /// Opens the token through `hsm::Slot`, as a node does.
     ///
     /// # Panics
-    /// When it does not open.
+    ///
+    /// Panics if the token cannot be opened.
     pub async fn slot(&self, workers: usize) -> Slot {
         let pin = self.folder.join("pin");
         let config = match &self.pkcs11 {
@@ -106,11 +118,12 @@ impl Subject {
         slot
     }
 
-    /// The token as PKCS#11 shows it, with a session for each thread; there is no such door to the
-    /// embedded one.
+    /// Logs in through PKCS#11 directly, with one session per thread. Returns `None` for the
+    /// embedded token, which has no PKCS#11 interface.
     ///
     /// # Panics
-    /// When nobody can log in.
+    ///
+    /// Panics if the login fails.
     pub fn log_in(&self, threads: usize) -> Option<Raw> {
         let (module, label) = self.pkcs11.as_ref()?;
         let library = Pkcs11::new(module).expect("a PKCS#11 module");
@@ -128,10 +141,11 @@ impl Subject {
     }
 }
 
-/// Puts a new KEK into a slot; gives its canary.
+/// Creates a KEK in the HSM slot, and returns its canary (a key check value).
 ///
 /// # Panics
-/// When the slot refuses it.
+///
+/// Panics if the HSM fails.
 pub async fn put_kek(slot: &Slot, kek: KekId) -> Vec<u8> {
     let own = slot.node_keys(NODE).await.expect("its keys").enrolment_spki;
     let made = slot.make_epoch(kek, vec![own]).await.expect("a KEK");
@@ -140,25 +154,28 @@ pub async fn put_kek(slot: &Slot, kek: KekId) -> Vec<u8> {
     made.canary
 }
 
-/// A PKCS#11 token with nothing around it: no queue, no recovery, no asynchronous caller; a thread for each
-/// session.
+/// Direct access to a PKCS#11 token with one thread per session, without the server's queueing,
+/// recovery or async layers.
 #[derive(Debug)]
 pub struct Raw {
     library: Pkcs11,
     sessions: Vec<Session>,
 }
 
-/// Something that a KEK opens.
+/// A key wrapped under a KEK, with its AAD.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub struct Blob {
-    /// `iv 12 | ciphertext | tag 16`
+    /// The 12-byte IV, the ciphertext and the 16-byte tag.
     pub sealed: Vec<u8>,
     pub aad: Vec<u8>,
 }
 
 impl Raw {
+    /// Looks up the PKCS#11 object handle of a KEK.
+    ///
     /// # Panics
-    /// When it is not there.
+    ///
+    /// Panics unless exactly one object matches.
     pub fn kek(&self, kek: KekId) -> ObjectHandle {
         let template = [Attribute::Class(ObjectClass::SECRET_KEY), Attribute::Id(kek.0.to_vec())];
         let found = self.sessions[0].find_objects(&template).expect("a search");
@@ -166,10 +183,11 @@ impl Raw {
         key
     }
 
-    /// How many of the items are done a second.
+    /// Runs `work` on all items, split across the sessions, and returns the items per second.
     ///
     /// # Panics
-    /// When the work does.
+    ///
+    /// Panics if `work` panics.
     pub fn rate<T: Sync>(self, items: &[T], work: impl Fn(&Session, &T) + Sync) -> f64 {
         let Self { library, sessions } = self;
         let (shares, work) = (items.chunks(items.len().div_ceil(sessions.len())), &work);
@@ -197,10 +215,11 @@ impl Raw {
     }
 }
 
-/// `C_DecryptInit` and `C_Decrypt`.
+/// Unwraps a key with `C_DecryptInit` and `C_Decrypt`.
 ///
 /// # Panics
-/// When it does not open to a key of 32 bytes.
+///
+/// Panics unless the result is a 32-byte key.
 pub fn open(session: &Session, kek: ObjectHandle, Blob { sealed, aad }: &Blob) -> Vec<u8> {
     let (iv, ciphertext) = sealed.split_at(IV);
     let mut iv = iv.to_vec();
@@ -211,10 +230,12 @@ pub fn open(session: &Session, kek: ObjectHandle, Blob { sealed, aad }: &Blob) -
     opened
 }
 
-/// `C_EncryptInit` and `C_Encrypt`, under an IV made of a number that was not used before.
+/// Wraps a key with `C_EncryptInit` and `C_Encrypt`. The IV is derived from `number`, which must be
+/// unique.
 ///
 /// # Panics
-/// When it fails.
+///
+/// Panics if the encryption fails.
 pub fn seal(session: &Session, kek: ObjectHandle, number: u64, key: &[u8], aad: &[u8]) -> Vec<u8> {
     let mut iv = [&[0; 4], &number.to_be_bytes()[..]].concat();
     let parameters = GcmParams::new(&mut iv, aad, 128.into()).expect("parameters");

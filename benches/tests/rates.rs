@@ -1,4 +1,5 @@
-//! The measurements at their smallest: that they work, not what they come to.
+//! Smoke tests that run the benchmarks at their smallest size, without checking the measured
+//! values.
 
 use std::process::Command;
 
@@ -15,7 +16,8 @@ fn every_subject_is_measured() {
     );
 }
 
-/// The program itself asserts that the policies decide, and that every refusal is a 401.
+/// The benchmark itself asserts that its policies are enforced and that every invalid token gets a
+/// 401.
 #[test]
 fn policies_are_measured_against_roles_and_one_refusal_against_another() {
     let figures = [
@@ -27,7 +29,7 @@ fn policies_are_measured_against_roles_and_one_refusal_against_another() {
     states(&mut Command::new(env!("CARGO_BIN_EXE_access-cost")), &figures);
 }
 
-/// The program itself asserts who may encrypt, and the length of every list.
+/// The benchmark itself asserts which principals may encrypt and how many items each list returns.
 #[test]
 fn principals_of_every_kind_outlast_a_kill_and_are_listed() {
     let figures = ["from the start after a kill to the first encryption", "resident MiB at most"];

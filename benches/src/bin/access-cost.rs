@@ -1,9 +1,9 @@
-//! What policies cost: encrypt under them, in turns with a cluster that has built-in roles alone.
-//! Then whether the time of a 401 tells an unknown token from a wrong secret.
+//! Measures the cost of Cedar policies on encrypt, against a cluster that uses only built-in roles.
+//! Also checks that the latency of a 401 does not reveal whether a token exists.
 //!
-//! Sizes come from the environment: `BENCH_SECONDS` a measurement, `BENCH_ROUNDS`, `BENCH_PRINCIPALS`
-//! (with two policies each), `BENCH_BINDINGS`, `BENCH_REFUSALS`. With 50 principals it fails when a
-//! bar is missed.
+//! Configure it with `BENCH_SECONDS` (per measurement), `BENCH_ROUNDS`, `BENCH_PRINCIPALS` (two
+//! policies each), `BENCH_BINDINGS` and `BENCH_REFUSALS`. With 50 or more principals, a missed
+//! threshold fails the run.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -19,11 +19,11 @@ use serde_json::{Value, json};
 use wire::{Bytes64, PutPolicy};
 
 const PRINCIPALS_FULL: usize = 50;
-/// Each has a key with its label.
+/// The number of simulated teams. Each has one key, labelled with the team's name.
 const TEAMS: usize = 5;
 const LOOPBACK: &str = "127.0.0.0/8";
 
-/// A cluster with the keys of the teams, and the tokens that use them.
+/// One of the two clusters being compared, with its test keys and tokens.
 struct Side {
     cluster: DevCluster,
     admin: Client,
@@ -31,7 +31,7 @@ struct Side {
     tokens: Vec<String>,
 }
 
-/// What a permit asks for, besides source and label.
+/// The condition that a permit policy puts on the AAD, in addition to source address and key label.
 #[derive(Clone, Copy, PartialEq)]
 enum Aad {
     Any,
@@ -51,7 +51,8 @@ async fn main() -> ExitCode {
     judge(&bars, principals >= PRINCIPALS_FULL)
 }
 
-/// Requests a CPU second with policies, over those with roles. And the side with roles.
+/// Returns the ratio of requests per CPU second with policies to that with roles only, and the
+/// roles-only cluster for reuse.
 async fn cost(name: &str, nodes: usize, principals: usize, aad: Aad) -> (f64, Side) {
     let (with, without) = tokio::join!(
         Side::start(nodes, principals, &[]),
@@ -102,8 +103,8 @@ impl Side {
         Self { cluster, admin, ids, tokens }
     }
 
-    /// For each token a permit, a forbid and a role that does not encrypt. Other people have the
-    /// rest of the bindings.
+    /// Gives each token a permit policy, a forbid policy and a role that cannot encrypt. The
+    /// remaining role bindings go to unrelated users and groups.
     async fn put_rights(&self, aad: Aad) {
         for (number, id) in self.ids.iter().enumerate() {
             self.put_permit(number, LOOPBACK, aad).await;
@@ -144,12 +145,13 @@ impl Side {
         self.admin.put_policy(&Place::Namespace, id, &policy).await.expect("it is valid");
     }
 
-    /// Each condition refuses somebody, and the audit log names the permit.
+    /// Asserts that each policy condition can deny a request, and that the audit record names the
+    /// permitting policy.
     async fn assert_that_policies_decide(&self, aad: Aad) {
         let first = self.admin.with_token(&self.tokens[0]).expect("it is a token");
         let encrypt = async |key: &str, aad: &str| {
             let request = client::Request::usage(path(key)).json(&body(aad)).expect("it is JSON");
-            first.send(request).await.expect("it answers")
+            first.send(request).await.expect("the node responds")
         };
         assert_eq!(encrypt("k1", "t0/1").await.status, 403, "the key of another team");
         assert_eq!(encrypt("retired", "t0/1").await.status, 403, "a retired key");
@@ -162,7 +164,8 @@ impl Side {
         assert_eq!(entry.policies, ["permit-0"]);
     }
 
-    /// Each connection has one principal. Under a policy on aad no two requests have the same.
+    /// Builds the encrypt workload, with one principal per connection. If the policy checks the
+    /// AAD, every request has a different one.
     fn load(&self, aad: Aad) -> Load {
         let (tokens, count) = (self.tokens.clone(), self.tokens.len());
         let request = move |connection: usize, name: &str| {
@@ -187,9 +190,10 @@ fn body(aad: &str) -> Value {
     json!({"plaintext": Bytes64(vec![7; 64]), "aad": Bytes64(aad.into())})
 }
 
-/// By how much the medians differ, at the leader or at a follower, whichever is more.
+/// Returns the relative difference in median 401 latency between an unknown token and a wrong
+/// secret, on the leader or a follower, whichever is larger.
 async fn refusals(mut side: Side) -> f64 {
-    // Else all but the first twenty would be 429.
+    // Disable throttling of failed logins, which would return 429 after the first twenty.
     for node in 0..side.cluster.nodes.len() {
         side.cluster.reconfigure(node, |config| config + "\n[access]\nfailures_max = 0\n").await;
     }
@@ -227,8 +231,8 @@ async fn difference(name: &str, node: &Target, token: &str) -> f64 {
     difference
 }
 
-/// Another text that parses as this one does: the first and the last character, which may have
-/// spare bits, stay.
+/// Shuffles an encoded token part into a different one that still parses. The first and last
+/// characters stay, because they may contain padding bits.
 fn shuffled(text: &str, random: &mut Random) -> String {
     let mut characters: Vec<_> = text.chars().collect();
     for at in 2..characters.len() - 1 {

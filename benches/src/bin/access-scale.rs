@@ -1,9 +1,9 @@
-//! A node with two identity providers, three namespaces, many principals and many keys: how fast it
-//! starts, what it takes in memory, and how long its lists take.
+//! Measures startup time, memory and list latency on a node with two identity providers, three
+//! namespaces, and many principals and keys.
 //!
-//! Sizes come from the environment: `SCALE_PRINCIPALS`, `SCALE_KEYS`. Of ten principals one is a
-//! token, one a machine, and eight are people with a session. The bars are those of a million keys
-//! and of lists in docs/reference/results.md. With 100,000 keys it fails when one is missed.
+//! Configure it with `SCALE_PRINCIPALS` and `SCALE_KEYS`. Of every ten principals, one is a token,
+//! one a machine and eight are users with a session. The thresholds are the same as in the
+//! million-key and list benchmarks. With 100,000 keys or more, a missed threshold fails the run.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -77,7 +77,8 @@ async fn main() -> ExitCode {
     judge(&bars, keys >= KEYS_FULL)
 }
 
-/// Keys and principals go to the namespaces in turn.
+/// Returns an API path in the namespace of key or principal `number`. Namespaces are assigned
+/// round-robin.
 fn path(number: usize, rest: &str) -> String {
     format!("/v1/namespaces/{}/{rest}", NAMESPACES[number % NAMESPACES.len()])
 }
@@ -94,12 +95,12 @@ async fn create_keys(client: &Client, count: usize) {
     .await;
 }
 
-/// Every namespace has the same names.
+/// Returns the name of key `number`. The same names repeat in every namespace.
 fn key_name(number: usize) -> String {
     format!("k{}", number / NAMESPACES.len())
 }
 
-/// Makes a user of its namespace, and returns its credentials.
+/// Creates principal `number` with the `user` role in its namespace, and returns its credentials.
 async fn principal(client: &Client, number: usize, signers: [&Signer; 2]) -> Vec<String> {
     let name = format!("p{number}");
     let make = async |rest: &str, body: Value| post(client, &path(number, rest), &body).await;
@@ -126,15 +127,16 @@ async fn principal(client: &Client, number: usize, signers: [&Signer; 2]) -> Vec
     }
 }
 
-/// The status of an encryption with the key of this number.
+/// Encrypts with key number `key` and returns the HTTP status.
 async fn encrypt(client: &Client, credential: &str, key: usize) -> u16 {
     let request = Request::usage(path(key, &format!("keys/{}/encrypt", key_name(key))));
     let request = request.json(&json!({"plaintext": "aGk="})).expect("it is JSON");
     let caller = client.with_token(credential).expect("it is a credential");
-    caller.send(request).await.expect("it answers").status.as_u16()
+    caller.send(request).await.expect("the node responds").status.as_u16()
 }
 
-/// In milliseconds, by the median of five. Each list must have exactly what was created.
+/// Returns the latency of the slowest list endpoint in milliseconds, as the median of five calls.
+/// Also checks the length of each list.
 async fn slowest_list(client: &Client, principals: usize, keys: usize) -> f64 {
     let began = Instant::now();
     let ordered = Request::get(path(0, "keys?order_by=created"));

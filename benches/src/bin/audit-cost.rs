@@ -1,8 +1,9 @@
-//! What the audit log costs: encrypt on three nodes, in turns with the build that has none, which
-//! `STRONGROOM_UNAUDITED` names. Then what a dead webhook costs, and what a flood of strangers leaves.
+//! Measures the cost of audit logging on encrypt with three nodes, against the build without
+//! auditing at `STRONGROOM_UNAUDITED`. Also measures the cost of unreachable webhooks, and how many
+//! audit records a flood of unauthenticated requests produces.
 //!
-//! Sizes come from the environment: `BENCH_SECONDS` a measurement, `BENCH_ROUNDS`, `BENCH_OUTAGE_SECONDS`,
-//! `BENCH_FLOOD_SECONDS`. It fails when a bar is missed.
+//! Configure it with `BENCH_SECONDS` (per measurement), `BENCH_ROUNDS`, `BENCH_OUTAGE_SECONDS` and
+//! `BENCH_FLOOD_SECONDS`. A missed threshold fails the run.
 
 use std::net::TcpListener;
 use std::path::PathBuf;
@@ -18,7 +19,8 @@ use chaos_tests::dev_cluster::{DevCluster, binary};
 use serde_json::{Value, json};
 use wire::Bytes64;
 
-/// On a slower disk the callers of a closed loop wait for it, whatever the program does.
+/// The throughput threshold applies only if the median fsync is faster than this. On a slower disk,
+/// the disk limits throughput.
 const SYNC_US_MAX: f64 = 500.0;
 
 #[tokio::main]
@@ -32,9 +34,9 @@ async fn main() -> ExitCode {
 
 async fn cost_of_records(audited: &DevCluster) -> [Bar; 4] {
     let program =
-        std::env::var_os("STRONGROOM_UNAUDITED").expect("`cargo xtask prove audit-cost` builds it");
+        std::env::var_os("STRONGROOM_UNAUDITED").expect("STRONGROOM_UNAUDITED must be set: run `cargo xtask prove audit-cost`");
     let unaudited = start(program.into()).await;
-    assert!(unaudited.client().audit().await.is_err(), "it has an audit log");
+    assert!(unaudited.client().audit().await.is_err(), "the baseline build must not have an audit log");
     let (pair, rounds) = ([target(audited), target(&unaudited)], size("BENCH_ROUNDS", 1));
     let few = compare("64 callers", &pair, Pace::Closed, 64, rounds).await;
     let [sync_us, round_us] = ["wal_sync", "audit_commit"].map(|name| {
@@ -43,7 +45,8 @@ async fn cost_of_records(audited: &DevCluster) -> [Bar; 4] {
     println!(
         "FIGURE 64 callers: p50 of fdatasync, of a commit round = {sync_us:.0} us, {round_us:.0} us"
     );
-    // The buckets are wide, and a median between their bounds must not flatter.
+    // The histogram buckets are wide, so the interpolated median may be too lenient. Use the mean
+    // if it is lower.
     let [seconds, count] = ["sum", "count"]
         .map(|it| sum(&metrics(audited), &format!("strongroom_audit_commit_seconds_{it}")));
     println!("FIGURE 64 callers: mean of a commit round = {:.0} us", 1e6 * seconds / count);
@@ -61,9 +64,10 @@ async fn cost_of_records(audited: &DevCluster) -> [Bar; 4] {
     ]
 }
 
-/// One takes connections and says nothing, one refuses them.
+/// Measures the slowdown from two dead audit webhooks: one never responds, and the other refuses
+/// connections.
 async fn cost_of_a_dead_webhook() -> Bar {
-    // Both are new, so that they differ in nothing else.
+    // Start two fresh clusters, so that the webhooks are the only difference.
     let (with, without) = (start(binary()).await, start(binary()).await);
     let silent = TcpListener::bind("127.0.0.1:0").expect("a port");
     let refusing = tokio::net::TcpSocket::new_v4().expect("a socket");
@@ -80,7 +84,7 @@ async fn cost_of_a_dead_webhook() -> Bar {
     let cost =
         compare("dead webhooks", &[target(&with), target(&without)], Pace::Closed, 64, rounds)
             .await;
-    let sinks = with.client().sinks().await.expect("it answers").sinks;
+    let sinks = with.client().sinks().await.expect("the node responds").sinks;
     println!("FIGURE dead webhooks: leaves that wait = {}", sinks[0].lag);
     ("dead webhooks: less than 5 %", cost.by_rate.min(cost.by_cpu) > 0.95)
 }
@@ -91,7 +95,7 @@ async fn flood(cluster: &DevCluster) -> Bar {
         .drive(&encrypt(&strangers), Pace::Open(20_000), 64, Duration::from_secs(seconds))
         .await;
     let query = [("principal", Some("stranger".into())), ("order", Some("oldest".into()))];
-    let mut leaves = cluster.client().audit_entries(&query).await.expect("it answers").entries;
+    let mut leaves = cluster.client().audit_entries(&query).await.expect("the node responds").entries;
     println!("FIGURE strangers: requests/s for {seconds} s = {:.0}", rate(&round));
     println!("FIGURE strangers: leaves of three nodes = {}", leaves.len());
     leaves.sort_by_key(|leaf| leaf.edge);
@@ -104,14 +108,15 @@ async fn flood(cluster: &DevCluster) -> Bar {
     )
 }
 
-/// Medians of the rounds.
+/// The throughput ratio, CPU efficiency ratio and added latency of one cluster against another, as
+/// medians over all rounds.
 struct Compared {
     by_rate: f64,
     by_cpu: f64,
     added_us: f64,
 }
 
-/// The first of the pair against the second. They take turns to begin a round.
+/// Benchmarks the first target against the second, alternating which goes first in each round.
 async fn compare(
     name: &str,
     pair: &[Target; 2],

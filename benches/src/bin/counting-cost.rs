@@ -1,8 +1,9 @@
-//! What the exact counts of keys cost an encryption.
+//! Measures how much the per-key usage counters add to the cost of an encryption.
 //!
-//! The rounds of a whole cluster differ by more than the bar. So one replica applies batches that it counts in
-//! turns with batches that it does not count, and three times the difference is held against the CPU time of
-//! an encryption on three nodes. Sizes come from the environment: `BENCH_BATCHES` a measurement, `BENCH_ROUNDS`.
+//! The effect is smaller than the noise of a whole cluster. So a single replica applies batches
+//! with and without counting, and three times the difference is compared with the CPU time of an
+//! encryption on three nodes. Configure it with `BENCH_BATCHES` (per measurement) and
+//! `BENCH_ROUNDS`.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -22,7 +23,8 @@ use wire::Bytes64;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const BAR_PERCENT: f64 = 3.0;
-/// Fewer than 64 callers bring together, and the smaller a batch is, the more a count costs.
+/// Encryptions per batch. This is conservative: 64 clients produce larger batches, in which
+/// counting costs less per operation.
 const USES: u32 = 32;
 const KEY: u64 = 1;
 
@@ -63,7 +65,7 @@ async fn main() -> ExitCode {
 async fn us_a_use(node: &Node, numbers: impl Iterator<Item = u64>, is_counted: bool) -> f64 {
     let counted = || {
         let usage = node.replica.read(|view| model::view::key_usage(view, key_id(KEY)));
-        usage.expect("it reads").all.uses
+        usage.expect("read succeeds").all.uses
     };
     let (batches, spent) = (size("BENCH_BATCHES", 100_u32), || cpu::seconds(&[std::process::id()]));
     let (before, began) = (counted(), spent());

@@ -1,13 +1,13 @@
-//! Durable creates of keys over HTTPS, committed on three nodes, beside puts of the same number of
-//! clients into three nodes of etcd on the same disk, in turns, in one run.
+//! Compares key creation on three nodes with puts on a three-node etcd cluster, in alternating
+//! rounds on the same disk.
 //!
-//! A create makes a key in the slot, wraps it there and answers when a quorum has it durably; a put
-//! stores bytes that its caller brought. Both sides get the same load program: as many connections
-//! as there are clients, TLS 1.3, HTTP/2, one request at a time on each.
+//! A create generates a key, wraps it in the HSM and commits it on a quorum; a put only stores the
+//! client's bytes. Both use the same load generator: one TLS 1.3 and HTTP/2 connection per client,
+//! with one request at a time.
 //!
-//! Sizes come from the environment (`BENCH_SECONDS` a measurement, `BENCH_ROUNDS`,
-//! `BENCH_CONNECTIONS`, `BENCH_BYTES` of a put), small by default. `CHAOS_HSM` says what the slots
-//! are. `strongroom` is found as the chaos tests find it, etcd on the path or by `ETCD_BIN`.
+//! Configure it with `BENCH_SECONDS` (per measurement), `BENCH_ROUNDS`, `BENCH_CONNECTIONS` and
+//! `BENCH_BYTES` (per put); the defaults are small. `CHAOS_HSM` selects the HSM type. `strongroom`
+//! is located as in the chaos tests, and etcd through `PATH` or `ETCD_BIN`.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -29,10 +29,10 @@ const OURS_HTTP1: &str = "create, three nodes, over HTTP/1.1";
 const ETCD: &str = "etcd put, three nodes";
 const ETCD_SPREAD: &str = "etcd put, three nodes, any asked";
 
-/// Keys that are tried out afterwards.
+/// How many of the created keys are checked afterwards by encrypting and decrypting.
 const TRIED: usize = 100;
 
-/// What a sync of a file is called: ours, and etcd's log and its database.
+/// The metrics that count Strongroom's fsyncs. For etcd, both log and database fsyncs are counted.
 const OUR_SYNCS: &[&str] = &["strongroom_wal_syncs_total"];
 const ETCD_SYNCS: &[&str] = &[
     "etcd_disk_wal_fsync_duration_seconds_count",
@@ -48,9 +48,9 @@ async fn main() {
     let hsm = Hsm::from_environment();
     let plan = Plan { nodes: 3, hsm, ..Plan::default() };
     let (ours, etcd) = (DevCluster::start(&plan).await, Etcd::start().await);
-    let (leader, etcd_leader) = (ours.leader().await, etcd.leader().expect("it has one"));
+    let (leader, etcd_leader) = (ours.leader().await, etcd.leader().expect("the value is present"));
     let device = |folder| fs::metadata(folder).expect("it is there").dev();
-    assert_eq!(device(ours.folder()), device(etcd.folder()), "they are on different disks");
+    assert_eq!(device(ours.folder()), device(etcd.folder()), "both clusters must use the same disk");
 
     let (our_target, etcd_target) = (cluster::target(&ours), etcd.target());
     let creating = |target: Target| {
@@ -83,8 +83,8 @@ async fn main() {
     }
     syncs.insert("create", all_syncs(&cluster::metrics(&ours), OUR_SYNCS) - before[0]);
     syncs.insert("etcd put", all_syncs(&etcd.metrics(), ETCD_SYNCS) - before[1]);
-    assert_eq!(ours.leader().await, leader, "our leadership moved: the rounds are not alike");
-    assert_eq!(etcd.leader(), Some(etcd_leader), "etcd's moved: the rounds are not alike");
+    assert_eq!(ours.leader().await, leader, "the leader changed, so the rounds are not comparable");
+    assert_eq!(etcd.leader(), Some(etcd_leader), "etcd's leader changed, so the rounds are not comparable");
 
     let answered = |kind: &str| {
         let rounds = seen.iter().filter(|(subject, _)| subject.starts_with(kind));
@@ -92,7 +92,7 @@ async fn main() {
     };
     let (keys, puts) = (answered("create"), answered("etcd put"));
     check(&ours, leader, keys).await;
-    assert_eq!(etcd.count().await, puts, "etcd holds another number of keys than it took");
+    assert_eq!(etcd.count().await, puts, "etcd's key count differs from the acknowledged puts");
 
     println!("FIGURE slots = {}", ours.direct(leader).health().await.expect("it serves").hsm.kind);
     println!("FIGURE etcd = {}, {bytes} bytes a put, TLS for clients and peers", etcd.version());
@@ -132,10 +132,11 @@ fn show(seen: &BTreeMap<&str, Vec<Round>>, subjects: &[&str]) {
     }
 }
 
-/// What was acknowledged is there, and some of it works on a node that did not make it.
+/// Asserts that all acknowledged keys exist, and that a sample of them works under a different
+/// leader.
 async fn check(cluster: &DevCluster, leader: usize, acknowledged: u64) {
     let keys = cluster.client().all_keys(&ListKeys::default()).await.expect("a list");
-    assert_eq!(keys.len() as u64, acknowledged, "another number of keys than was acknowledged");
+    assert_eq!(keys.len() as u64, acknowledged, "the key count differs from the acknowledged creates");
     cluster.lead((leader + 1) % 3).await;
     let client = cluster.client();
     for key in keys.iter().step_by((keys.len() / TRIED).max(1)).take(TRIED) {
@@ -148,7 +149,7 @@ async fn check(cluster: &DevCluster, leader: usize, acknowledged: u64) {
         let Ciphertext { ciphertext, .. } = client.encrypt(&key.name, &item).await.expect("a use");
         let back = Decrypt { ciphertext, aad: aad(), ..Decrypt::default() };
         let Plaintext { plaintext, .. } = client.decrypt(&key.name, &back).await.expect("a use");
-        plaintext.expose(|plaintext| assert_eq!(plaintext, vec![7; 64], "another plaintext"));
+        plaintext.expose(|plaintext| assert_eq!(plaintext, vec![7; 64], "wrong plaintext"));
     }
 }
 

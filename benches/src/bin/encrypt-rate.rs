@@ -1,8 +1,9 @@
-//! Encrypt of small values over HTTPS: a bare handler, one node and three, in turns, in one run.
+//! Measures encryption of small values over HTTPS on a minimal baseline server, one node and three
+//! nodes, in alternating rounds.
 //!
-//! Sizes come from the environment (`BENCH_SECONDS` a measurement, `BENCH_ROUNDS`,
-//! `BENCH_CONNECTIONS`, `BENCH_BYTES`, `BENCH_OPEN_RATE`), small by default. The program
-//! `strongroom` is found as the chaos tests find it: `STRONGROOM_BIN`, or beside this one.
+//! Configure it with `BENCH_SECONDS` (per measurement), `BENCH_ROUNDS`, `BENCH_CONNECTIONS`,
+//! `BENCH_BYTES` and `BENCH_OPEN_RATE`; the defaults are small. The `strongroom` binary is taken
+//! from `STRONGROOM_BIN` or from this program's directory.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use benches::report::{Row, Spread, rate, server_cpu_us, table};
 use chaos_tests::dev_cluster::{DevCluster, Hsm, Plan};
 use wire::{Bytes64, Ciphertext, CreateKey, Decrypt, Encrypt, Key, Plaintext, SecretBase64};
 
-/// The bare handler is this program: it gets the allocator that the service has.
+/// This executable also runs the baseline server, so it uses the same allocator as the real server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
@@ -56,7 +57,8 @@ async fn main() {
 
     let mut plan = Vec::new();
     for (name, target) in &subjects {
-        // The leader has its key already: it is one of the three.
+        // Create the key once per cluster. The leader-only target shares the three-node cluster,
+        // and the baseline needs no key.
         if !matches!(*name, "bare" | "three nodes, leader asked") {
             let key = CreateKey { name: NAME.to_owned(), ..CreateKey::default() };
             let _: Key = target.ask("/v1/keys", &key).await;
@@ -85,14 +87,14 @@ async fn main() {
             rounds.entry(subject.clone()).or_default().push(round);
         }
     }
-    assert_eq!(three.leader().await, leader, "the leadership moved: the rounds are not alike");
+    assert_eq!(three.leader().await, leader, "the leader changed, so the rounds are not comparable");
     show(&rounds, &plan.iter().map(|(subject, ..)| subject.as_str()).collect::<Vec<_>>());
 }
 
 fn show(rounds: &BTreeMap<String, Vec<Round>>, subjects: &[&str]) {
     let mut rows: Vec<_> =
         subjects.iter().map(|subject| Row::new(subject, &rounds[*subject])).collect();
-    // Kinds of load together, in the order in which they were measured.
+    // Group the rows by workload, in the order of measurement.
     let first = |row: &Row| {
         let kind = row.subject.split(',').next().map(str::to_owned);
         subjects.iter().position(|subject| subject.split(',').next() == kind.as_deref())
@@ -118,7 +120,7 @@ fn show(rounds: &BTreeMap<String, Vec<Round>>, subjects: &[&str]) {
     }
 }
 
-/// The two requests, tried once: what was encrypted comes back.
+/// Builds the encrypt and decrypt workloads, after checking one round trip.
 async fn uses(target: &Target, bytes: usize) -> (Load, Load) {
     let (encrypt, decrypt) =
         (format!("/v1/keys/{NAME}/encrypt"), format!("/v1/keys/{NAME}/decrypt"));
@@ -130,7 +132,7 @@ async fn uses(target: &Target, bytes: usize) -> (Load, Load) {
     let Ciphertext { ciphertext, .. } = target.ask(&encrypt, &item).await;
     let back = Decrypt { ciphertext, aad: Bytes64::default(), ..Decrypt::default() };
     let Plaintext { plaintext, .. } = target.ask(&decrypt, &back).await;
-    plaintext.expose(|plaintext| assert_eq!(plaintext, vec![7; bytes], "another plaintext"));
+    plaintext.expose(|plaintext| assert_eq!(plaintext, vec![7; bytes], "wrong plaintext"));
     (Load::same(target, &encrypt, &item), Load::same(target, &decrypt, &back))
 }
 

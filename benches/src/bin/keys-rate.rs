@@ -1,6 +1,8 @@
-//! On one node: signatures in turns with a bare handler, and batches in turns with single calls.
+//! On one node, compares signing with a minimal baseline server, and batch encryption with single
+//! calls.
 //!
-//! Sizes come from the environment: `BENCH_SECONDS` a measurement, `BENCH_ROUNDS`. It fails when a bar is missed.
+//! Configure it with `BENCH_SECONDS` (per measurement) and `BENCH_ROUNDS`. A missed threshold fails
+//! the run.
 
 use std::process::ExitCode;
 use std::time::Duration;
@@ -13,12 +15,13 @@ use chaos_tests::dev_cluster::{DevCluster, Plan};
 use serde_json::{Value, json};
 use wire::{BATCH_MAX, Bytes64};
 
-/// The bare handler is this program: it gets the allocator that the service has.
+/// This executable also runs the baseline server, so it uses the same allocator as the real server.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const SERVE: &str = "bare";
-/// Of the bare handler's requests a CPU second, for each of the signers.
+/// For each signature algorithm, the minimum requests per CPU second as a fraction of the baseline
+/// server's.
 const SIGN_BARS: [f64; 3] = [0.4, 0.8, 0.7];
 const BATCH_BAR: f64 = 8.0;
 

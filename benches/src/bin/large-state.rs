@@ -1,10 +1,10 @@
-//! A replica that holds many keys: how fast it opens, what it takes in memory and on disk, and what a
-//! snapshot does to those who wait for an answer meanwhile.
+//! Measures a replica with many keys: startup time, memory, disk usage, and write latency during
+//! snapshots.
 //!
-//! Each phase is a process of its own, so that its memory is its own. Sizes come from the environment
-//! (`LARGE_KEYS`, `LARGE_ROTATIONS`, `LARGE_RATE` creates a second while snapshots are built,
-//! `LARGE_PAIRS`, `LARGE_IDLE_SECONDS`, `LARGE_DIR`), small by default. Prints
-//! `FIGURE name = value`; with a million keys it fails when a bar is missed.
+//! Each phase runs in its own process, so that its memory is measured separately. Configure it with
+//! `LARGE_KEYS`, `LARGE_ROTATIONS`, `LARGE_RATE` (creates per second during snapshots),
+//! `LARGE_PAIRS`, `LARGE_IDLE_SECONDS` and `LARGE_DIR`; the defaults are small. Results are printed
+//! as `FIGURE name = value`. With a million keys or more, a missed threshold fails the run.
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
@@ -144,7 +144,8 @@ async fn run(phase: &str, dir: &Path, sizes: Sizes) {
     figure(&format!("{phase}_peak_mib"), whole(peak));
 }
 
-/// As a node has it, but for a small state: there everything happens as often as with a large one.
+/// Scales down the segment size and snapshot threshold for small runs, so that they roll segments
+/// and build snapshots as often as large ones.
 fn adjust(sizes: &Sizes) -> impl FnOnce(&mut Config) + use<> {
     let keys = sizes.keys;
     move |config| {
@@ -153,7 +154,8 @@ fn adjust(sizes: &Sizes) -> impl FnOnce(&mut Config) + use<> {
     }
 }
 
-/// Every command of the run has a number of its own: its operation id is made from it.
+/// Returns a counter of command numbers that are unique across phases. Operation IDs are derived
+/// from them.
 fn numbers(phase: u64) -> AtomicU64 {
     AtomicU64::new(phase << 40)
 }
@@ -166,7 +168,7 @@ async fn reopen(meeting: &Meeting, sizes: &Sizes, phase: u64) -> (Arc<Node>, Ato
     let (node, took) = Node::start(meeting, 1, adjust(sizes)).await;
     let deadline = in_time();
     while node.replica.barrier(deadline).await.is_err() {
-        assert!(Instant::now() < deadline, "it does not lead");
+        assert!(Instant::now() < deadline, "the replica did not become leader");
         sleep(Duration::from_millis(10)).await;
     }
     let numbers = numbers(phase);
@@ -175,10 +177,10 @@ async fn reopen(meeting: &Meeting, sizes: &Sizes, phase: u64) -> (Arc<Node>, Ato
 }
 
 async fn close(node: Arc<Node>) {
-    Arc::into_inner(node).expect("nobody works any more").stop().await;
+    Arc::into_inner(node).expect("all writers have finished").stop().await;
 }
 
-/// `count` commands, `WRITERS` at a time, each of a writer's own in turn.
+/// Commits `count` commands from `WRITERS` concurrent tasks, and returns the elapsed time.
 async fn everyone(
     node: &Arc<Node>,
     what: &'static str,
@@ -257,11 +259,11 @@ async fn open(meeting: &Meeting, sizes: &Sizes) {
     close(node).await;
 }
 
-/// Creates at a fixed rate, with and without a snapshot being built, in turns.
+/// Measures key creation latency at a fixed rate, alternately with and without a snapshot build.
 async fn pairs(meeting: &Meeting, sizes: &Sizes) {
     let (node, numbers, _) = reopen(meeting, sizes, 2).await;
     let numbers = Arc::new(numbers);
-    // The first after a start finds everything cold.
+    // Warm up the caches, which are cold after startup.
     load(&node, &numbers, sizes.rate, sleep(Duration::from_secs(2))).await;
     let mut p99 = [Vec::new(), Vec::new()];
     let mut p50 = [Vec::new(), Vec::new()];
@@ -302,7 +304,8 @@ async fn pairs(meeting: &Meeting, sizes: &Sizes) {
     close(node).await;
 }
 
-/// Creates at a fixed rate until `end` ends; microseconds from when each was due.
+/// Creates keys at a fixed rate until `end` completes. Returns the latencies in microseconds,
+/// measured from each request's scheduled time.
 async fn load(
     node: &Arc<Node>,
     numbers: &Arc<AtomicU64>,
@@ -320,7 +323,8 @@ async fn load(
             due = ticks.tick() => {
                 let (node, numbers) = (Arc::clone(node), Arc::clone(numbers));
                 creates.spawn(async move {
-                    // Keys of the load follow those of the fill.
+                    // These key numbers are higher than those created initially, so the names do
+                    // not collide.
                     let number = next(&numbers);
                     done(&node, create_key(number, number)).await;
                     due.elapsed()
@@ -355,7 +359,7 @@ async fn lead(meeting: &Meeting, sizes: &Sizes) {
     let last = node.replica.status().applied_index;
     await_match(&node, learner, last).await;
     let digest = serde_json::to_string(&node.replica.status().state_digest).expect("plain data");
-    std::fs::write(node.dir.with_file_name("digest"), digest).expect("it is written");
+    std::fs::write(node.dir.with_file_name("digest"), digest).expect("write succeeds");
     sleep(Duration::from_secs(1)).await;
     node.replica.remove(learner, in_time()).await.expect("it is removed");
     close(node).await;
@@ -366,7 +370,7 @@ async fn await_match(leader: &Node, member: NodeId, index: u64) {
     let deadline = in_time();
     let matched = || leader.replica.status().replication.and_then(|all| all.get(&member).copied());
     while matched() < Some(index) {
-        assert!(Instant::now() < deadline, "it does not catch up");
+        assert!(Instant::now() < deadline, "the learner did not catch up");
         sleep(Duration::from_millis(20)).await;
     }
 }
@@ -380,17 +384,18 @@ async fn learn(meeting: &Meeting, dir: &Path, sizes: &Sizes) {
         if std::fs::read_to_string(dir.join("digest")).is_ok_and(|digest| digest == ours) {
             break;
         }
-        assert!(Instant::now() < deadline, "it does not become equal");
+        assert!(Instant::now() < deadline, "the learner's digest never matched the leader's");
         sleep(Duration::from_millis(5)).await;
     }
-    assert!(node.replica.status().snapshot_index > 0, "it was sent no snapshot");
+    assert!(node.replica.status().snapshot_index > 0, "the learner received no snapshot");
     node.stop().await;
 }
 
 async fn rotate(meeting: &Meeting, sizes: &Sizes) {
     let (node, numbers, _) = reopen(meeting, sizes, 4).await;
     let keys = sizes.keys;
-    // No key is rotated by two at a time: they would refuse each other.
+    // Stride through the keys, so that no key is rotated by two writers at once. One of them would
+    // be rejected.
     let stride = (7919..8000).find(|stride| !keys.is_multiple_of(*stride));
     let stride = stride.expect("there are many numbers");
     let took = everyone(&node, "rotate", sizes.rotations, move |number| {

@@ -1,10 +1,9 @@
-//! How fast a node moves its blobs to a new epoch of the KEK with the limit off and nothing else to
-//! do, beside what its token does by itself: a decryption and an encryption for each blob, with the
-//! same number of workers, in turns, in one run, on the embedded token and on SoftHSM.
+//! Measures how fast an idle node rewraps keys after a KEK rotation, with the rate limit off. The
+//! baseline is the HSM alone doing one decryption and one encryption per key with the same number
+//! of workers.
 //!
-//! The raw side of SoftHSM is PKCS#11 with nothing around it. The embedded token has no such door:
-//! there it is the slot, with enough calls at a time that nothing but the token counts. Sizes come
-//! from the environment (`REWRAP_KEYS`, `REWRAP_ROUNDS`).
+//! For SoftHSM, the baseline calls PKCS#11 directly. The embedded token has no PKCS#11 interface,
+//! so it is saturated through `hsm::Slot`. Configure it with `REWRAP_KEYS` and `REWRAP_ROUNDS`.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -21,9 +20,9 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 use wire::{CreateKey, KekState, Patch, SettingsPatch};
 
-/// The workers of a node's slot, unless it is configured otherwise.
+/// A node's default number of HSM worker threads.
 const WORKERS: usize = 4;
-/// Blobs to a call and calls at one time: enough that nothing but the token counts.
+/// Wrapped keys per rewrap call, chosen so that the HSM is the only bottleneck.
 const CHUNK: usize = 64;
 const LANES: usize = 8;
 const OLD: KekId = KekId([1; 16]);
@@ -37,7 +36,7 @@ async fn main() {
         match turn.as_str() {
             "prepare" => prepare(&token).await,
             "raw" => println!("{}", raw(&token, keys).await),
-            other => panic!("there is no turn {other}"),
+            other => panic!("unknown phase {other}"),
         }
         return;
     }
@@ -76,7 +75,8 @@ async fn create(cluster: &DevCluster, keys: usize) {
     let next = Arc::new(AtomicUsize::new(0));
     let mut callers = JoinSet::new();
     for _ in 0..32 {
-        // At its node, without an idempotency key: a principal has ten thousand a day.
+        // Use the direct client, which sends no idempotency keys. A principal may use only 10,000
+        // of them per day.
         let (client, next) = (cluster.direct(0), Arc::clone(&next));
         callers.spawn(async move {
             loop {
@@ -92,22 +92,23 @@ async fn create(cluster: &DevCluster, keys: usize) {
     callers.join_all().await;
 }
 
-/// Blobs a second, from the first that is seen under the new epoch to the last.
+/// Rotates the KEK and returns the keys rewrapped per second, timed from the first observed
+/// progress.
 async fn rotate(cluster: &DevCluster) -> f64 {
     let client = cluster.client();
-    let before = client.cluster().await.expect("it answers").kek.epoch;
+    let before = client.cluster().await.expect("the node responds").kek.epoch;
     client.rotate_kek().await.expect("a rotation begins");
     let give_up = Instant::now() + PATIENCE;
     let mut first = None;
     loop {
-        let kek = client.cluster().await.expect("it answers").kek;
+        let kek = client.cluster().await.expect("the node responds").kek;
         let now = Instant::now();
-        assert!(now < give_up, "it does not end: {kek:?}");
+        assert!(now < give_up, "the rewrap timed out: {kek:?}");
         if kek.epoch > before && kek.rewrapped > 0 {
             let (began, had) = *first.get_or_insert((now, kek.rewrapped));
             if kek.rewrapped == kek.total {
                 let moved = kek.total - had;
-                assert!(moved * 2 > kek.total, "too few keys to see them move: {}", kek.total);
+                assert!(moved * 2 > kek.total, "too few keys to measure a rate: {}", kek.total);
                 settle(cluster).await;
                 return float(moved) / (now - began).as_secs_f64();
             }
@@ -116,7 +117,7 @@ async fn rotate(cluster: &DevCluster) -> f64 {
     }
 }
 
-/// What follows a rotation is not measured.
+/// Waits until the old KEK is retired, so that the cleanup does not affect the next measurement.
 async fn settle(cluster: &DevCluster) {
     let give_up = Instant::now() + PATIENCE;
     loop {
@@ -126,12 +127,13 @@ async fn settle(cluster: &DevCluster) {
         if over {
             return;
         }
-        assert!(Instant::now() < give_up, "it does not end: {outgoing:?}");
+        assert!(Instant::now() < give_up, "the old KEK was not retired in time: {outgoing:?}");
         sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// Leaves a blob as a key's is: 32 bytes, bound to some 120.
+/// Creates two KEKs, and saves a typical wrapped key (32 bytes, with 120 bytes of AAD) for the
+/// baseline process.
 async fn prepare(token: &Subject) {
     let slot = token.slot(1).await;
     for kek in [OLD, NEW] {
@@ -143,7 +145,7 @@ async fn prepare(token: &Subject) {
     token.leave("blob", &Blob { sealed: sealed.to_bytes(), aad });
 }
 
-/// Blobs a second that are decrypted and encrypted.
+/// Returns how many keys per second the HSM alone can decrypt and re-encrypt.
 async fn raw(token: &Subject, keys: usize) -> f64 {
     let blob: Blob = token.find("blob");
     let Some(bare) = token.log_in(WORKERS) else { return by_the_slot(token, blob, keys).await };

@@ -1,7 +1,7 @@
-//! What a cold unwrap costs, as a use of a key calls it, beside what the token does by itself: distinct
-//! keys, no cache, the same number of workers, in turns, in one run.
+//! Compares the server's uncached key unwrap path with direct PKCS#11 calls, using distinct keys
+//! and the same number of workers in alternating rounds.
 //!
-//! Sizes come from the environment (`UNWRAP_KEYS`, `UNWRAP_ROUNDS`, `UNWRAP_WORKERS`). Prints
+//! Configure it with `UNWRAP_KEYS`, `UNWRAP_ROUNDS` and `UNWRAP_WORKERS`. Results are printed as
 //! `FIGURE name = value`.
 
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use tokio::task::JoinSet;
 use wrapping::Bound;
 
 const KEK: KekId = KekId([7; 16]);
-/// Callers at a time.
+/// The number of concurrent unwrap requests.
 const CALLERS: usize = 64;
 
 #[tokio::main]
@@ -33,7 +33,7 @@ async fn main() {
             "prepare" => prepare(&token, keys).await,
             "raw" => raw(&token, workers),
             "custody" => ours(&token, workers).await,
-            other => panic!("there is no turn {other}"),
+            other => panic!("unknown phase {other}"),
         }
         return;
     }
@@ -44,7 +44,7 @@ async fn main() {
     for round in 1..=size("UNWRAP_ROUNDS", 1) {
         let raw = ask_rate(&home, "raw");
         let custody = ask_rate(&home, "custody");
-        println!("round {round}: raw {raw:.0}/s, at custody {custody:.0}/s");
+        println!("round {round}: raw {raw:.0}/s, key service {custody:.0}/s");
         raws.push(raw);
         ours.push(custody);
         ratios.push(custody / raw);

@@ -1,4 +1,4 @@
-//! HTTP/1.1, as far as a load needs it.
+//! A minimal HTTP/1.1 client for the load generator.
 
 use std::fmt::Write as _;
 use std::ops::Range;
@@ -36,7 +36,7 @@ impl Connection {
         } else {
             b"HTTP/1.1 20"
         });
-        assert!(good, "it answers {}", String::from_utf8_lossy(&self.answer));
+        assert!(good, "unexpected response: {}", String::from_utf8_lossy(&self.answer));
         self.answer[body].to_vec()
     }
 }
@@ -45,15 +45,15 @@ fn bytes(request: &Request) -> Vec<u8> {
     let Request { path, headers, body } = request;
     let mut head = format!("POST {path} HTTP/1.1\r\nhost: 127.0.0.1\r\n");
     for (name, value) in headers {
-        write!(head, "{name}: {value}\r\n").expect("strings take everything");
+        write!(head, "{name}: {value}\r\n").expect("writing to a String cannot fail");
     }
-    write!(head, "content-length: {}\r\n\r\n", body.len()).expect("strings take everything");
+    write!(head, "content-length: {}\r\n\r\n", body.len()).expect("writing to a String cannot fail");
     let mut bytes = head.into_bytes();
     bytes.extend_from_slice(body);
     bytes
 }
 
-/// The range of the body, once the head is complete.
+/// Returns the byte range of the response body, or `None` until all headers have arrived.
 fn body(answer: &[u8]) -> Option<Range<usize>> {
     const LENGTH: &[u8] = b"\r\ncontent-length: ";
     let start = find(answer, b"\r\n\r\n")? + 4;

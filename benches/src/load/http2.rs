@@ -1,4 +1,4 @@
-//! HTTP/2, and what gRPC adds to it: an answer can fail in its trailers.
+//! The load generator's HTTP/2 client. It also checks the gRPC status of responses.
 
 use http_body_util::{BodyExt, Full};
 use hyper::body::Bytes;
@@ -15,7 +15,8 @@ impl Connection {
     pub(super) async fn new(stream: TlsStream<TcpStream>) -> Self {
         let (sender, connection) =
             handshake(TokioExecutor::new(), TokioIo::new(stream)).await.expect("it speaks HTTP/2");
-        // The task ends with the sender. If it fails earlier, the next request fails.
+        // The connection task ends when `sender` is dropped. Its errors surface on the next
+        // request.
         tokio::spawn(connection);
         Self(sender)
     }
@@ -32,10 +33,10 @@ impl Connection {
         let body = body.collect().await.expect("the connection is kept alive");
         let trailers = body.trailers().cloned().unwrap_or_default();
         let body = body.to_bytes().to_vec();
-        // gRPC has its status in the trailers, or in the head of an answer without a message.
+        // gRPC puts its status in the trailers, or in the headers if the response has no body.
         let status = trailers.get("grpc-status").or(head.headers.get("grpc-status"));
         let good = head.status.is_success() && status.is_none_or(|status| status == "0");
-        assert!(good, "it answers {head:?}, {trailers:?}, {}", String::from_utf8_lossy(&body));
+        assert!(good, "unexpected response: {head:?}, {trailers:?}, {}", String::from_utf8_lossy(&body));
         body
     }
 }

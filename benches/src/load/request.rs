@@ -1,4 +1,4 @@
-//! One POST, for either version of HTTP.
+//! A POST request that can be sent over HTTP/1.1 or HTTP/2.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ impl Request {
     }
 }
 
-/// Its headers hold the caller's token.
+/// Omits the headers, because they contain the bearer token.
 impl fmt::Debug for Request {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Request").field("path", &self.path).finish_non_exhaustive()
