@@ -1,15 +1,16 @@
-//! The weaknesses of a token that an operator can accept, each by its name. A token with a weakness
-//! that is not accepted is refused.
+//! Security weaknesses of an HSM token that an operator can accept by name. A token with any other
+//! weakness is rejected.
 
 use std::fmt;
 use std::str::FromStr;
 
-/// A weakness of a token.
+/// A security weakness of an HSM token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Accept {
-    /// The token does not enforce the attributes of keys: anyone with its PIN can extract the KEK.
+    /// The token does not enforce key attributes, so anyone with its PIN can extract the KEK.
     UnenforcedTemplates,
-    /// The token has no AES-GCM: it stores the KEK sealed, and the running node has it in memory.
+    /// The token lacks AES-GCM. It stores the KEK encrypted, and the running node keeps the KEK in
+    /// memory.
     KekInMemory,
 }
 
@@ -30,9 +31,9 @@ impl fmt::Display for Accept {
     }
 }
 
-/// The name is not one of [`Accept::ALL`].
+/// The error for a weakness name that is not in [`Accept::ALL`].
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is nothing that can be accepted; there are {names}", names = names())]
+#[error("unknown weakness {0:?}; it must be one of {names}", names = names())]
 pub struct UnknownWeakness(String);
 
 fn names() -> String {

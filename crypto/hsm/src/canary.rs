@@ -1,4 +1,5 @@
-//! Checks a KEK in a slot by its canary (`crypto::canary`).
+//! Verifies a KEK in an HSM slot by decrypting its canary, a known test ciphertext
+//! (`crypto::canary`).
 
 use crate::contract::Session;
 use crate::fault::Fault;
@@ -10,8 +11,8 @@ pub(crate) fn aad(kek: KekId) -> Vec<u8> {
     crypto::canary::aad(&kek.0)
 }
 
-/// Whether the KEK decrypts its canary. Without a canary: whether it decrypts what it just
-/// encrypted.
+/// Returns whether the KEK decrypts its canary ciphertext. If there is no canary, tests an encrypt
+/// and decrypt round trip instead.
 pub(crate) fn opens(
     session: &mut dyn Session,
     kek: KekId,

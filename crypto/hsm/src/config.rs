@@ -1,4 +1,4 @@
-//! Which token a node uses, and how calls to it are run.
+//! Configuration of a node's HSM token and its worker pool.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -9,10 +9,10 @@ use secrecy::SecretString;
 use crate::accept::Accept;
 use crate::pin::PinSource;
 
-/// The token of this node.
+/// Selects and configures this node's HSM token.
 #[derive(Clone, Debug)]
 pub enum TokenConfig {
-    /// A file that this program writes; it is created if it does not exist.
+    /// A software token in a PIN-encrypted file, which is created if it does not exist.
     Embedded {
         path: PathBuf,
         pin: SecretString,
@@ -20,35 +20,36 @@ pub enum TokenConfig {
     Pkcs11(Pkcs11Config),
 }
 
-/// A token of a PKCS#11 module, found by its label, and by its serial number where labels repeat.
+/// A PKCS#11 token, identified by its label and, if labels are not unique, its serial number.
 #[derive(Clone, Debug)]
 pub struct Pkcs11Config {
     pub module: PathBuf,
     pub token_label: String,
     pub serial: Option<String>,
     pub pin: PinSource,
-    /// The directory that remembers the refused PINs of this token, over restarts. It is made if it is
-    /// missing. All programs that log in for one node name the same.
+    /// The directory that records rejected PINs across restarts. It is created if missing. All
+    /// processes that log in for one node must use the same directory.
     pub tries: PathBuf,
     pub refused_pin: RefusedPin,
-    /// The weaknesses that the operator has accepted, by name.
+    /// The token weaknesses that the operator has explicitly accepted.
     pub accept: BTreeSet<Accept>,
 }
 
-/// What is done with a PIN that the token refused before.
+/// Whether to try a PIN that the token has rejected before.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RefusedPin {
     Withhold,
-    /// An operator says that it is right now: the token gets it once, also as its last try.
+    /// Try the PIN once more at an operator's request, even if it is the last attempt before the
+    /// token locks.
     PresentOnce,
 }
 
-/// How calls to the token are run.
+/// Limits for the worker pool that runs HSM calls.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Threads, each with a session of its own.
+    /// The number of worker threads, each with its own session.
     pub workers: usize,
-    /// Calls that may wait; one more is refused as `HsmError::Busy`.
+    /// The maximum number of queued calls. Further calls fail with `HsmError::Busy`.
     pub queue: usize,
     /// How long a call may take, including its wait in the queue.
     pub deadline: Duration,

@@ -1,10 +1,11 @@
-//! The contract that every kind of token implements.
+//! The traits that every type of HSM token implements.
 //!
-//! The signatures do not show all of it. One suite of tests checks these rules on every kind:
+//! Implementations must also follow these rules, which a shared test suite checks:
 //!
-//! - A KEK is generated inside a token and leaves it only under RSA-OAEP.
-//! - An accepted KEK never leaves again. It can not wrap or unwrap keys; it does AES-GCM only.
-//! - The enrolment key unwraps and does nothing else; the identity key signs and does nothing else.
+//! - A KEK is generated inside a token and leaves it only wrapped with RSA-OAEP.
+//! - An imported KEK can never be exported. It is limited to AES-GCM and cannot wrap or unwrap key
+//!   objects.
+//! - The enrolment key can only unwrap, and the identity key can only sign.
 //! - No method returns a private key.
 
 use crypto::wrapped::Suite;
@@ -14,44 +15,46 @@ use crate::fault::Fault;
 use crate::info::Info;
 use crate::keys::{KekId, MadeEpoch, NodeKeys};
 
-/// A token, logged in.
+/// An HSM token that is open and logged in.
 pub(crate) trait Hsm: Send + Sync {
     fn info(&self) -> Info;
 
-    /// Who chooses the IVs of this token.
+    /// Returns whether the host or the token generates AES-GCM IVs.
     fn suite(&self) -> Suite {
         Suite::GivenIv
     }
 
-    /// Opens a session; it stays in the thread that opened it.
+    /// Opens a session, which must stay on the thread that opened it.
     fn session(&self) -> Result<Box<dyn Session>, Fault>;
 
-    /// Takes a recovery step, unless the token has recovered since `seen`, the generation in which
-    /// the attempt failed.
+    /// Performs a recovery step, unless another thread has already recovered the token since
+    /// generation `seen`, in which the call failed.
     fn recover(&self, step: RecoveryStep, seen: u64) -> Result<(), Fault>;
 
-    /// Presents a refused PIN once more, at the wish of an operator. Does nothing while it is logged in.
+    /// Retries a rejected PIN at an operator's request. Does nothing if already logged in.
     fn retry_pin(&self) -> Result<(), Fault> {
         Ok(())
     }
 
-    /// Grows with each recovery; sessions of an earlier generation can not be used any more.
+    /// Returns a counter that increases with each recovery. Sessions from an earlier generation are
+    /// invalid.
     fn generation(&self) -> u64;
 
-    /// Reports a successful call, so that the next recovery does not wait for a back-off.
+    /// Reports a successful call, which resets the recovery backoff.
     fn call_succeeded(&self);
 
     /// Logs out and releases the module. Called once, after the last session is gone.
     fn close(&self);
 }
 
-/// One session of one thread.
+/// An HSM session, owned by one worker thread.
 pub(crate) trait Session {
-    /// Finds or generates the two keys of a node. Refuses keys whose attributes are not as
-    /// required.
+    /// Finds or generates the node's enrolment and identity keys. Rejects existing keys with unsafe
+    /// attributes.
     fn node_keys(&mut self, name: &str) -> Result<NodeKeys, Fault>;
 
-    /// ECDSA P-256 over SHA-256 of the message, with the identity key of this name; ASN.1 DER.
+    /// Signs `message` with the named node's identity key, using ECDSA P-256 with SHA-256. Returns
+    /// an ASN.1 DER signature.
     fn sign(&mut self, name: &str, message: &[u8]) -> Result<Vec<u8>, Fault>;
 
     fn make_epoch(&mut self, kek: KekId, recipients: &[Vec<u8>]) -> Result<MadeEpoch, Fault>;
@@ -68,26 +71,26 @@ pub(crate) trait Session {
 
     fn forget(&mut self, kek: KekId) -> Result<(), Fault>;
 
-    /// AES-256-GCM, with an IV as the token's suite says.
+    /// Encrypts `key` under the KEK with AES-256-GCM and a fresh IV.
     fn wrap(&mut self, kek: KekId, key: &SecretBytes, aad: &[u8]) -> Result<Sealed, Fault>;
 
-    /// AES-256-GCM, with an IV of any suite.
+    /// Decrypts a wrapped key with AES-256-GCM. Accepts 12-byte and 16-byte IVs.
     fn unwrap(&mut self, kek: KekId, sealed: &Sealed, aad: &[u8]) -> Result<SecretBytes, Fault>;
 
-    /// Reads a KEK from the device again where this process keeps a copy, so that the next check
-    /// tests the device and not the copy. Does nothing where the device itself encrypts.
+    /// Reloads an in-memory KEK from the device, so that the next health check tests the device and
+    /// not the cached copy. Does nothing if the device performs the encryption.
     fn refresh(&mut self, _kek: KekId) -> Result<(), Fault> {
         Ok(())
     }
 
     fn random(&mut self, length: usize) -> Result<SecretBytes, Fault>;
 
-    /// Whether the device still has the identity key; never answered from a cache. Tells a token
-    /// that was removed from a KEK that is not there.
+    /// Returns whether the device still has the identity key, bypassing any cache. This
+    /// distinguishes a removed token from a missing KEK.
     fn has_identity(&mut self, name: &str) -> Result<bool, Fault>;
 }
 
-/// What is done when an attempt failed, from cheap to disruptive.
+/// The ways to recover from a failed HSM call, from least to most disruptive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum RecoveryStep {
     /// Open another session.

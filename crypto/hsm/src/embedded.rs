@@ -1,8 +1,8 @@
-//! The embedded token: a slot in a file, for machines without a device.
+//! The embedded token: a software HSM stored in a file, for machines without a hardware device.
 //!
-//! It implements the whole contract, so the code above it is the same on every machine. It does not
-//! protect keys by hardware: anyone who can read the memory of this process, or has the file and
-//! the PIN, has the KEK. It therefore logs a warning at every start, and `status` shows its kind.
+//! It implements the same traits as a PKCS#11 token but offers no hardware protection. Anyone who
+//! can read the process memory, or has the file and the PIN, can obtain the KEK. It therefore logs
+//! a warning at every startup, and `status` shows the token type.
 
 mod contents;
 mod file;

@@ -1,4 +1,4 @@
-//! The errors of this crate, separated by what the caller can do about them.
+//! This crate's errors, grouped by what the caller can do about them.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,38 +6,39 @@ use std::time::Duration;
 use crate::keys::KekId;
 use crate::metrics::Outcome;
 
-/// Why a slot can not be opened.
+/// Why an HSM slot cannot be opened.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
-    #[error("the PKCS#11 module {} can not be loaded: {reason}", path.display())]
+    #[error("the PKCS#11 module {} cannot be loaded: {reason}", path.display())]
     MissingLibrary { path: PathBuf, reason: String },
     #[error("{} is not a PKCS#11 module: it has no {symbol}", path.display())]
     NotAModule { path: PathBuf, symbol: &'static str },
     #[error("no token is labelled {label:?}; the module shows {}", list(known))]
     NoSuchToken { label: String, known: Vec<String> },
-    #[error("{count} tokens are labelled {label:?}: name the serial as well")]
+    #[error("{count} tokens are labelled {label:?}: configure the serial number as well")]
     Ambiguous { label: String, count: usize },
     #[error(
-        "the PIN is wrong; it was tried once and is not tried again, because tokens lock: put the right \
-         one into the PIN file, or, if the token has got this PIN since, run `strongroom hsm retry-pin`"
+        "the PIN is wrong; it was tried once and is not tried again, to avoid locking the token. \
+         Put the correct PIN in the PIN file or, if the token's PIN has since been changed to \
+         this one, run `strongroom hsm retry-pin`"
     )]
     WrongPin,
     #[error(
-        "the PIN is locked, expired or not set: {0}. Mend that with the tools of the token, then run \
-         `strongroom hsm retry-pin`"
+        "the PIN is locked, expired or not set: {0}. Fix this with the token vendor's tools, \
+         then run `strongroom hsm retry-pin`"
     )]
     PinRefused(String),
     #[error(
-        "the token locks after one more wrong PIN, so it gets none: log in with its own tools, or run \
-         `strongroom hsm retry-pin` if the PIN is right"
+        "the token locks after one more wrong PIN, so no login was attempted: log in with the \
+         vendor's tools, or run `strongroom hsm retry-pin` if the PIN is correct"
     )]
     LastTry,
     #[error(
-        "the program ended twice while the token checked this PIN, which may be wrong: run `strongroom \
-         hsm retry-pin` if it is right"
+        "the process exited twice while the token was checking this PIN, so the PIN may be \
+         wrong: run `strongroom hsm retry-pin` if it is correct"
     )]
     Unanswered,
-    /// Without a record of the PINs that it got, the token gets none.
+    /// The history of PIN attempts cannot be read or written. No login is attempted without it.
     #[error("the record of refused PINs {}: {reason}", path.display())]
     Tries { path: PathBuf, reason: String },
     #[error("the token file {} is damaged: {reason}", path.display())]
@@ -52,7 +53,8 @@ pub enum OpenError {
 }
 
 impl OpenError {
-    /// Whether another PIN, or an operator, has to help: trying again does not.
+    /// Returns whether the error needs a different PIN or an operator's action, so that retrying is
+    /// pointless.
     pub fn is_about_pin(&self) -> bool {
         match self {
             Self::WrongPin | Self::PinRefused(_) | Self::LastTry | Self::Unanswered => true,
@@ -69,18 +71,19 @@ impl OpenError {
     }
 }
 
-/// Why a call failed.
+/// Why an HSM call failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum HsmError {
-    /// This blob is damaged permanently; the device works.
-    #[error("the bytes do not open under the KEK, though the KEK is the right one")]
+    /// The wrapped key is corrupt. The device itself works.
+    #[error("the wrapped key is corrupt: it does not decrypt, although the KEK is correct")]
     Integrity,
     #[error("this slot does not hold the KEK {0}")]
     NoSuchKek(KekId),
-    /// The share does not decrypt, or the KEK in it does not decrypt the canary.
-    #[error("the share does not hold the KEK of this canary: {0}")]
+    /// The wrapped KEK cannot be unwrapped, or the resulting KEK does not decrypt its canary
+    /// ciphertext.
+    #[error("the wrapped KEK is invalid: {0}")]
     BadShare(String),
-    #[error("the recipient's enrolment key is not an RSA key of 3072 to 8192 bits")]
+    #[error("the recipient's enrolment key must be an RSA key of 3072 to 8192 bits")]
     BadRecipient,
     /// `node_keys` has not been called yet.
     #[error("this slot has no identity key yet")]
@@ -89,7 +92,7 @@ pub enum HsmError {
     /// enforce attributes.
     #[error("the token is refused: {0}")]
     Refused(String),
-    #[error("too many calls wait for the token")]
+    #[error("too many calls are waiting for the token")]
     Busy,
     #[error("the token did not answer in {0:?}")]
     Deadline(Duration),
@@ -100,7 +103,7 @@ pub enum HsmError {
 }
 
 impl HsmError {
-    /// As it is counted.
+    /// Returns the metric label for this error.
     pub(crate) fn outcome(&self) -> Outcome {
         match self {
             Self::Integrity => Outcome::Integrity,

@@ -1,5 +1,5 @@
-//! A scripted token for the tests of the worker and the pool: it fails, hangs or runs out of
-//! sessions when the test says so. Only `random` works; it has no keys.
+//! A scripted token for testing the worker pool. It fails, hangs or runs out of sessions on demand.
+//! It has no keys, so only `random` works.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
@@ -66,12 +66,12 @@ impl Fake {
         self.closed.load(Ordering::SeqCst)
     }
 
-    /// From here on calls hang.
+    /// Makes all subsequent calls hang.
     pub(crate) fn hang(&self) {
         self.hang.wanted.store(true, Ordering::SeqCst);
     }
 
-    /// From here on new calls do not hang; those that hang still do.
+    /// Lets new calls proceed. Calls that are already hanging stay blocked.
     pub(crate) fn stop_hanging(&self) {
         self.hang.wanted.store(false, Ordering::SeqCst);
     }
@@ -80,7 +80,7 @@ impl Fake {
         self.hang.calls.load(Ordering::SeqCst)
     }
 
-    /// Lets the calls that hang return.
+    /// Unblocks all hanging calls.
     pub(crate) fn release_calls(&self) {
         *lock(&self.hang.released) = true;
         self.hang.changed.notify_all();

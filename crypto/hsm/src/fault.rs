@@ -1,24 +1,24 @@
-//! Why one attempt at a call failed, classified by the recovery that may help.
+//! Failures of a single HSM call attempt, classified by the recovery that may help.
 //!
-//! Callers of a slot never see a [`Fault`]: they get an [`HsmError`] after recovery has ended.
+//! [`Fault`] is internal. Callers get an [`HsmError`] once recovery has been exhausted.
 
 use crate::error::HsmError;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Fault {
-    /// The device was asked and does not have the object. A token that was removed looks the same.
+    /// The device does not have the object. A removed token produces the same symptom.
     Missing(HsmError),
-    /// The session can not be used any more.
+    /// The session is no longer usable.
     Session(String),
     /// The device refuses another session, or has no memory for one.
     Full(String),
-    /// Nobody is logged in.
+    /// The session is not logged in.
     Login(String),
     /// The device or its module does not work.
     Device(String),
-    /// A blob did not decrypt. The cause may be the blob or the device.
+    /// Decryption failed, because of either a corrupt ciphertext or a failing device.
     Suspect(String),
-    /// No retry and no recovery would help.
+    /// A failure that neither a retry nor recovery can fix.
     Final(HsmError),
 }
 

@@ -1,10 +1,10 @@
-//! The health of a slot, as the health check publishes it.
+//! The result of an HSM slot's periodic health check.
 
-/// Whether the slot can be used at this moment.
+/// Whether the HSM slot is currently usable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Health {
     Healthy,
-    /// With the reason, for an operator.
+    /// The slot is unusable. The string explains why to an operator.
     Unhealthy(String),
 }
 

@@ -1,19 +1,19 @@
-//! The description of an open token.
+//! Descriptive information about an open HSM token.
 
 use std::collections::BTreeSet;
 
 use crate::accept::Accept;
 
-/// What is known about the token, for `status` and the log.
+/// Details of the HSM token, shown by `status` and in the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Info {
-    /// `embedded` or `pkcs11`.
+    /// The token type: `embedded` or `pkcs11`.
     pub kind: &'static str,
     pub label: String,
     pub serial: String,
     pub model: String,
-    /// The capabilities of the device and how it is used, in words.
+    /// A human-readable summary of the device's capabilities and how they are used.
     pub profile: String,
-    /// Its weaknesses, all of them accepted.
+    /// The token's detected weaknesses, all of which the operator has accepted.
     pub accepted: BTreeSet<Accept>,
 }

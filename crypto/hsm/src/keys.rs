@@ -1,8 +1,9 @@
-//! Names and public parts of the keys in a slot. No secret key material is in any of these types.
+//! Identifiers and public parts of the keys in an HSM slot. None of these types contains secret key
+//! material.
 
 use std::fmt;
 
-/// The identifier of a KEK, chosen by the caller that makes the epoch; `CKA_ID` on a PKCS#11 token.
+/// The ID of a KEK, chosen by the caller that generates it. Stored as `CKA_ID` on a PKCS#11 token.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KekId(pub [u8; 16]);
 
@@ -18,20 +19,20 @@ impl fmt::Display for KekId {
     }
 }
 
-/// The public halves of a node's two keys, as `SubjectPublicKeyInfo` in DER.
+/// A node's two public keys, as DER-encoded `SubjectPublicKeyInfo`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeKeys {
-    /// RSA-3072; its private half unwraps KEKs and does nothing else.
+    /// The RSA-3072 enrolment key. Its private key is used only to unwrap KEKs.
     pub enrolment_spki: Vec<u8>,
-    /// ECDSA P-256; its private half signs and does nothing else.
+    /// The ECDSA P-256 identity key. Its private key is used only to sign.
     pub identity_spki: Vec<u8>,
 }
 
-/// A new KEK that no slot holds yet: it exists only as shares for the recipients.
+/// A new KEK that no HSM has imported yet. It exists only as copies wrapped to the recipients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MadeEpoch {
-    /// One for each recipient, in the order they were given.
+    /// The KEK wrapped to each recipient, in the order in which the recipients were given.
     pub shares: Vec<Vec<u8>>,
-    /// Proves that a slot holds the right KEK.
+    /// A known plaintext encrypted under the KEK, used to verify that an HSM holds the right key.
     pub canary: Vec<u8>,
 }

@@ -1,5 +1,6 @@
-//! The keys that this process knows to be in the token: the keys of the node, and KEKs with their
-//! canaries. They tell a damaged blob or a missing KEK from a failing device.
+//! The keys that the token is expected to hold: the node's keys, and KEKs with their canary
+//! ciphertexts. Testing them distinguishes a corrupt wrapped key or a missing KEK from a failing
+//! device.
 
 use std::sync::Mutex;
 
@@ -13,7 +14,7 @@ use crate::lock::lock;
 #[derive(Default)]
 pub(crate) struct KnownKeys {
     node: Mutex<Option<String>>,
-    /// In the order they were set; the health check uses the last one.
+    /// The test ciphertext of each KEK, in insertion order. The health check uses the last one.
     canaries: Mutex<Vec<(KekId, Vec<u8>)>>,
 }
 
@@ -22,7 +23,7 @@ impl KnownKeys {
         *lock(&self.node) = Some(name);
     }
 
-    /// The name under which the token has the node's keys.
+    /// Returns the name under which the node's keys are stored in the token.
     pub(crate) fn node(&self) -> Result<String, HsmError> {
         lock(&self.node).clone().ok_or(HsmError::NoIdentity)
     }
@@ -41,15 +42,15 @@ impl KnownKeys {
         lock(&self.canaries).last().cloned()
     }
 
-    /// Finds the cause of an ambiguous fault by testing the device: is this blob damaged, does the
-    /// slot not hold the KEK, or does the device fail?
+    /// Tests the device to determine whether an ambiguous fault means a corrupt wrapped key, a
+    /// missing KEK or a device failure.
     pub(crate) fn diagnose(&self, session: &mut dyn Session, kek: KekId, fault: Fault) -> Fault {
         match fault {
             Fault::Suspect(what) => {
                 let canary = self.canary(kek);
                 match canary::opens(session, kek, canary.as_deref()) {
                     Ok(true) => Fault::Final(HsmError::Integrity),
-                    Ok(false) => Fault::Device(format!("{what}, and the canary does not open")),
+                    Ok(false) => Fault::Device(format!("{what}, and the KEK's canary does not decrypt either")),
                     Err(fault) => fault,
                 }
             }

@@ -1,11 +1,12 @@
-//! The HSM slot of a node: it holds the key encryption key (KEK), and only this crate uses the KEK.
+//! A node's HSM slot, which holds the key-encryption key (KEK). Only this crate uses the KEK.
 //!
-//! A slot is a PKCS#11 token (SoftHSM, Kryoptic, a hardware device) or the embedded token, a file
-//! that is encrypted under a PIN. Both implement one contract (`contract.rs`): a KEK is generated
-//! inside a slot, is transferred between slots only under RSA-OAEP, and is never returned to a
-//! caller. [`Slot`] is the interface for the rest of the program: asynchronous calls that run on
-//! worker threads, each with a deadline; a health check every second; and recovery from a device
-//! that lost its sessions, its login or its keys.
+//! A slot is a PKCS#11 token (SoftHSM, Kryoptic or a hardware device) or the embedded token, a file
+//! encrypted under a PIN. Both implement the traits in `contract.rs`. A KEK is generated inside a
+//! slot, is never returned to a caller, and moves between slots only as a *share*: a copy wrapped
+//! with RSA-OAEP.
+//!
+//! [`Slot`] is the public interface. It runs calls on worker threads with deadlines, checks the
+//! token's health every second, and recovers when a device loses its sessions, login or keys.
 //!
 //! This crate deliberately contains no Raft and no HTTP, and it does not cache unwrapped keys.
 

@@ -1,5 +1,5 @@
-//! A KEK in the memory of this process: always with the embedded token, with a PKCS#11 token only
-//! if the device has no AES-GCM.
+//! A KEK held in process memory. Used by the embedded token, and for PKCS#11 devices that lack
+//! AES-GCM.
 
 use aes_gcm::Aes256Gcm;
 use aes_gcm::aead::{AeadInOut, KeyInit};
@@ -14,16 +14,16 @@ use crate::{canary, spki};
 const IV: usize = 12;
 const TAG: usize = 16;
 
-/// A KEK, ready for use; wiped when it is dropped.
+/// An in-memory KEK, zeroized on drop.
 pub(crate) struct MemoryKek {
     cipher: Aes256Gcm,
-    /// Decrypts blobs of slots that choose IVs of 16 bytes.
+    /// Decrypts keys wrapped by HSMs that generate 16-byte IVs.
     iv16_cipher: Aes256Gcm16,
 }
 
 impl MemoryKek {
     pub(crate) fn new(key: &SecretBytes) -> Result<Self, HsmError> {
-        let wrong = |_| HsmError::BadShare("it does not hold 32 bytes".to_owned());
+        let wrong = |_| HsmError::BadShare("the KEK must be 32 bytes long".to_owned());
         key.expose(|key| {
             Ok(Self {
                 cipher: Aes256Gcm::new_from_slice(key).map_err(wrong)?,
@@ -47,7 +47,7 @@ impl MemoryKek {
     }
 
     pub(crate) fn open(&self, sealed: &Sealed, aad: &[u8]) -> Result<SecretBytes, Fault> {
-        let suspect = || Fault::Suspect("AES-GCM refused the tag".to_owned());
+        let suspect = || Fault::Suspect("AES-GCM authentication failed".to_owned());
         let length = sealed.ciphertext.len().checked_sub(TAG).ok_or_else(suspect)?;
         let (ciphertext, tag) = sealed.ciphertext.split_at(length);
         let tag: &[u8; TAG] = tag.try_into().expect("split at its length");
@@ -65,17 +65,18 @@ impl MemoryKek {
         })
     }
 
-    /// Refuses a KEK that does not decrypt the canary.
+    /// Verifies this KEK by decrypting its canary ciphertext.
     pub(crate) fn check(&self, kek: KekId, canary: &[u8]) -> Result<(), Fault> {
         let opened = canary::parse(canary).map(|canary| self.open(&canary, &canary::aad(kek)));
         match opened {
             Some(Ok(opened)) if canary::is_right(&opened) => Ok(()),
-            _ => Err(Fault::Final(HsmError::BadShare("it does not open the canary".to_owned()))),
+            _ => Err(Fault::Final(HsmError::BadShare("it does not decrypt the canary".to_owned()))),
         }
     }
 }
 
-/// Makes the shares and the canary of a new KEK, whose bytes are in memory only during this call.
+/// Wraps a new KEK to each recipient and creates its canary ciphertext. The plaintext KEK is not
+/// retained.
 pub(crate) fn make_epoch(
     kek: KekId,
     key: &SecretBytes,

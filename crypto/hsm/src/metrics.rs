@@ -1,9 +1,9 @@
-//! What is counted and measured of the slot.
+//! Metrics for the HSM slot.
 
 use telemetry::{Counter, Each, Gauge, Histogram, buckets};
 
 telemetry::label! {
-    /// What a call asks of the slot.
+    /// The type of an HSM call.
     Operation in "op" {
         NodeKeys = "node_keys",
         Sign = "sign",
@@ -22,7 +22,7 @@ telemetry::label! {
 }
 
 telemetry::label! {
-    /// How it ended.
+    /// The outcome of an HSM call.
     Outcome in "outcome" {
         Ok = "ok",
         Integrity = "integrity",
@@ -39,17 +39,19 @@ telemetry::label! {
 }
 
 telemetry::metrics! {
-    /// 1 while the slot passes its health check, once a second.
+    /// 1 while the HSM slot passes its health check, which runs every second.
     HEALTHY: Gauge = "strongroom_hsm_healthy";
-    /// 1 if the token is in use and would be refused as a new one. `strongroom cluster status` shows why; replace it.
+    /// 1 if the token has a weakness that is tolerated only because it already holds a KEK. Replace
+    /// the token; `strongroom cluster status` shows why.
     REPLACE: Gauge = "strongroom_hsm_replace_token";
-    /// Calls to the slot, by how they ended: `ok`, `integrity`, `no_such_kek`, `bad_share`, `bad_recipient`,
+    /// HSM calls by outcome: `ok`, `integrity`, `no_such_kek`, `bad_share`, `bad_recipient`,
     /// `no_identity`, `refused`, `busy`, `deadline`, `device`, `closed`.
     OPERATIONS: Each<(Operation, Outcome), Counter> = "strongroom_hsm_operations_total";
     /// The duration of calls to the slot, including the wait in the queue.
     OPERATION_SECONDS: Each<Operation, Histogram> = "strongroom_hsm_operation_seconds" in buckets::CALLS;
-    /// The number of workers of the slot, each with its own session.
+    /// The number of HSM worker threads, each with its own session.
     WORKERS: Gauge = "strongroom_hsm_workers";
-    /// Sessions that the token refused. After each refusal the slot has one worker less, but at least one.
+    /// Sessions that the token refused to open. Each refusal removes one worker, down to a minimum
+    /// of one.
     SESSIONS_REFUSED: Counter = "strongroom_hsm_sessions_refused_total";
 }

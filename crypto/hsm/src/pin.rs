@@ -1,6 +1,6 @@
-//! The PIN of a token: where it comes from, and whether a PKCS#11 token gets it.
+//! Reads a token's PIN and decides whether it may be used to log in.
 //!
-//! Tokens lock after a few wrong PINs, so a refused PIN is presented again only at the wish of an operator.
+//! Tokens lock after a few wrong PINs, so a rejected PIN is retried only at an operator's request.
 
 mod attempt;
 mod pins;
@@ -22,9 +22,10 @@ const LINE_BREAKS: [char; 2] = ['\r', '\n'];
 /// Where the PIN comes from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum PinSource {
-    /// A file. It is read at the start, and again after the token refused the PIN from it.
+    /// A PIN file, read at startup and again whenever the token rejects the PIN.
     File(PathBuf),
-    /// The operator enters it at the device (a PED, an operator card): `C_Login` gets no PIN.
+    /// The operator authenticates at the device, for example with a PIN pad or a card. `C_Login` is
+    /// called without a PIN.
     Protected,
 }
 
@@ -33,15 +34,15 @@ pub fn read(path: &Path) -> Result<SecretString, OpenError> {
     PinFile::read(path)?.pin
 }
 
-/// What a PIN file says.
+/// The parsed contents of a PIN file.
 #[derive(Debug)]
 pub struct PinFile {
-    /// A byte-order mark and the line breaks around it are not part of the PIN; blanks are. An empty
-    /// file is refused: somebody is writing it, and an empty PIN would use up one of the few attempts
-    /// that a token allows.
+    /// The PIN, without any byte-order mark or surrounding line breaks. Spaces are kept. An empty
+    /// file is an error: it may be half written, and an empty PIN would waste one of the token's
+    /// few login attempts.
     pub pin: Result<SecretString, OpenError>,
-    /// The PIN that version 0.1 took from the same file, where it is another one. An embedded token may
-    /// be encrypted with it.
+    /// The PIN as version 0.1 parsed it from the same file, if that differs. An older embedded
+    /// token may be encrypted with it.
     pub older: Option<SecretString>,
 }
 

@@ -1,8 +1,8 @@
-//! The worker pool: it runs calls to the token on threads of their own, each call with a deadline.
+//! The worker pool, which runs HSM calls on dedicated threads with a deadline each.
 //!
-//! A call into a PKCS#11 module can not be cancelled, so callers do not wait for the worker but for
-//! their own deadline. A supervisor checks the health of the token and replaces stuck workers. What
-//! a call does is defined in `slot.rs`, not here.
+//! A PKCS#11 call cannot be cancelled, so a caller stops waiting at its deadline even if the worker
+//! is still busy. A supervisor checks the token's health and replaces stuck workers. The calls
+//! themselves are defined in `slot.rs`.
 
 mod call;
 mod health_check;
@@ -36,7 +36,7 @@ use crate::known_keys::KnownKeys;
 use crate::lock::lock;
 use crate::metrics::{HEALTHY, Operation};
 
-/// Stops when it is dropped; the threads do not keep it alive.
+/// The pool of HSM worker threads. Dropping it stops them.
 pub(crate) struct Pool {
     hsm: Arc<dyn Hsm>,
     deadline: Duration,
@@ -71,7 +71,7 @@ impl Pool {
         self.hsm.suite()
     }
 
-    /// Blocks until the token has answered.
+    /// Retries a rejected PIN, blocking until the token responds.
     pub(crate) fn retry_pin(&self) -> Result<(), HsmError> {
         self.hsm.retry_pin().map_err(Fault::into_error)
     }
@@ -102,7 +102,7 @@ impl Pool {
         call::blocking(operation, limit, |job| self.queue.submit(job), attempt)
     }
 
-    /// Refuses new calls and lets the threads end; the last one releases the token.
+    /// Rejects new calls and tells the threads to exit. The last thread releases the token.
     pub(crate) fn stop(&self) {
         self.queue.close();
     }

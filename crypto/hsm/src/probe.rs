@@ -1,7 +1,8 @@
-//! Examines whether a token can be used, and how well: the command `strongroom hsm probe`.
+//! Implements `strongroom hsm probe`, which reports whether a token is usable and how secure and
+//! fast it is.
 //!
-//! It logs in once and leaves no changes: keys that it creates are destroyed with its session, and
-//! an embedded token that does not exist is not created.
+//! The probe logs in once and changes nothing. It creates only session keys, and does not create a
+//! missing embedded token.
 
 use std::path::PathBuf;
 
@@ -15,7 +16,7 @@ use crate::info::Info;
 use crate::report::{Finding, Report};
 use crate::{embedded, pkcs11};
 
-/// Examines the token as a node of this name with so many workers would use it. Blocks.
+/// Probes the token on behalf of the node `node` with `workers` worker threads. This call blocks.
 pub fn probe(config: TokenConfig, node: &str, workers: usize) -> Result<Report, OpenError> {
     match config {
         TokenConfig::Embedded { path, pin } => probe_embedded(path, &pin, node),
@@ -38,8 +39,8 @@ fn probe_embedded(path: PathBuf, pin: &SecretString, node: &str) -> Result<Repor
 }
 
 fn probe_pkcs11(mut config: Pkcs11Config, node: &str, workers: usize) -> Result<Report, OpenError> {
-    // With every weakness accepted the token opens, and all of it can be examined. The weaknesses
-    // that the operator has not accepted are reported as bad.
+    // Accept every weakness so that the token opens and can be fully probed. Those that the
+    // operator has not accepted are then reported as failures.
     let accepted = std::mem::replace(&mut config.accept, Accept::ALL.into());
     let token = pkcs11::Token::open(config)?;
     let mut findings = pkcs11::probe(&token, node, workers);
@@ -47,7 +48,7 @@ fn probe_pkcs11(mut config: Pkcs11Config, node: &str, workers: usize) -> Result<
         findings.push(if accepted.contains(&weakness) {
             Finding::weak("accepted weakness", format!("{what} ({weakness})"))
         } else {
-            let hint = format!("hsm.accept = [\"{weakness}\"] would take it as it is");
+            let hint = format!("set hsm.accept = [\"{weakness}\"] to use the token anyway");
             Finding::bad("weakness", format!("{what}; {hint}"))
         });
     }

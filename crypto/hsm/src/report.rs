@@ -1,8 +1,8 @@
-//! The report of a probe: what was examined, and whether it is good enough.
+//! The results of probing an HSM token.
 
 use serde::Serialize;
 
-/// The findings about one token.
+/// All findings from probing one HSM token.
 #[derive(Clone, Debug, Serialize)]
 pub struct Report {
     pub kind: &'static str,
@@ -12,22 +12,24 @@ pub struct Report {
     pub findings: Vec<Finding>,
 }
 
+/// The result of one check in a probe.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Finding {
     pub verdict: Verdict,
-    /// What was examined, in a few words.
+    /// A short name for the check.
     pub what: &'static str,
-    /// The result.
+    /// A human-readable description of the check's result.
     pub found: String,
 }
 
+/// The severity of a probe finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
     Good,
     /// The token can be used, with a limitation.
     Weak,
-    /// The token can not be used.
+    /// The token cannot be used.
     Bad,
 }
 

@@ -1,7 +1,6 @@
-//! The slot: the calls that the rest of the program can make.
+//! The public interface to a node's HSM slot.
 //!
-//! This file says what a call does; threads, deadlines and recovery are in `pool.rs` and
-//! `worker.rs`.
+//! This module defines the operations. The worker pool handles threads, deadlines and recovery.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,22 +21,23 @@ use crate::metrics::{Operation, REPLACE};
 use crate::pool::Pool;
 use crate::{embedded, pkcs11};
 
-/// Generating an RSA key takes seconds on a small device.
+/// The timeout for creating a node's keys. RSA key generation takes seconds on a small device.
 const KEY_GENERATION: Duration = Duration::from_mins(1);
 
-/// The slot of this node. Cheap to clone; dropping the last clone closes it.
+/// A handle to this node's HSM slot. It is cheap to clone, and dropping the last clone closes the
+/// slot.
 #[derive(Clone)]
 pub struct Slot {
     pool: Arc<Pool>,
     known_keys: Arc<KnownKeys>,
-    /// What the caller adds to the profile, for `status`.
+    /// An extra note appended to the device profile that `status` shows.
     remark: Option<&'static str>,
 }
 
-/// A wrapped key that is to be moved to another KEK, with its additional data before and after.
+/// A wrapped key to rewrap under another KEK, with its old and new AAD.
 #[derive(Clone, Debug)]
 pub struct Rewrap {
-    /// As [`Slot::unwrap`] takes it.
+    /// The IV and ciphertext of the wrapped key.
     pub sealed: Sealed,
     pub aad: Vec<u8>,
     pub aad_after: Vec<u8>,
@@ -52,7 +52,8 @@ impl std::fmt::Debug for Slot {
 impl Slot {
     /// Opens the token and logs in, once. Blocks until that is done (about 100 ms).
     pub fn open(config: TokenConfig, options: Options) -> Result<Self, OpenError> {
-        // A device that turns out to be weak takes it back.
+        // Clear the "replace this token" metric. Probing the device sets it again if a weakness is
+        // found.
         REPLACE.set(false);
         let hsm: Arc<dyn Hsm> = match config {
             TokenConfig::Embedded { path, pin } => Arc::new(embedded::Token::open(path, &pin)?),
@@ -61,7 +62,7 @@ impl Slot {
         Ok(Self::of(hsm, options))
     }
 
-    /// With a token that is open.
+    /// Starts the worker pool for a token that is already open.
     pub(crate) fn of(hsm: Arc<dyn Hsm>, options: Options) -> Self {
         let known_keys = Arc::new(KnownKeys::default());
         let pool = Arc::new(Pool::start(hsm, Arc::clone(&known_keys), options));
@@ -82,9 +83,9 @@ impl Slot {
         }
     }
 
-    /// Finds or generates the two keys of this node. Keys whose attributes allow anything to be
-    /// extracted are refused. From here on [`Slot::sign`] uses the identity key of this name, and
-    /// [`Slot::accept_share`] its enrolment key.
+    /// Finds or generates this node's two keys, rejecting any whose attributes would allow key
+    /// extraction. Afterwards, [`Slot::sign`] uses this identity key and [`Slot::accept_share`]
+    /// this enrolment key.
     pub async fn node_keys(&self, name: &str) -> Result<NodeKeys, HsmError> {
         let name = name.to_owned();
         let asked = name.clone();
@@ -94,14 +95,14 @@ impl Slot {
         Ok(keys)
     }
 
-    /// ECDSA P-256 over SHA-256 of the message, with the identity key; ASN.1 DER.
+    /// Signs `message` with the identity key, using ECDSA P-256 with SHA-256. Returns an ASN.1 DER
+    /// signature.
     pub async fn sign(&self, message: Vec<u8>) -> Result<Vec<u8>, HsmError> {
         let name = self.known_keys.node()?;
         self.call(Operation::Sign, move |session| session.sign(&name, &message)).await
     }
 
-    /// Does what [`Slot::sign`] does, for callers that can not wait asynchronously: the TLS
-    /// handshake.
+    /// The blocking version of [`Slot::sign`], for use in the TLS handshake.
     pub fn sign_blocking(&self, message: &[u8]) -> Result<Vec<u8>, HsmError> {
         let name = self.known_keys.node()?;
         let message = message.to_vec();
@@ -110,8 +111,8 @@ impl Slot {
             .call_blocking(Operation::Sign, limit, move |session| session.sign(&name, &message))
     }
 
-    /// Generates a KEK inside the token, wraps it to the enrolment key of every recipient, and
-    /// destroys it: afterwards it exists only in the shares, one of which should be for this slot.
+    /// Generates a KEK inside the token, wraps it to each recipient's enrolment key, and destroys
+    /// it. Only the wrapped copies remain, so the recipients should include this node.
     pub async fn make_epoch(
         &self,
         kek: KekId,
@@ -120,7 +121,8 @@ impl Slot {
         self.call(Operation::MakeEpoch, move |session| session.make_epoch(kek, &recipients)).await
     }
 
-    /// Stores a KEK permanently, after it decrypted the canary. Idempotent.
+    /// Unwraps a KEK, verifies it against its canary ciphertext, and stores it in the token.
+    /// Idempotent.
     pub async fn accept_share(
         &self,
         kek: KekId,
@@ -134,12 +136,13 @@ impl Slot {
         .await
     }
 
+    /// Returns whether the token holds this KEK.
     pub async fn holds(&self, kek: KekId) -> Result<bool, HsmError> {
         let name = self.known_keys.node().ok();
         self.call(Operation::Holds, move |session| {
             let held = session.holds(kek)?;
-            // A token that was removed lists no objects and reports no error. Then "no" is no
-            // answer.
+            // A removed token lists no objects and reports no error. Trust a negative result only
+            // if the identity key is still visible.
             if let Some(name) = name.as_deref().filter(|_| !held)
                 && !session.has_identity(name)?
             {
@@ -156,7 +159,8 @@ impl Slot {
         self.call(Operation::Forget, move |session| session.forget(kek)).await
     }
 
-    /// Who chooses the IVs when this slot wraps; it unwraps blobs of every suite.
+    /// Returns whether the host or the device generates IVs when this slot wraps a key. Unwrapping
+    /// supports both.
     pub fn suite(&self) -> Suite {
         self.pool.suite()
     }
@@ -175,7 +179,7 @@ impl Slot {
         .await
     }
 
-    /// Makes a key of random bytes from the token and wraps it as [`Slot::wrap`] does, in one call.
+    /// Generates a key from the token's RNG and wraps it like [`Slot::wrap`], in one call.
     pub async fn make_wrapped(
         &self,
         kek: KekId,
@@ -190,8 +194,8 @@ impl Slot {
         .await
     }
 
-    /// [`HsmError::Integrity`] means that this blob is damaged: the device was tested with its
-    /// canary and decrypted it.
+    /// Unwraps a key. [`HsmError::Integrity`] means that the wrapped key is corrupt, because the
+    /// device passed a test decryption with the same KEK.
     pub async fn unwrap(
         &self,
         kek: KekId,
@@ -206,9 +210,8 @@ impl Slot {
         .await
     }
 
-    /// Unwraps blobs under one KEK and wraps them under another, all in one call: the key bytes
-    /// never leave the worker. `None` stands for a damaged blob, one that [`Slot::unwrap`] would
-    /// answer with [`HsmError::Integrity`].
+    /// Rewraps keys from one KEK to another in one call, so that plaintext keys never leave the
+    /// worker thread. A corrupt key yields `None`.
     pub async fn rewrap(
         &self,
         from: KekId,
@@ -227,7 +230,8 @@ impl Slot {
         self.call(Operation::Random, move |session| session.random(length)).await
     }
 
-    /// Sets the canary of a KEK. The health check decrypts the one that was set last, each second.
+    /// Registers a KEK's canary ciphertext. The health check decrypts the most recently registered
+    /// one every second.
     pub fn set_canary(&self, kek: KekId, canary: Vec<u8>) {
         self.known_keys.set_canary(kek, canary);
     }
@@ -236,15 +240,16 @@ impl Slot {
         self.pool.health()
     }
 
-    /// Presents a PIN once more that the token refused. Only an operator knows that it is right now.
+    /// Retries a PIN that the token rejected. Call this only at an operator's request, since a
+    /// wrong PIN may lock the token.
     pub async fn retry_pin(&self) -> Result<(), HsmError> {
         let pool = Arc::clone(&self.pool);
         let retried = tokio::task::spawn_blocking(move || pool.retry_pin()).await;
         retried.map_err(|error| HsmError::Device(error.to_string()))?
     }
 
-    /// Ends the threads and releases the module, which must happen before the process exits. Other
-    /// clones of this slot answer [`HsmError::Closed`] from here on.
+    /// Stops the workers and releases the module, which must happen before the process exits. Calls
+    /// on other clones then fail with [`HsmError::Closed`].
     pub async fn close(self) {
         let (done, wait) = oneshot::channel();
         let pool = Arc::clone(&self.pool);

@@ -1,4 +1,5 @@
-//! Argon2id of a PIN. Its memory is wiped, because the hash can be computed from what it leaves there.
+//! Hashes a PIN with Argon2id. The working memory is zeroized, because the hash could be recomputed
+//! from it.
 
 use argon2::{Algorithm, Argon2, Block, Params, Version};
 use secrecy::{ExposeSecret, SecretString};

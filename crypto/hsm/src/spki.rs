@@ -5,12 +5,13 @@
 
 use crate::error::HsmError;
 
-/// `SEQUENCE { SEQUENCE { id-ecPublicKey, secp256r1 }, BIT STRING }` before the point.
+/// The fixed DER prefix of a P-256 public key: `SEQUENCE { SEQUENCE { id-ecPublicKey, secp256r1 },
+/// BIT STRING }`, up to the point.
 const P256_HEAD: [u8; 26] = [
     0x30, 0x59, 0x30, 0x13, 0x06, 0x07, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x02, 0x01, 0x06, 0x08, 0x2a,
     0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07, 0x03, 0x42, 0x00,
 ];
-/// `SEQUENCE { rsaEncryption, NULL }`
+/// The DER-encoded RSA algorithm identifier: `SEQUENCE { rsaEncryption, NULL }`.
 const RSA_ALGORITHM: [u8; 15] =
     [0x30, 0x0d, 0x06, 0x09, 0x2a, 0x86, 0x48, 0x86, 0xf7, 0x0d, 0x01, 0x01, 0x01, 0x05, 0x00];
 
@@ -18,7 +19,7 @@ const INTEGER: u8 = 0x02;
 const BIT_STRING: u8 = 0x03;
 const SEQUENCE: u8 = 0x30;
 
-/// Whether a KEK can be wrapped to this `SubjectPublicKeyInfo`, by any kind of slot.
+/// Checks that every type of token can wrap a KEK to this `SubjectPublicKeyInfo`.
 pub fn check_recipient(spki: &[u8]) -> Result<(), HsmError> {
     rsa_parts(spki).map(drop)
 }
@@ -50,7 +51,8 @@ pub(crate) fn rsa_parts(spki: &[u8]) -> Result<(Vec<u8>, Vec<u8>), HsmError> {
         let strip = |bytes: &[u8]| bytes.iter().copied().skip_while(|byte| *byte == 0).collect();
         let parts: (Vec<u8>, Vec<u8>) = (strip(modulus), strip(exponent));
         let whole = rest.is_empty() && after.is_empty() && end.is_empty() && last.is_empty();
-        // Encoding it again must give the same bytes: each key has exactly one accepted encoding.
+        // Re-encoding the key must reproduce the input, so that each key has exactly one accepted
+        // encoding.
         (whole && rsa(&parts.0, &parts.1) == spki).then_some(parts)
     };
     let parts = parse().ok_or(HsmError::BadRecipient)?;
@@ -58,7 +60,7 @@ pub(crate) fn rsa_parts(spki: &[u8]) -> Result<(Vec<u8>, Vec<u8>), HsmError> {
     if sound { Ok(parts) } else { Err(HsmError::BadRecipient) }
 }
 
-/// `SEQUENCE { r, s }` from the two halves that PKCS#11 returns.
+/// Converts a raw PKCS#11 ECDSA signature (`r || s`) to a DER `SEQUENCE { r, s }`.
 pub(crate) fn ecdsa_signature(raw: &[u8]) -> Vec<u8> {
     let (r, s) = raw.split_at(raw.len() / 2);
     element(SEQUENCE, &[integer(r), integer(s)].concat())

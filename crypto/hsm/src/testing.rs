@@ -1,7 +1,7 @@
-//! For tests of other crates: a token in memory, and an embedded token that can be pulled out and put back.
+//! Test tokens for other crates: an in-memory token, and an embedded token that can be unplugged.
 //!
-//! A file beside the token says that it is out, so a test needs nothing but the token's path. While it is out,
-//! every call and every recovery fails as those of a missing device do.
+//! A marker file next to the token simulates unplugging, so a test needs only the token's path.
+//! While the marker exists, every call and recovery fails as it would on a missing device.
 
 mod memory;
 
@@ -23,16 +23,19 @@ use crate::info::Info;
 use crate::keys::{KekId, MadeEpoch, NodeKeys};
 use crate::slot::Slot;
 
+/// Opens an embedded token that tests can unplug.
 pub fn open(path: PathBuf, pin: &SecretString, options: Options) -> Result<Slot, OpenError> {
     let present = Present(out(&path));
     let token = embedded::Token::open(path, pin)?;
     Ok(Slot::of(Arc::new(Removable { token, present }), options))
 }
 
+/// Simulates unplugging the token at this path.
 pub fn pull(token: &Path) -> io::Result<()> {
     fs::write(out(token), [])
 }
 
+/// Simulates plugging the token back in.
 pub fn put_back(token: &Path) -> io::Result<()> {
     fs::remove_file(out(token))
 }

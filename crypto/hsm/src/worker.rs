@@ -11,10 +11,10 @@ use crate::contract::{Hsm, RecoveryStep, Session};
 use crate::error::HsmError;
 use crate::fault::Fault;
 
-/// The token, and the session that this thread has with it.
+/// A worker thread's handle to the token, and its session.
 pub(crate) struct Worker {
     hsm: Arc<dyn Hsm>,
-    /// With the generation of the token in which it was opened.
+    /// The open session, and the token's recovery generation when it was opened.
     session: Option<(u64, Box<dyn Session>)>,
 }
 
@@ -23,8 +23,8 @@ impl Worker {
         Self { hsm, session: None }
     }
 
-    /// Ensures a session. Returns the reason if the device has no room for another one; all other
-    /// faults surface on the next call.
+    /// Opens a session if necessary. Returns the error message if the device's session limit is
+    /// reached. Other faults surface on the next call.
     pub(crate) fn session_refusal(&mut self) -> Option<String> {
         match self.session(self.hsm.generation()) {
             Err(Fault::Full(what)) => Some(what),
@@ -49,7 +49,8 @@ impl Worker {
                 Err(fault) => fault,
             };
             self.session = None;
-            // Neither a login nor a restart of the module makes room for a session.
+            // Logging in again or reinitializing the module does not help when the device is out of
+            // sessions.
             if matches!(fault, Fault::Full(_)) && lowest > Some(RecoveryStep::Reopen) {
                 return Err(fault.into_error());
             }
@@ -62,8 +63,8 @@ impl Worker {
         }
     }
 
-    /// The session of this generation, or a new one. A session of an earlier generation is dropped
-    /// first; the token decides whether it still has to be closed.
+    /// Returns the current session, reopening it if the token has been through a recovery since.
+    /// The stale session is dropped first.
     fn session(&mut self, generation: u64) -> Result<&mut dyn Session, Fault> {
         let kept = self.session.take().filter(|(opened_in, _)| *opened_in == generation);
         let (_, session) = self.session.insert(match kept {
@@ -73,8 +74,8 @@ impl Worker {
         Ok(&mut **session)
     }
 
-    /// Recovers by this step, or by the next one if it fails. Returns the step that is left for
-    /// this call.
+    /// Performs a recovery step, escalating if it fails. Returns the next step to try if the call
+    /// fails again.
     fn recover(&self, mut step: RecoveryStep, seen: u64) -> Result<Option<RecoveryStep>, HsmError> {
         loop {
             let next = match step {
@@ -179,7 +180,7 @@ mod tests {
         assert!(fake.recoveries().is_empty());
     }
 
-    /// A refused PIN is final: the next step would log in again.
+    /// Recovery must stop at a rejected PIN, because the next step would try the same PIN again.
     #[test]
     fn a_refused_pin_ends_the_recovery() {
         let fake = Arc::new(Fake::default());

@@ -1,5 +1,5 @@
-//! The decrypted contents of the token file. They are stored as they are here: a new field needs a
-//! new format of the file.
+//! The decrypted contents of the token file. These types are serialized directly, so adding a field
+//! requires a new file format.
 
 use std::collections::BTreeMap;
 
@@ -13,13 +13,13 @@ pub(super) struct Contents {
     pub(super) keks: BTreeMap<[u8; 16], Kek>,
 }
 
-/// PKCS#8 of both private keys.
+/// A node's two private keys in PKCS#8 format.
 #[derive(Clone, Serialize, Deserialize, Zeroize, ZeroizeOnDrop)]
 pub(super) struct NodeSecrets {
     pub(super) enrolment: Vec<u8>,
     pub(super) identity: Vec<u8>,
 }
 
-/// On the heap, so that a map that moves its entries leaves no copies behind.
+/// The bytes of a KEK, kept on the heap so that moving map entries leaves no copies in memory.
 #[derive(Clone, Serialize, Deserialize, Zeroize, ZeroizeOnDrop)]
 pub(super) struct Kek(pub(super) Vec<u8>);

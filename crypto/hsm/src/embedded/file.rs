@@ -1,4 +1,5 @@
-//! The token file on disk: one process at a time has it open, and it is always replaced as a whole.
+//! The embedded token's file. Only one process can have it open, and every write replaces it
+//! atomically.
 
 use std::ffi::OsString;
 use std::fmt::Display;
@@ -19,7 +20,8 @@ pub(super) struct TokenFile {
     key: FileKey,
 }
 
-/// Encrypts the token under another PIN. At every moment the file opens with one of the two.
+/// Re-encrypts the token file under a new PIN. The change is atomic, so one of the two PINs always
+/// works.
 pub fn change_pin(path: PathBuf, from: &SecretString, to: &SecretString) -> Result<(), OpenError> {
     let none = |_: &mut Contents| Err("there is no token file yet");
     let (file, contents) = TokenFile::open(path, from, none)?;
@@ -27,14 +29,15 @@ pub fn change_pin(path: PathBuf, from: &SecretString, to: &SecretString) -> Resu
     file.write(&contents).map_err(|error| unusable(&error))
 }
 
-/// Whether a PIN opens the token. Another process may have it open.
+/// Checks that `pin` decrypts the token file. Works even while another process has the token open.
 pub fn check_pin(path: &Path, pin: &SecretString) -> Result<(), OpenError> {
     let bytes = std::fs::read(path).map_err(|error| unusable(&error))?;
     unseal(path, &bytes, pin).map(drop)
 }
 
 impl TokenFile {
-    /// Opens the file. If there is none it is created, with contents that `complete` may change.
+    /// Opens the token file. If it does not exist, creates it with contents initialized by
+    /// `complete`.
     pub(super) fn open<E: Display>(
         path: PathBuf,
         pin: &SecretString,
@@ -61,7 +64,8 @@ impl TokenFile {
         self.path.display().to_string()
     }
 
-    /// Replaces the file as a whole: after a power failure either the old or the new one is there.
+    /// Replaces the token file atomically, so that a power failure leaves either the old or the new
+    /// version.
     pub(super) fn write(&self, contents: &Contents) -> io::Result<()> {
         let bytes = self.key.seal(contents)?;
         let temporary = beside(&self.path, ".new");
@@ -79,12 +83,13 @@ impl TokenFile {
 
     pub(super) fn unlock(&self) {
         if let Err(error) = self.lock.unlock() {
-            tracing::warn!(%error, "the lock of the token file can not be released");
+            tracing::warn!(%error, "cannot release the lock on the token file");
         }
     }
 }
 
-/// Two processes with one token would overwrite each other's keys.
+/// Takes an exclusive lock, because two processes sharing a token file would overwrite each other's
+/// keys.
 fn lock(path: &Path) -> Result<File, OpenError> {
     let beside = beside(path, ".lock");
     let file = OpenOptions::new()

@@ -5,11 +5,10 @@
 //!   | verifier 16 | nonce 12 | sealed contents | tag 16 | SHA-256 of all before it
 //! ```
 //!
-//! Argon2id of the PIN gives 48 bytes: the key that encrypts the contents (AES-256-GCM, with
-//! everything before them authenticated) and the verifier. The digest at the end tells accidental
-//! damage from a wrong PIN; the verifier tells a wrong PIN from a file that somebody modified. An
-//! older copy of the file is not detected here. The cluster detects it, because that slot lacks the
-//! current KEK.
+//! Argon2id derives 48 bytes from the PIN: an AES-256-GCM key, which encrypts the contents and
+//! authenticates the header, and a PIN verifier. The trailing digest detects accidental corruption,
+//! and the verifier distinguishes a wrong PIN from tampering. A rollback to an older file is not
+//! detected here. The cluster detects it, because the token then lacks the current KEK.
 
 use std::io;
 use std::path::Path;
@@ -35,20 +34,20 @@ const VERIFIER_AT: usize = SALT_AT + SALT;
 const NONCE_AT: usize = VERIFIER_AT + VERIFIER;
 const SEALED_AT: usize = NONCE_AT + NONCE;
 
-/// 60 to 100 ms in a release build: once at each start, and once for each PIN that an attacker
-/// tries.
+/// The Argon2id cost. It takes 60 to 100 ms in a release build, paid once at startup and by an
+/// attacker for every PIN guess.
 const COST: Cost = Cost { memory_kib: 64 * 1024, passes: 2, lanes: 1 };
 
-/// The key derived from the PIN, and the start of the file, which has the parameters of the
-/// derivation.
+/// The encryption key derived from the PIN, and the file header that holds the derivation
+/// parameters.
 pub(super) struct FileKey {
-    /// Everything before the nonce. It does not change until the PIN does.
+    /// The file header up to the nonce. It changes only when the PIN does.
     head: Vec<u8>,
     key: Zeroizing<[u8; 32]>,
 }
 
 impl FileKey {
-    /// A key for a new file, with a fresh salt.
+    /// Derives the key for a new token file, using a fresh salt.
     pub(super) fn new(pin: &SecretString) -> Result<Self, OpenError> {
         let unusable =
             |error: &dyn std::fmt::Display| OpenError::Unusable { what: error.to_string() };
@@ -64,7 +63,7 @@ impl FileKey {
         Ok(Self { head, key })
     }
 
-    /// The bytes of a file with these contents.
+    /// Encrypts `contents` and returns the bytes of the complete token file.
     pub(super) fn seal(&self, contents: &Contents) -> io::Result<Vec<u8>> {
         // The size is computed first, because a buffer that grows leaves copies of keys in memory.
         let size = postcard::experimental::serialized_size(contents).map_err(io::Error::other)?;
@@ -85,7 +84,7 @@ impl FileKey {
     }
 }
 
-/// Decrypts the bytes of the file; `path` is for the error.
+/// Decrypts a token file. `path` is used only in error messages.
 pub(super) fn unseal(
     path: &Path,
     bytes: &[u8],
@@ -108,14 +107,15 @@ pub(super) fn unseal(
     let plaintext = decrypt(&key, body).ok_or_else(|| damaged("it was modified"))?;
     match postcard::take_from_bytes::<Contents>(&plaintext) {
         Ok((contents, [])) => Ok((FileKey { head: body[..NONCE_AT].to_vec(), key }, contents)),
-        Ok(_) | Err(_) => Err(damaged("its contents are not those of format 1")),
+        Ok(_) | Err(_) => Err(damaged("its contents are not valid for format 1")),
     }
 }
 
-/// The file without its digest, if the file is complete and of this format.
+/// Checks the token file's magic, length, checksum and version, and returns the bytes without the
+/// checksum.
 fn undamaged(bytes: &[u8]) -> Result<&[u8], &'static str> {
     if !bytes.starts_with(&MAGIC[..7]) {
-        return Err("it is not a token of Strongroom");
+        return Err("it is not a Strongroom token file");
     }
     if bytes.len() < SEALED_AT + TAG + DIGEST {
         return Err("it is too short");

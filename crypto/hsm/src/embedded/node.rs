@@ -1,4 +1,4 @@
-//! The two keys of a node in the embedded token.
+//! A node's enrolment and identity keys in the embedded token.
 
 use aws_lc_rs::rand::SystemRandom;
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1_SIGNING, EcdsaKeyPair, KeyPair};
@@ -11,7 +11,7 @@ use crate::fault::Fault;
 use crate::keys::NodeKeys;
 use crate::spki;
 
-/// The keys of a node, ready for use.
+/// A node's enrolment and identity keys, parsed and ready for use.
 pub(super) struct Node {
     enrolment: PrivateKey,
     identity: EcdsaKeyPair,

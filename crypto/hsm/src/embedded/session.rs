@@ -1,4 +1,4 @@
-//! The contract, implemented in software on the state of the embedded token.
+//! The embedded token's software implementation of the `Session` trait.
 
 use std::sync::{Arc, Mutex};
 
@@ -35,7 +35,7 @@ impl Session for EmbeddedSession {
         if let Ok(node) = self.node(name) {
             return Ok(node.public());
         }
-        // Without the lock, so that other calls continue while the RSA key is generated.
+        // Generate the RSA key without holding the lock, so that other calls can continue.
         let secrets = NodeSecrets::generate()?;
         let node = Arc::new(Node::new(&secrets)?);
         let mut state = lock(&self.0);

@@ -1,4 +1,4 @@
-//! The state of an open embedded token: the file, its contents, and the keys in them ready for use.
+//! The state of an open embedded token: its file, the decrypted contents and the parsed keys.
 
 use std::collections::HashMap;
 use std::path::PathBuf;
@@ -23,7 +23,7 @@ pub(super) struct State {
 }
 
 impl State {
-    /// Opens the file, or creates one.
+    /// Opens the token file, creating it if necessary.
     pub(super) fn open(path: PathBuf, pin: &SecretString) -> Result<Self, OpenError> {
         let unusable = |what: String| OpenError::Unusable { what };
         let (file, contents) =
@@ -37,7 +37,7 @@ impl State {
         for (id, kek) in &state.contents.keks {
             let key = SecretBytes::from_zeroizing(kek.0.clone().into());
             let kek = MemoryKek::new(&key)
-                .map_err(|_| unusable(format!("the KEK {} is cut", KekId(*id))))?;
+                .map_err(|_| unusable(format!("the KEK {} has the wrong length", KekId(*id))))?;
             state.keks.insert(KekId(*id), Arc::new(kek));
         }
         Ok(state)
@@ -99,7 +99,8 @@ impl State {
         Ok(())
     }
 
-    /// Writes the file first. If that fails, the contents in memory stay as they are.
+    /// Applies a change to the token file and then to memory, so that a failed write leaves the
+    /// in-memory state unchanged.
     fn change(&mut self, change: impl FnOnce(&mut Contents)) -> Result<(), Fault> {
         let mut contents = self.contents.clone();
         change(&mut contents);

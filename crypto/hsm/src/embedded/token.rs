@@ -1,5 +1,5 @@
-//! The embedded token as the worker pool sees it. It needs no recovery: its sessions share one
-//! state.
+//! The embedded token's implementation of the `Hsm` trait. Its sessions share in-memory state, so
+//! it never needs recovery.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -19,7 +19,7 @@ use crate::report::Finding;
 pub(crate) struct Token(Arc<Mutex<State>>);
 
 impl Token {
-    /// Opens the file, or creates one.
+    /// Opens the token file, creating it if necessary.
     pub(crate) fn open(path: PathBuf, pin: &SecretString) -> Result<Self, OpenError> {
         tracing::warn!(
             path = %path.display(),
@@ -29,7 +29,7 @@ impl Token {
         Ok(Self(Arc::new(Mutex::new(State::open(path, pin)?))))
     }
 
-    /// Reports what is in the token, for an operator.
+    /// Reports the token's contents for `strongroom hsm probe`.
     pub(crate) fn probe(&self, node: &str) -> Vec<Finding> {
         let state = lock(&self.0);
         let keys = if state.node(node).is_some() {

@@ -1,4 +1,5 @@
-//! One presentation of a PIN: it is on disk before it begins, and its outcome when it ends.
+//! A single login attempt. It is recorded on disk before the PIN is sent, and its outcome
+//! afterwards.
 
 use std::path::Path;
 
@@ -11,27 +12,28 @@ use crate::config::RefusedPin;
 use crate::error::OpenError;
 use crate::slow_hash::{Cost, slow_hash};
 
-/// The least that OWASP advises for passwords; of the result 16 bits are kept.
+/// OWASP's minimum Argon2id cost for passwords. Only 16 bits of the hash are stored.
 const COST: Cost = Cost { memory_kib: 19 * 1024, passes: 2, lanes: 1 };
 
-/// The token that gets the PIN.
+/// The token to log in to.
 pub(crate) struct Target<'a> {
     pub(crate) label: &'a str,
     pub(crate) serial: &'a str,
-    /// It has counted a failed login since the last good one.
+    /// Whether the token reports a failed login since the last successful one.
     pub(crate) counts_failures: bool,
 }
 
-/// What the token said of the PIN.
+/// The token's response to a PIN.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Verdict {
     Right,
     Refused,
-    /// It failed without a word about the PIN.
+    /// The login failed for a reason unrelated to the PIN.
     None,
 }
 
-/// Keeps other processes from presenting a PIN to this token until it ends.
+/// A login attempt in progress. It holds a file lock that blocks other processes from logging in to
+/// the same token.
 #[must_use]
 pub(crate) struct Attempt {
     file: TriesFile,
@@ -40,7 +42,7 @@ pub(crate) struct Attempt {
 }
 
 impl Attempt {
-    /// Fails if this PIN must not be presented.
+    /// Records the start of a login attempt. Fails if earlier attempts rule out trying this PIN.
     pub(crate) fn begin(
         directory: &Path,
         target: &Target<'_>,
@@ -76,7 +78,7 @@ impl Attempt {
         }
         if let Err(error) = self.file.write(&self.tries) {
             let path = self.file.path().display();
-            tracing::warn!(%path, %error, "how the token took the PIN is not kept");
+            tracing::warn!(%path, %error, "cannot record the outcome of the login attempt");
         }
     }
 }

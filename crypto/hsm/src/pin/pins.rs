@@ -1,4 +1,4 @@
-//! The PIN that this process presents, and when it looks for another one.
+//! Supplies the PIN for logins, and rereads the PIN file after a rejection.
 
 use std::path::{Path, PathBuf};
 
@@ -10,7 +10,7 @@ use crate::error::OpenError;
 
 pub(crate) struct Pins {
     source: PinSource,
-    /// Where the tries of each token are kept.
+    /// The directory that holds each token's history of PIN attempts.
     tries: PathBuf,
     current: Option<SecretString>,
     /// Why the current PIN was refused.
@@ -31,8 +31,8 @@ impl Pins {
         Ok(Self { source, tries, current, refusal: None, refused })
     }
 
-    /// The PIN to log in with; `None` where the operator enters it at the device. After a refusal, only
-    /// another PIN that the file contains now.
+    /// Returns the PIN to log in with, or `None` if it is entered at the device. After a rejection,
+    /// this fails until the PIN file changes or an operator allows a retry.
     pub(crate) fn next(&mut self) -> Result<Option<SecretString>, OpenError> {
         let Some(refusal) = &self.refusal else { return Ok(self.current.clone()) };
         let fresh = match &self.source {
@@ -44,7 +44,7 @@ impl Pins {
             return Err(refusal.clone());
         }
         if is_other {
-            tracing::info!("the PIN file has another PIN than the one that was refused");
+            tracing::info!("the PIN file has changed since the last PIN was rejected");
         }
         self.refusal = None;
         self.current = fresh.or_else(|| self.current.take());
@@ -59,7 +59,7 @@ impl Pins {
         self.refusal = Some(refusal);
     }
 
-    /// What an operator allowed, for one presentation.
+    /// Consumes an operator's one-time permission to retry a rejected PIN, if there is one.
     pub(crate) fn take_permission(&mut self) -> RefusedPin {
         std::mem::replace(&mut self.refused, RefusedPin::Withhold)
     }

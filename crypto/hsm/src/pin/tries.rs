@@ -1,27 +1,30 @@
-//! Which PINs a token was given, how it answered, and which of them it may be given again.
+//! The history of PIN attempts on a token, and the rules for retrying a PIN.
 //!
-//! Tokens lock after a few wrong PINs, some for ever. Whether a PIN is presented is therefore decided from
-//! what earlier processes left on disk (`tries_file.rs`), and this file only decides.
+//! Tokens lock after a few wrong PINs, some permanently, so the history is persisted across
+//! restarts. This module contains only the decisions and does no I/O.
 //!
-//! A PIN is on disk before the token gets it. If the process ends before the answer, nobody knows whether
-//! the PIN is right: it may be presented once more, unless the token has counted a failed login since.
+//! Each attempt is recorded before the login. If the process dies before the token responds, the
+//! outcome is unknown. The PIN may then be tried once more, unless the token has since counted a
+//! failed login.
 
 use serde::{Deserialize, Serialize};
 
-/// 16 bits of a slow hash with the salt of the file: enough to know a PIN again, too few to find it.
+/// 16 bits of a salted slow hash of a PIN: enough to recognize the PIN, but too few to recover it.
 pub(super) type Mark = [u8; 2];
 pub(super) type Salt = [u8; 16];
 
-/// A right PIN looks like one of these once in 4,096 times; `strongroom hsm retry-pin` presents it.
+/// The number of PINs to remember. With a full history, a correct PIN collides with a rejected one
+/// 1 time in 4,096; `strongroom hsm retry-pin` overrides that.
 const PINS_MAX: usize = 16;
-/// How often a PIN is presented without an answer.
+/// How many login attempts with an unknown outcome a PIN gets before it is blocked.
 const UNANSWERED_MAX: u8 = 2;
 
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub(super) struct Tries {
-    /// It never changes: the same PIN gives the same 16 bits for ever, and never others.
+    /// The salt for PIN fingerprints. It never changes, so the history never reveals more than the
+    /// same 16 bits about a PIN.
     pub(super) salt: Salt,
-    /// The latest last.
+    /// The recorded PIN attempts, oldest first.
     pins: Vec<Tried>,
 }
 
@@ -34,15 +37,16 @@ struct Tried {
 #[derive(Clone, Copy, Debug, Deserialize, PartialEq, Serialize)]
 enum Answer {
     Refused,
-    /// The process ended so many times before it knew the answer.
+    /// The process exited `times` times before it learned the outcome of the login.
     Unknown {
         times: u8,
-        /// Before the first of these times the token had counted a failed login already.
+        /// Whether the token already reported a failed login before the first attempt with this
+        /// PIN.
         failures_before: bool,
     },
 }
 
-/// Why a PIN is not presented.
+/// Why a PIN may not be tried again.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum NotAgain {
     Refused,
@@ -54,8 +58,8 @@ impl Tries {
         Self { salt, pins: Vec::new() }
     }
 
-    /// Notes that the token gets this PIN now, unless it must not. `failures`: the token has counted a
-    /// failed login since the last good one (`CKF_USER_PIN_COUNT_LOW`).
+    /// Records a login attempt, or fails if this PIN may not be retried. `failures` is the token's
+    /// `CKF_USER_PIN_COUNT_LOW` flag, which reports a failed login since the last successful one.
     pub(super) fn begin(&mut self, mark: Mark, failures: bool) -> Result<(), NotAgain> {
         let (times, failures_before) = match self.answer(mark) {
             None => (0, failures),
@@ -72,8 +76,8 @@ impl Tries {
         Ok(())
     }
 
-    /// The same at the wish of an operator, whatever the token answered before. Without an answer, another
-    /// wish is needed.
+    /// Records a login attempt that an operator forced despite the PIN's history. If its outcome is
+    /// lost, the operator must force it again.
     pub(super) fn begin_once_more(&mut self, mark: Mark) {
         self.note(mark, Answer::Unknown { times: UNANSWERED_MAX, failures_before: true });
     }
@@ -86,8 +90,8 @@ impl Tries {
         self.note(mark, Answer::Refused);
     }
 
-    /// The token failed without a word about the PIN. That is no reason to keep a good PIN from it, however
-    /// often it happens; if it counted a failed login, [`Tries::begin`] sees it.
+    /// Records a login failure unrelated to the PIN, which does not count against the PIN. If the
+    /// token did count a failed login, [`Tries::begin`] detects that.
     pub(super) fn fail(&mut self, mark: Mark) {
         if let Some(Answer::Unknown { times, failures_before }) = self.answer(mark) {
             let times = times.saturating_sub(1);
@@ -150,7 +154,7 @@ mod tests {
         let mut tries = Tries::new([0; 16]);
         tries.begin(PIN, false).unwrap();
         assert_eq!(tries.begin(PIN, true), Err(NotAgain::Refused));
-        // An earlier failure says nothing about this PIN.
+        // A failed login that predates the first attempt with this PIN does not count against it.
         tries.begin(OTHER, true).unwrap();
         assert_eq!(tries.begin(OTHER, true), Ok(()));
         assert_eq!(tries.begin(OTHER, true), Err(NotAgain::Unanswered));

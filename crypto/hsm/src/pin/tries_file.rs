@@ -1,12 +1,12 @@
-//! The tries of one token on disk: one sector, which is locked from before a PIN is presented until its
-//! outcome is written.
+//! Stores a token's history of PIN attempts in one disk sector. The file stays locked from before a
+//! login until its outcome is written.
 //!
 //! ```text
 //! magic "SRTRIES" | format u8 = 1 | `Tries` in postcard | zeros | SHA-256 of all before it
 //! ```
 //!
-//! The sector is overwritten in place. That works on a full disk, and leaves no older copy with the mark of
-//! a PIN that turned out to be right.
+//! The sector is overwritten in place. This works on a full disk, and leaves no old copy with the
+//! fingerprint of a PIN that turned out to be correct.
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io;
@@ -27,7 +27,7 @@ pub(super) struct TriesFile {
 }
 
 impl TriesFile {
-    /// Waits while another process presents a PIN to the same token.
+    /// Opens and locks the history file, waiting while another process logs in to the same token.
     pub(super) fn lock(directory: &Path, label: &str, serial: &str) -> io::Result<Self> {
         if !directory.exists() {
             DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
@@ -56,7 +56,8 @@ impl TriesFile {
     pub(super) fn read(&self) -> io::Result<Tries> {
         let mut sector = [0; SECTOR];
         let length = self.file.read_at(&mut sector, 0)?;
-        // A crash may have come between the file and its first contents, before any PIN was presented.
+        // An empty file means that no PIN was tried yet, even if a crash occurred after the file
+        // was created.
         if sector[..length].iter().all(|byte| *byte == 0) {
             let mut salt = Salt::default();
             crypto::random(&mut salt).map_err(io::Error::other)?;
@@ -66,20 +67,22 @@ impl TriesFile {
         parse(&sector).ok_or_else(|| io::Error::other(damaged))
     }
 
-    /// When this returns, a power failure does not undo it.
+    /// Writes the PIN history and syncs it to disk.
     pub(super) fn write(&self, tries: &Tries) -> io::Result<()> {
         self.file.write_all_at(&sector(tries)?, 0)?;
         self.file.sync_data()
     }
 }
 
-/// It begins as the files of tokens do, which may be in a data directory before its first use.
+/// Returns the history file's name. It starts with `token`, because such files are allowed in an
+/// otherwise unused data directory.
 fn name(label: &str, serial: &str) -> String {
     let token = sha256(format!("{label}\0{serial}").as_bytes());
     format!("token-{}.tries", hex::encode(&token[..8]))
 }
 
-/// An operator may run a command as root before the server can read what that makes.
+/// If root created the file, transfers it to the directory's owner, so that the server can still
+/// use it.
 fn give_to_owner_of(directory: Option<&Path>, made: &File) -> io::Result<()> {
     let Some(directory) = directory.filter(|it| !it.as_os_str().is_empty()) else { return Ok(()) };
     let (owner, now) = (directory.metadata()?, made.metadata()?);

@@ -1,8 +1,8 @@
-//! The lock between calls into a module and its reinitialization: many calls at once, or one
-//! exclusive owner.
+//! A lock that allows either many concurrent calls into a PKCS#11 module, or one exclusive
+//! reinitialization.
 //!
-//! It differs from `RwLock` in that the exclusive owner waits only for a limited time, because a
-//! call into a module may never return.
+//! Unlike `RwLock`, the exclusive side has a timeout, because a call into a module may never
+//! return.
 
 use std::sync::{Condvar, Mutex, PoisonError};
 use std::time::Duration;
@@ -24,11 +24,11 @@ struct State {
 /// Held during a call into the module.
 pub(super) struct CallGuard<'a>(&'a CallLock);
 
-/// Held while no call may begin.
+/// Blocks all new calls into the PKCS#11 module while it is held.
 pub(super) struct ExclusiveGuard<'a>(&'a CallLock);
 
 impl CallLock {
-    /// Waits until there is no exclusive owner.
+    /// Acquires shared access for one call, waiting for any exclusive owner to finish.
     pub(super) fn call(&self) -> CallGuard<'_> {
         let state = lock(&self.state);
         let mut state = self

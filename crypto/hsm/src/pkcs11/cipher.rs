@@ -30,8 +30,8 @@ pub(super) fn seal(
     plaintext: &[u8],
     aad: &[u8],
 ) -> Result<Sealed, Error> {
-    // The device must still treat IVs as its profile says. If it does not, the IV may not be the
-    // one that was used, or may be used twice.
+    // Fail if the device handles IVs differently than when it was probed. The stored IV could
+    // otherwise be wrong or reused.
     let unexpected = || Error::Pkcs11(RvError::MechanismParamInvalid, Function::Encrypt);
     let mut iv = match ivs {
         IvSource::Given | IvSource::Written => vec![0; IV],
@@ -57,12 +57,13 @@ pub(super) fn seal(
         IvSource::Appended | IvSource::Omitted => {
             let at = ciphertext.len().checked_sub(APPENDED_IV).ok_or_else(unexpected)?;
             iv = ciphertext.split_off(at);
-            // Some append whatever they were given: zeros, for every key.
+            // Some devices just echo the all-zero placeholder IV, which would reuse it for every
+            // key.
             if iv == given {
                 return Err(unexpected());
             }
         }
-        // The same devices with an IV of ours: what they repeat is left out.
+        // Some devices append the caller's IV to the ciphertext. Strip that copy.
         IvSource::Given if ciphertext.len() == plaintext.len() + TAG + IV => {
             if !ciphertext.ends_with(&given) {
                 return Err(unexpected());
@@ -89,7 +90,7 @@ pub(super) fn open(
     Ok(SecretBytes::from_zeroizing(Zeroizing::new(plaintext)))
 }
 
-/// The OAEP label is empty: SoftHSM accepts no other.
+/// Builds the RSA-OAEP mechanism with an empty label, the only label that SoftHSM accepts.
 pub(super) fn oaep(hash: Hash) -> Mechanism<'static> {
     let (hash, mgf) = match hash {
         Hash::Sha1 => (MechanismType::SHA1, PkcsMgfType::MGF1_SHA1),
@@ -98,8 +99,8 @@ pub(super) fn oaep(hash: Hash) -> Mechanism<'static> {
     PkcsOaepParams::new(hash, mgf, PkcsOaepSource::empty()).into()
 }
 
-/// `CK_GCM_PARAMS` with a null pointer for the IV, which `GcmParams` can not express. The additional data must outlive
-/// the call that it is made for.
+/// `CK_GCM_PARAMS` with a null IV pointer, which `GcmParams` cannot express. The AAD must outlive
+/// the call that uses these parameters.
 #[repr(C)]
 struct WithoutIv {
     iv: *const u8,

@@ -1,4 +1,5 @@
-//! KEKs that never leave the device: it encrypts with them itself. Their handles are cached.
+//! KEKs that stay inside the device, which performs the encryption itself. Object handles are
+//! cached.
 
 use std::collections::HashMap;
 
@@ -40,8 +41,8 @@ pub(super) fn make_epoch(
         |[template]: [Vec<Attribute>; 1]| raw.generate_key(&Mechanism::AesKeyGen, &template);
     let key = optional::make([&template], generate, |key| drop(raw.destroy_object(key)))?;
     let made = share_key(objects, ivs, kek, key, recipients);
-    // It is extractable, so it must not stay. If it can not be destroyed, closing the session
-    // destroys it.
+    // The generated KEK is extractable, so it must not stay in the device. If destroying it fails,
+    // report a session fault, since closing the session also destroys it.
     match raw.destroy_object(key) {
         Ok(()) => made,
         Err(error) => Err(Fault::Session(error.to_string())),
@@ -65,7 +66,8 @@ fn share_key(
     Ok(MadeEpoch { shares, canary: canary.map_err(|error| classify(&error))?.to_bytes() })
 }
 
-/// Nodes that share a token may each have stored the KEK, at the same time.
+/// Finds all objects with this KEK's ID. Nodes that share a token may each have stored a copy
+/// concurrently.
 pub(super) fn find(objects: &Objects, kek: KekId) -> Result<Vec<ObjectHandle>, Fault> {
     objects.find_all(&object::search(ObjectClass::SECRET_KEY, kek.0.to_vec()))
 }
@@ -83,7 +85,8 @@ impl DeviceKeks {
         if !held.is_empty() {
             return held.into_iter().try_for_each(|held| check_canary(objects, held, kek, canary));
         }
-        // As a session object first, so that a wrong KEK never becomes a token object.
+        // Import and verify the KEK as a session object first, so that a wrong KEK is never stored
+        // permanently.
         let trial = unwrap_share(objects, node, kek, share, Storage::Session)?;
         let checked = check_canary(objects, trial, kek, canary);
         objects.raw().destroy_object(trial).map_err(|error| classify(&error))?;
@@ -121,7 +124,8 @@ impl DeviceKeks {
         self.with_handle(objects, kek, open)?.map_err(|error| suspect(&error))
     }
 
-    /// Uses the cached handle. If it has become invalid, the KEK is searched again, once.
+    /// Runs `attempt` with the KEK's cached handle. If the handle is stale, looks the KEK up again
+    /// and retries once.
     fn with_handle<T>(
         &mut self,
         objects: &Objects,
@@ -137,7 +141,7 @@ impl DeviceKeks {
         }
     }
 
-    /// Refuses a KEK whose attributes are not as required.
+    /// Returns the KEK's object handle. Rejects a KEK with unsafe attributes.
     fn handle(&mut self, objects: &Objects, kek: KekId) -> Result<ObjectHandle, Fault> {
         if let Some(handle) = self.handles.get(&kek) {
             return Ok(*handle);
@@ -154,11 +158,12 @@ impl DeviceKeks {
     }
 }
 
-/// Whether one key opens what the other one sealed.
+/// Tests whether two key objects are equal by encrypting with one and decrypting with the other.
 fn are_equal(objects: &Objects, one: ObjectHandle, other: ObjectHandle) -> bool {
     let KekPlace::Device(ivs) = objects.shared().kek_place() else { return false };
     let (raw, aad) = (objects.raw(), b"equal");
-    // Where nothing can be sealed, nothing can be sealed with the wrong one.
+    // A device that repeats IVs is never used to encrypt, so it cannot pick the wrong key and the
+    // check can pass.
     let Ok(sealed) = cipher::seal(raw, ivs, one, b"strongroom", aad) else {
         return ivs == IvSource::Repeated;
     };
@@ -167,7 +172,7 @@ fn are_equal(objects: &Objects, one: ObjectHandle, other: ObjectHandle) -> bool 
 
 fn can_seal(ivs: IvSource) -> Result<(), Fault> {
     if ivs == IvSource::Repeated {
-        let what = "it uses an IV twice, so no key is sealed with it: replace the token".to_owned();
+        let what = "it uses an IV twice, so no key is wrapped with it: replace the token".to_owned();
         return Err(Fault::Final(HsmError::Refused(what)));
     }
     Ok(())
@@ -193,7 +198,7 @@ fn check_canary(
     kek: KekId,
     canary: &[u8],
 ) -> Result<(), Fault> {
-    let bad = || Fault::Final(HsmError::BadShare("it does not open the canary".to_owned()));
+    let bad = || Fault::Final(HsmError::BadShare("it does not decrypt the canary".to_owned()));
     let canary = canary::parse(canary).ok_or_else(bad)?;
     let opened = cipher::open(objects.raw(), key, &canary, &canary::aad(kek));
     match opened.map_err(|error| suspect(&error)) {

@@ -1,8 +1,8 @@
-//! Finds out what a device can do, when the token is opened: its mechanisms, and AES-GCM by using
-//! it.
+//! Detects a device's capabilities when the token is opened, by listing its mechanisms and testing
+//! AES-GCM.
 //!
-//! A device that lacks a required mechanism can not be used. A weakness that the operator has not
-//! accepted by name is refused.
+//! A device is rejected if it lacks a required mechanism or has a weakness that the operator has
+//! not accepted.
 
 use std::collections::BTreeSet;
 
@@ -20,7 +20,7 @@ use crate::accept::Accept;
 use crate::error::{HsmError, OpenError};
 use crate::fault::Fault;
 
-/// What every device must have.
+/// The mechanisms that every device must support.
 const REQUIRED: [MechanismType; 4] = [
     MechanismType::RSA_PKCS_KEY_PAIR_GEN,
     MechanismType::RSA_PKCS_OAEP,
@@ -30,7 +30,7 @@ const REQUIRED: [MechanismType; 4] = [
 
 const GCM: [MechanismType; 2] = [MechanismType::AES_KEY_GEN, MechanismType::AES_GCM];
 
-/// Tests the device. A user must be logged in to it.
+/// Probes the device and returns its profile. The caller must already be logged in.
 pub(super) fn discover(
     context: &Pkcs11,
     slot: Slot,
@@ -83,15 +83,17 @@ fn weakness(profile: &DeviceProfile, lacks: Option<&'static str>) -> Option<(Acc
     Some((Accept::UnenforcedTemplates, what.to_owned()))
 }
 
-/// How an AES key did with IVs of one source.
+/// The result of testing AES-GCM with one way of supplying the IV.
 enum Trial {
     Fails(String),
-    /// It opens what it sealed. One IV for two messages gives both away, and the key of the authentication.
+    /// The round trip works, but the device reuses an IV, which exposes the plaintexts and the GCM
+    /// authentication key.
     Repeats(Enforcement),
     Works(Enforcement),
 }
 
-/// Finds the first source of IVs with which AES-GCM works. Returns what it lacks if there is none.
+/// Finds the first IV source with which AES-GCM works and records it in the profile. If there is
+/// none, returns a description of the problem.
 fn test_gcm(
     context: &Pkcs11,
     slot: Slot,
@@ -99,7 +101,7 @@ fn test_gcm(
 ) -> Result<Option<&'static str>, OpenError> {
     let (mut why, mut repeats) = (None, None);
     for ivs in IvSource::TRIED {
-        // A session for each, because a device that refuses may leave an operation active.
+        // Use a new session for each test, because a rejected call may leave an operation active.
         let raw = context.open_rw_session_no_drop(slot).map_err(unusable)?;
         let tested = test_ivs(&raw, ivs);
         let _ = raw.close();
@@ -114,7 +116,7 @@ fn test_gcm(
         }
     }
     let Some(allowed_mechanisms) = repeats else {
-        tracing::warn!(?why, "AES-GCM is listed and does not work");
+        tracing::warn!(?why, "the token lists AES-GCM, but it does not work");
         return Ok(Some("its AES-GCM does not work"));
     };
     let raw = context.open_rw_session_no_drop(slot).map_err(unusable)?;
@@ -129,7 +131,7 @@ fn test_gcm(
     Ok(None)
 }
 
-/// Whether an AES key decrypts what it encrypted with IVs from this source, and whether the device limits the key to
+/// Tests an AES-GCM round trip with this IV source, and whether the device restricts the key to
 /// AES-GCM.
 fn test_ivs(raw: &Raw, ivs: IvSource) -> Result<Trial, OpenError> {
     let generate = |[template]: [Vec<Attribute>; 1]| {
@@ -143,7 +145,8 @@ fn test_ivs(raw: &Raw, ivs: IvSource) -> Result<Trial, OpenError> {
         match optional::make([&kek::trial(true)], generate, destroy).map_err(Fault::from) {
             Ok(made) => made,
             Err(Fault::Final(HsmError::Refused(why))) => return Ok(Trial::Fails(why)),
-            // It says nothing about AES-GCM: the device fails, or waits for somebody.
+            // Other faults do not mean that AES-GCM is unsupported. The device is failing or
+            // waiting for an operator.
             Err(fault) => return Err(OpenError::Unusable { what: fault.into_error().to_string() }),
         };
     let (plaintext, aad) = (b"strongroom", b"trial");
@@ -161,7 +164,7 @@ fn test_ivs(raw: &Raw, ivs: IvSource) -> Result<Trial, OpenError> {
     Ok(match tested {
         Ok((true, true)) => Trial::Works(enforcement),
         Ok((true, false)) => Trial::Repeats(enforcement),
-        Ok((false, _)) => Trial::Fails("it opens something else than it sealed".to_owned()),
+        Ok((false, _)) => Trial::Fails("decryption does not return the original plaintext".to_owned()),
         Err(error) => Trial::Fails(error.to_string()),
     })
 }

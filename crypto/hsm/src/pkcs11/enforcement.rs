@@ -1,8 +1,8 @@
-//! Tests whether the device enforces the templates, by trying the attacks that they have to
+//! Tests whether the device enforces key attributes, by attempting the attacks that they should
 //! prevent.
 //!
-//! The attacks use the node's own enrolment key on keys that protect nothing. The same tests find
-//! out which hash and which attributes the device requires when it unwraps a share.
+//! The attacks use the node's enrolment key on throwaway keys. The same tests detect which OAEP
+//! hash and attributes the device requires to unwrap a KEK.
 
 use crypto::SecretBytes;
 use crypto::share::{Hash, wrap_with};
@@ -21,7 +21,7 @@ use crate::accept::Accept;
 use crate::error::HsmError;
 use crate::fault::Fault;
 
-/// The preferred one first.
+/// The OAEP hashes to try, in order of preference.
 const HASHES: [Hash; 2] = [Hash::Sha256, Hash::Sha1];
 
 pub(super) fn check(
@@ -77,8 +77,8 @@ fn check_unwrapping(
     Ok(())
 }
 
-/// Many devices refuse every readable key, whatever template says so. A key that stays secret and may be wrapped
-/// again is stopped by `CKA_UNWRAP_TEMPLATE` alone.
+/// Tests whether the enrolment key can unwrap to a sensitive but extractable key. Many devices
+/// reject readable keys in any case, but only `CKA_UNWRAP_TEMPLATE` stops this variant.
 fn check_exporting(
     raw: &Raw,
     profile: &mut DeviceProfile,
@@ -94,7 +94,7 @@ fn check_exporting(
     let Ok(leaked) = raw.unwrap_key(&oaep(profile.oaep), private, &ciphertext?, &template) else {
         return Ok(());
     };
-    // Some make the key, and not as it was asked for.
+    // Some devices create the key but override the requested attributes, so read them back.
     let extractable = raw.get_attributes(leaked, &[AttributeType::Extractable]);
     let leaks = extractable.is_ok_and(|found| found == [Attribute::Extractable(true)]);
     raw.destroy_object(leaked).map_err(fault)?;
@@ -107,7 +107,8 @@ fn check_exporting(
     Ok(())
 }
 
-/// Whoever may change the key lets it decrypt shares.
+/// Checks that the enrolment key is not modifiable. Otherwise an attacker could enable decryption
+/// on it and read wrapped KEKs.
 fn check_changing(
     raw: &Raw,
     profile: &mut DeviceProfile,
@@ -122,8 +123,8 @@ fn check_changing(
     Ok(())
 }
 
-/// Finds a hash and a form of unwrapping that work, and records them in the profile. Returns `key`
-/// wrapped to the enrolment key, and the key that this was unwrapped to.
+/// Finds an OAEP hash and unwrap attributes that the device accepts, and records them in the
+/// profile. Returns `key` wrapped to the enrolment key, and the handle of its unwrapped copy.
 fn find_form(
     raw: &Raw,
     profile: &mut DeviceProfile,

@@ -1,4 +1,5 @@
-//! What the error codes of PKCS#11 mean: for recovery, for opening a token, and for cached handles.
+//! Classifies PKCS#11 error codes for recovery, for opening a token and for invalidating cached
+//! handles.
 
 use cryptoki::error::{Error, RvError};
 
@@ -8,8 +9,8 @@ use crate::fault::Fault;
 /// nShield's `CKR_FIPS_TOKEN_NOT_PRESENT`.
 const NO_CARD: RvError = RvError::VendorDefined(0x8000_00e0);
 
-/// Classifies an error by the recovery that may help. A code that can mean a damaged blob or a
-/// failing device counts as a failing device; callers that decrypt a blob use [`suspect`] instead.
+/// Classifies an error by the recovery that may help. Ambiguous codes count as device failures. For
+/// decryption errors, where the ciphertext may be at fault, use [`suspect`].
 #[expect(
     clippy::wildcard_enum_match_arm,
     reason = "PKCS#11 has a hundred codes, and vendors add their own: any other code is the device's"
@@ -69,13 +70,14 @@ pub(super) fn classify(error: &Error) -> Fault {
             Fault::Final(HsmError::BadShare(what))
         }
 
-        // Among them GeneralError, DeviceError, TokenNotPresent and CryptokiNotInitialized.
+        // This includes `GeneralError`, `DeviceError`, `TokenNotPresent` and
+        // `CryptokiNotInitialized`.
         _ => Fault::Device(what),
     }
 }
 
-/// Classifies an error of an attempt to decrypt a blob, where only the canary can tell whose fault
-/// it is.
+/// Classifies a decryption error. Either the ciphertext or the device may be at fault, which a
+/// later test with a known ciphertext resolves.
 pub(super) fn suspect(error: &Error) -> Fault {
     match (classify(error), is_gone(error)) {
         (Fault::Device(what), false) => Fault::Suspect(what),
@@ -88,7 +90,7 @@ pub(super) fn is_stale(error: &Error) -> bool {
     matches!(error, Error::Pkcs11(RvError::ObjectHandleInvalid | RvError::KeyHandleInvalid, _))
 }
 
-/// Whether the device refuses an attribute: devices report that in one of these ways.
+/// Returns whether the error is one of the codes that devices use to reject a template attribute.
 pub(super) fn is_about_attributes(error: &Error) -> bool {
     matches!(
         error,
@@ -109,8 +111,8 @@ pub(super) fn unusable(error: Error) -> OpenError {
 
 fn describe(error: &Error) -> String {
     if matches!(error, Error::Pkcs11(NO_CARD, _)) {
-        "it wants an operator's card for each new key, as nShield does in a strict FIPS world: leave a card in \
-         its reader, and start again"
+        "it requires an operator's card for each new key, as nShield does in a strict FIPS \
+         world: leave a card in its reader and restart"
             .to_owned()
     } else {
         error.to_string()

@@ -11,13 +11,13 @@ use crate::spki;
 
 #[derive(Default)]
 pub(super) struct IdentityKey {
-    /// With the name of the node that it belongs to.
+    /// The cached handle of the identity key, and the name of the node that owns it.
     handle: Option<(String, ObjectHandle)>,
 }
 
 impl IdentityKey {
-    /// ECDSA over a digest; ASN.1 DER. If the handle has become invalid, the key is searched again,
-    /// once.
+    /// Signs a digest with ECDSA and returns ASN.1 DER. If the cached handle is stale, looks the
+    /// key up again and retries once.
     pub(super) fn sign(
         &mut self,
         objects: &Objects,

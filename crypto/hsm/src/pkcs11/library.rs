@@ -21,7 +21,7 @@ use crate::lock::lock;
 
 static LIBRARIES: Mutex<BTreeMap<PathBuf, Arc<Library>>> = Mutex::new(BTreeMap::new());
 
-/// The pauses between one reinitialization and the next, while no call succeeds.
+/// The delays between successive reinitializations of the module while calls keep failing.
 const BACKOFF: [Duration; 3] =
     [Duration::from_millis(200), Duration::from_secs(1), Duration::from_secs(5)];
 /// How long a recovery waits for calls that are in progress.
@@ -87,7 +87,8 @@ impl Library {
         }
     }
 
-    /// The last user finalizes the module; without that the process may crash in it when it exits.
+    /// Releases one use of the module. The last user finalizes it, since the process may otherwise
+    /// crash inside the module on exit.
     pub(super) fn release(&self) {
         let mut users = lock(&self.users);
         *users = users.saturating_sub(1);
@@ -104,25 +105,24 @@ impl Library {
         &self.context
     }
 
-    /// Every use of the context needs this guard. A thread must not ask for a second one while it
-    /// holds one: if a recovery begins in between, the second one waits for the recovery, and the
-    /// recovery waits for the first one.
+    /// Acquires the guard that every call into the module needs. It is not reentrant: taking a
+    /// second guard deadlocks with a recovery that starts in between.
     pub(super) fn call(&self) -> CallGuard<'_> {
         self.calls.call()
     }
 
-    /// Changes when the module is initialized or finalized. A handle from before that may belong to
-    /// another object or session now.
+    /// Returns a counter that changes whenever the module is initialized or finalized. Handles from
+    /// an earlier value may now refer to other objects or sessions.
     pub(super) fn initialization(&self) -> u64 {
         self.initialization.load(Ordering::Acquire)
     }
 
-    /// Grows with every recovery.
+    /// Returns a counter that increases with every recovery.
     pub(super) fn generation(&self) -> u64 {
         self.generation.load(Ordering::Acquire)
     }
 
-    /// Runs one recovery at a time. Does nothing if there was one after `seen`.
+    /// Runs one recovery at a time. Does nothing if another has completed since generation `seen`.
     pub(super) fn recover(
         &self,
         seen: u64,
@@ -139,7 +139,7 @@ impl Library {
         result
     }
 
-    /// Refuses when the last attempt was a moment ago.
+    /// Reinitializes the module, or fails if the backoff from the previous attempt has not elapsed.
     pub(super) fn reinitialize(&self) -> Result<(), Fault> {
         let backoff = lock(&self.backoff);
         if backoff.not_before.is_some_and(|not_before| Instant::now() < not_before) {
@@ -149,7 +149,8 @@ impl Library {
         self.initialize_again(backoff)
     }
 
-    /// For an operator, who asks once.
+    /// Reinitializes the module without waiting for the backoff. Used for explicit operator
+    /// requests.
     pub(super) fn reinitialize_at_once(&self) -> Result<(), Fault> {
         self.initialize_again(lock(&self.backoff))
     }
@@ -168,7 +169,7 @@ impl Library {
         self.initialize().map_err(|error| Fault::Device(error.to_string()))
     }
 
-    /// Ends the back-off.
+    /// Resets the reinitialization backoff after a successful call.
     pub(super) fn call_succeeded(&self) {
         if self.is_backing_off.swap(false, Ordering::AcqRel) {
             *lock(&self.backoff) = Backoff::default();
@@ -186,7 +187,7 @@ impl Library {
     fn finalize(&self) {
         self.initialization.fetch_add(1, Ordering::AcqRel);
         if let Err(error) = self.context.clone().finalize() {
-            tracing::warn!(%error, "the PKCS#11 module does not finalize");
+            tracing::warn!(%error, "failed to finalize the PKCS#11 module");
         }
     }
 }

@@ -1,5 +1,4 @@
-//! The login to one token of a module: finding the token, presenting the PIN, and staying logged
-//! in.
+//! Finds a PKCS#11 token, logs in to it and keeps the login alive.
 
 use std::sync::{Arc, Mutex};
 
@@ -17,8 +16,8 @@ use crate::fault::Fault;
 use crate::lock::lock;
 use crate::pin::{Attempt, Pins, Target, Verdict};
 
-/// The caller of `find`, `ensure` and `open_session` holds a [`Library::call`] guard. The other
-/// functions take one themselves.
+/// The login to one token. Callers of `find`, `ensure` and `open_session` must hold a
+/// [`Library::call`] guard. The other methods acquire their own.
 pub(super) struct Login {
     library: Arc<Library>,
     label: String,
@@ -31,9 +30,9 @@ struct State {
     pins: Pins,
 }
 
-/// A session that is only kept open: closing the last session of a token logs out.
+/// An idle session that keeps the login alive, since closing a token's last session logs out.
 struct LoginSession {
-    /// The initialization of the module in which it was opened.
+    /// The module's initialization counter when the session was opened.
     initialization: u64,
     slot: Slot,
     raw: Raw,
@@ -57,13 +56,13 @@ impl Login {
         &self.label
     }
 
-    /// Finds the token by label, and by serial number if one is configured: slot numbers change.
+    /// Finds the token by label and optional serial number, because slot numbers are not stable.
     pub(super) fn find(&self) -> Result<(Slot, TokenInfo), OpenError> {
         let slots = self.library.context().get_slots_with_token().map_err(unusable)?;
         let mut known = Vec::new();
         let mut found = Vec::new();
         for slot in slots {
-            // A token that does not return its label can not be the configured one.
+            // Skip tokens whose label cannot be read.
             let Ok(token) = self.library.context().get_token_info(slot) else { continue };
             if !token.token_initialized() {
                 continue;
@@ -113,12 +112,13 @@ impl Login {
         self.ensure().map(drop).map_err(fault)
     }
 
-    /// Presents a refused PIN once more, for an operator. Does nothing while somebody is logged in.
+    /// Retries a rejected PIN at an operator's request. Does nothing if already logged in.
     pub(super) fn retry_pin(&self) -> Result<(), Fault> {
         if self.is_logged_in() {
             return Ok(());
         }
-        // A module may go by the PIN that was in force when it was initialized.
+        // Reinitialize first, because a module may have cached the PIN that was valid when it was
+        // initialized.
         self.library.reinitialize_at_once()?;
         let _call = self.library.call();
         let mut state = lock(&self.state);
@@ -152,7 +152,7 @@ impl Login {
             return Ok(session.slot);
         }
         state.session = None;
-        // A PIN that was refused needs no session.
+        // Fail before opening a session if the PIN has already been rejected.
         state.pins.next()?;
         let (slot, _) = self.find()?;
         let context = self.library.context();
@@ -165,16 +165,16 @@ impl Login {
         Ok(slot)
     }
 
-    /// The login session, if it is still valid: after an initialization its handle may belong to
-    /// another session.
+    /// Takes the login session, unless the module has been reinitialized and the handle may now
+    /// refer to another session.
     fn take_session(&self, state: &mut State) -> Option<Raw> {
         let session = state.session.take()?;
         (session.initialization == self.library.initialization()).then_some(session.raw)
     }
 }
 
-/// Presents the PIN. After a refusal it presents another one from the file, if there is one: the PIN may
-/// have been changed together with its file, while this process had the old one.
+/// Logs in with the current PIN. If it is rejected and the PIN file has changed, tries the new PIN,
+/// since it may have been rotated while this process was running.
 fn present_pins(
     context: &Pkcs11,
     slot: Slot,
@@ -208,8 +208,8 @@ fn present_pins(
     }
 }
 
-/// What the token says of itself before it gets a PIN. It may say something else a moment later, so this
-/// refuses no PIN.
+/// Fails if the token is locked or on its final login attempt. These flags can change, so the PIN
+/// is not recorded as rejected.
 fn check_flags(token: &TokenInfo, refused: RefusedPin) -> Result<(), OpenError> {
     if token.user_pin_locked() {
         return Err(OpenError::PinRefused("the token says that it is locked".to_owned()));
@@ -228,7 +228,7 @@ fn verdict(presented: &Result<(), OpenError>) -> Verdict {
     }
 }
 
-/// Logs in, once. Without a PIN the operator enters it at the device.
+/// Makes one login attempt. If `pin` is `None`, the operator enters it at the device.
 fn log_in(session: &Raw, pin: Option<&SecretString>) -> Result<(), OpenError> {
     match session.login(UserType::User, pin) {
         Ok(()) | Err(Error::Pkcs11(RvError::UserAlreadyLoggedIn, _)) => Ok(()),

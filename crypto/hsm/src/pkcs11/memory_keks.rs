@@ -1,10 +1,10 @@
-//! KEKs in the memory of this process, for devices without AES-GCM: the token stores a KEK as a
-//! share, sealed by RSA-OAEP to the enrolment key, and the device decrypts it into this process.
+//! In-memory KEKs for devices without AES-GCM. The token stores each KEK encrypted to the enrolment
+//! key with RSA-OAEP, and decrypts it into this process.
 //!
-//! This mode is refused unless the operator has accepted it by name. The device still protects the
-//! KEK at rest, and the node's two keys always.
+//! The operator must explicitly accept this mode. The device still protects the KEK at rest, and
+//! the node's private keys at all times.
 //!
-//! Nodes that share a token each store a share of their own, unless they can open the share of another.
+//! Nodes that share a token each store their own copy, unless they can decrypt another node's.
 
 use std::sync::Arc;
 
@@ -41,20 +41,20 @@ pub(super) fn accept(
     Ok(())
 }
 
-/// The KEK in memory; the device decrypts it first if it is not there.
+/// Returns the cached KEK, loading it from the device if necessary.
 pub(super) fn cached(objects: &Objects, kek: KekId) -> Result<Arc<MemoryKek>, Fault> {
     let cached = objects.shared().memory_keks().get(&kek).cloned();
     cached.map_or_else(|| load(objects, kek), Ok)
 }
 
-/// Has the device decrypt the KEK, even if it is in memory already.
+/// Decrypts the KEK with the device and replaces any cached copy.
 pub(super) fn load(objects: &Objects, kek: KekId) -> Result<Arc<MemoryKek>, Fault> {
     let opened = Arc::new(read(objects, kek)?.ok_or(Fault::Missing(HsmError::NoSuchKek(kek)))?);
     objects.shared().memory_keks().insert(kek, Arc::clone(&opened));
     Ok(opened)
 }
 
-/// The shares of this KEK, of all nodes that use the token.
+/// Finds the encrypted copies of this KEK stored by any node that uses the token.
 pub(super) fn find(objects: &Objects, kek: KekId) -> Result<Vec<ObjectHandle>, Fault> {
     for search in template::sealed_searches(kek) {
         let found = objects.find_all(&search)?;
@@ -70,7 +70,7 @@ pub(super) fn forget(objects: &Objects, kek: KekId) -> Result<(), Fault> {
     find(objects, kek)?.into_iter().try_for_each(|object| objects.destroy(object))
 }
 
-/// Opens the first share that this node can open.
+/// Returns the KEK from the first stored copy that this node can decrypt.
 fn read(objects: &Objects, kek: KekId) -> Result<Option<MemoryKek>, Fault> {
     for object in find(objects, kek)? {
         match open(objects, object) {
@@ -98,8 +98,8 @@ fn open(objects: &Objects, object: ObjectHandle) -> Result<MemoryKek, Fault> {
     Ok(MemoryKek::new(&unseal(objects, &opener(objects, owner)?, &share)?)?)
 }
 
-/// The node whose enrolment key opens a share: the one that it names, or this node where the device did not store the
-/// name.
+/// Returns the node whose enrolment key decrypts a stored KEK: its recorded owner, or this node if
+/// the device did not keep the owner's name.
 fn opener(objects: &Objects, owner: Option<String>) -> Result<String, Fault> {
     if let Some(owner) = owner
         && objects.find(ObjectClass::PRIVATE_KEY, Role::Enrolment.id(&owner))?.is_some()

@@ -1,4 +1,4 @@
-//! The two key pairs of a node: creating them, checking them, and reading their public halves.
+//! Creates and validates a node's enrolment and identity key pairs, and reads their public keys.
 
 use cryptoki::mechanism::Mechanism;
 use cryptoki::object::{Attribute, AttributeType, ObjectClass, ObjectHandle};
@@ -18,7 +18,8 @@ use crate::spki;
 
 const ROLES: [Role; 2] = [Role::Enrolment, Role::Identity];
 
-/// A token that is refused keeps no new keys: they would stay as weak as they are after its weakness is mended.
+/// Finds or creates the node's keys. If the token is rejected as insecure, new keys are deleted,
+/// because they would stay weak even after the token is fixed.
 pub(super) fn find_or_create(objects: &Objects, name: &str) -> Result<NodeKeys, Fault> {
     let is_new = objects.find(ObjectClass::PRIVATE_KEY, Role::Enrolment.id(name))?.is_none();
     let keys = find_or_create_each(objects, name);
@@ -57,7 +58,7 @@ fn create(objects: &Objects, role: Role, name: &str) -> Result<(), Fault> {
     }
 }
 
-/// Generates the enrolment key, public half first.
+/// Generates the enrolment key pair and returns the public and private handles, in that order.
 pub(super) fn create_enrolment(
     objects: &Objects,
     name: &str,
@@ -69,7 +70,7 @@ pub(super) fn create_enrolment(
     generate(objects.raw(), &Mechanism::RsaPkcsKeyPairGen, &public, &private)
 }
 
-/// Whether the device makes RSA keys that are long enough.
+/// Checks that the device can generate large enough RSA keys.
 pub(super) fn check_size(objects: &Objects) -> Result<(), Fault> {
     if let Some(bits @ 1024..node_key::RSA_BITS) = objects.profile().rsa_bits_max {
         return Err(Fault::Final(HsmError::Refused(format!(
@@ -96,7 +97,7 @@ fn generate(
     })?)
 }
 
-/// Refuses a private key whose attributes are not as required.
+/// Checks that a private key has the required attributes.
 pub(super) fn check(objects: &Objects, role: Role, name: &str) -> Result<(), Fault> {
     let what = match role {
         Role::Enrolment => "the enrolment key",
@@ -106,7 +107,7 @@ pub(super) fn check(objects: &Objects, role: Role, name: &str) -> Result<(), Fau
     objects.expect(objects.private_key(role, name)?, what, &expected)
 }
 
-/// Tests what the device enforces, and updates the profile for all later calls.
+/// Tests which key attributes the device enforces, and stores the results in its profile.
 pub(super) fn check_enforcement(
     objects: &Objects,
     private: ObjectHandle,
@@ -131,7 +132,7 @@ pub(super) fn note_sharers(objects: &Objects, name: &str) -> Result<(), Fault> {
     sharers.sort();
     let mut profile = objects.shared().profile();
     if profile.sharers != sharers {
-        tracing::warn!(nodes = ?sharers, "the token has keys of other nodes: all fail with it");
+        tracing::warn!(nodes = ?sharers, "other nodes also use this token: if it fails, they all fail together");
         profile.sharers = sharers;
     }
     Ok(())
@@ -176,5 +177,5 @@ pub(super) fn rsa_spki(objects: &Objects, public: ObjectHandle) -> Result<Vec<u8
 }
 
 fn no_public_half() -> Fault {
-    Fault::Final(HsmError::Refused("a key pair has no public half".to_owned()))
+    Fault::Final(HsmError::Refused("a key pair has no public key".to_owned()))
 }

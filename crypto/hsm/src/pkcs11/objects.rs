@@ -1,4 +1,4 @@
-//! The objects of the token in one session: finding them and reading their attributes.
+//! Finds token objects and reads their attributes within one session.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ impl Objects {
 
     pub(super) fn close(&mut self) {
         if let Some(raw) = self.raw.take() {
-            // A session that can not be closed is gone already.
+            // Ignore errors: a session that cannot be closed is already invalid.
             let _ = raw.close();
         }
     }
@@ -46,8 +46,8 @@ impl Objects {
         self.raw().find_objects(template).map_err(|error| classify(&error))
     }
 
-    /// Asks the device. Several objects with one id are refused: it is not known which one is
-    /// right.
+    /// Looks up an object by ID on the device. Multiple matches are an error, because the right one
+    /// cannot be determined.
     pub(super) fn find(
         &self,
         class: ObjectClass,
@@ -58,13 +58,14 @@ impl Objects {
             [] => Ok(None),
             [one] => Ok(Some(one)),
             _ => Err(Fault::Final(HsmError::Refused(format!(
-                "the token has {} objects of one id",
+                "the token has {} objects with the same id",
                 found.len()
             )))),
         }
     }
 
-    /// Nodes that share a token may destroy the same object.
+    /// Destroys an object. A stale handle is not an error, since another node sharing the token may
+    /// have destroyed it first.
     pub(super) fn destroy(&self, object: ObjectHandle) -> Result<(), Fault> {
         match self.raw().destroy_object(object) {
             Err(error) if !is_stale(&error) => Err(classify(&error)),
@@ -77,7 +78,8 @@ impl Objects {
             .ok_or(Fault::Missing(HsmError::NoIdentity))
     }
 
-    /// Reads attributes back, because a device does not always create what it was asked for.
+    /// Checks a key's attributes by reading them back, because devices do not always honour the
+    /// template.
     pub(super) fn expect(
         &self,
         key: ObjectHandle,
@@ -95,13 +97,14 @@ impl Objects {
         match expected.iter().find(|attribute| !is_right(attribute)) {
             None => Ok(()),
             Some(attribute) => Err(Fault::Final(HsmError::Refused(format!(
-                "{what} should have {attribute:?} and has not"
+                "{what} must have {attribute:?}"
             )))),
         }
     }
 }
 
-/// A use that a key must not have. A device may not report it of a key whose kind never has it.
+/// Returns whether the attribute disables a key usage. Devices may omit such attributes for key
+/// types that never support the usage.
 fn is_ruled_out(attribute: &Attribute) -> bool {
     matches!(
         attribute,

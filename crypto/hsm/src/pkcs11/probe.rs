@@ -20,7 +20,8 @@ use crate::fault::Fault;
 use crate::report::Finding;
 
 const ROUNDS: u32 = 200;
-/// With a slower token, the first use of a key that is not cached is slow.
+/// A token whose unwrap takes longer than this is reported as slow, because every key cache miss
+/// pays that latency.
 const SLOW: Duration = Duration::from_millis(20);
 
 pub(crate) fn probe(token: &Token, node: &str, workers: usize) -> Vec<Finding> {
@@ -52,7 +53,8 @@ fn examine_keys(token: &Token, node: &str) -> Result<Vec<Finding>, Fault> {
     Ok(findings)
 }
 
-/// Tries the attacks on the node's enrolment key, or on a session key if the node has none.
+/// Runs the attribute enforcement tests on the node's enrolment key, or on a temporary key if the
+/// node has none.
 fn examine_node_keys(objects: &Objects, node: &str) -> Result<Finding, Fault> {
     let what = "keys of the node";
     let has = |role| objects.private_key(role, node).is_ok();
@@ -68,7 +70,8 @@ fn examine_node_keys(objects: &Objects, node: &str) -> Result<Finding, Fault> {
         return Ok(Finding::good(what, found));
     }
     let (public, private) = match node_keys::create_enrolment(objects, node, Storage::Session) {
-        // Devices without AES-GCM may only make keys that stay.
+        // Devices without AES-GCM may not support session keys, so defer the tests to the first
+        // startup.
         Err(Fault::Final(HsmError::Refused(_)))
             if objects.shared().kek_place() == KekPlace::Memory
                 && node_keys::check_size(objects).is_ok() =>
@@ -92,7 +95,7 @@ fn examine_node_keys(objects: &Objects, node: &str) -> Result<Finding, Fault> {
     })
 }
 
-/// Measures how long it takes to decrypt a blob, one after another.
+/// Measures the average time to unwrap a key, using sequential calls.
 fn measure(objects: &Objects, ivs: IvSource) -> Result<Finding, Fault> {
     let (raw, fault) = (objects.raw(), |error| classify(&error));
     let template = kek::trial(objects.profile().limits_mechanisms());
@@ -110,7 +113,7 @@ fn measure(objects: &Objects, ivs: IvSource) -> Result<Finding, Fault> {
     })();
     let _ = raw.destroy_object(key);
     let each: Duration = timed.map_err(fault)?;
-    let found = format!("{each:.1?} to open a blob, one after another");
+    let found = format!("{each:.1?} to unwrap a key, one call at a time");
     Ok(if each > SLOW { Finding::weak("speed", found) } else { Finding::good("speed", found) })
 }
 
@@ -135,11 +138,11 @@ fn count_sessions(token: &Token, workers: usize) -> Finding {
     match refused {
         None => Finding::good(what, format!("{workers} beside the one that keeps the login")),
         Some(why) if got == 0 => {
-            Finding::bad(what, format!("it gives one in all, two are needed: {why}"))
+            Finding::bad(what, format!("it allows only one session, and two are needed: {why}"))
         }
         Some(why) => Finding::weak(
             what,
-            format!("it gives {got} of {workers}, so as many workers will share it: {why}"),
+            format!("it allows {got} of {workers}, so fewer workers will run: {why}"),
         ),
     }
 }

@@ -1,8 +1,8 @@
-//! The profile of a device: what it can do, what it enforces, and how it therefore has to be
+//! A device's profile: its capabilities, the attributes that it enforces, and how it must be
 //! called.
 //!
-//! The profile is only data. `discovery.rs` tests the ciphers when the token is opened;
-//! `enforcement.rs` tests what needs the enrolment key when that key is there.
+//! The profile is plain data. `discovery.rs` tests the ciphers when the token is opened, and
+//! `enforcement.rs` runs the remaining tests once the enrolment key exists.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -19,49 +19,52 @@ pub(super) struct DeviceProfile {
     /// The name and the versions of the module.
     module: String,
     pub(super) kek_place: KekPlace,
-    /// The best hash with which the enrolment key decrypts shares.
+    /// The strongest OAEP hash that the device supports for unwrapping KEKs.
     pub(super) oaep: Hash,
     pub(super) allowed_mechanisms: Enforcement,
     pub(super) unwrap_template: Enforcement,
     pub(super) unwrap: UnwrapForm,
-    /// The longest RSA keys that it makes, by its own word.
+    /// The maximum RSA key size that the device reports.
     pub(super) rsa_bits_max: Option<u64>,
-    /// The number of AES key wrap with padding, if the device has it. Nothing uses it yet.
+    /// The mechanism number of AES key wrap with padding, if the device supports it. It is only
+    /// reported, not used.
     pub(super) padded_wrap: Option<&'static str>,
     accept: BTreeSet<Accept>,
-    /// The accepted weaknesses that were found, in words.
+    /// The detected weaknesses that the operator has accepted, with descriptions.
     weaknesses: Vec<(Accept, String)>,
-    /// What was found on a token that is in use, and would be refused on a fresh one.
+    /// Weaknesses that would disqualify a new token, but are tolerated because this one already
+    /// holds a KEK.
     found: Vec<String>,
     /// The other nodes whose keys are in the token.
     pub(super) sharers: Vec<String>,
 }
 
-/// Where a KEK is when it is used.
+/// Where encryption with the KEK takes place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum KekPlace {
     Device(IvSource),
-    /// In the memory of this process. At rest it is in the token, sealed to the enrolment key.
+    /// The KEK is used in process memory. At rest it is stored in the token, encrypted to the
+    /// enrolment key.
     Memory,
 }
 
-/// Who makes the IVs of AES-GCM.
+/// How AES-GCM IVs are generated on a device.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum IvSource {
-    /// This process, from random bytes of the device.
+    /// This process supplies the IV, using random bytes from the device.
     Given,
-    /// The device. It writes 12 bytes over the zeros that it is given.
+    /// The device generates a 12-byte IV and writes it into the zeroed parameter buffer.
     Written,
-    /// The device. It appends 16 bytes to the ciphertext.
+    /// The device generates a 16-byte IV and appends it to the ciphertext.
     Appended,
-    /// The same, of a device that refuses to be given one.
+    /// The device appends a 16-byte IV to the ciphertext, and requires a null IV parameter.
     Omitted,
-    /// Nobody: the device has used one twice, so nothing is sealed with it any more.
+    /// The device has reused an IV, so it is no longer used for encryption.
     Repeated,
 }
 
 impl IvSource {
-    /// The preferred one first.
+    /// The IV sources to try, in order of preference.
     pub(super) const TRIED: [Self; 4] = [Self::Given, Self::Written, Self::Appended, Self::Omitted];
 }
 
@@ -85,7 +88,7 @@ pub(super) struct UnwrapForm {
 }
 
 impl UnwrapForm {
-    /// The strictest first.
+    /// All combinations of the optional unwrap attributes, strictest first.
     pub(super) const ALL: [Self; 4] = [
         Self { modifiable: true, value_len: false },
         Self { modifiable: false, value_len: false },
@@ -95,7 +98,7 @@ impl UnwrapForm {
 }
 
 impl DeviceProfile {
-    /// A device of which nothing has been tested yet.
+    /// Creates the initial profile for a device that has not been tested yet.
     pub(super) fn untested(
         module: String,
         padded_wrap: Option<&'static str>,
@@ -121,22 +124,23 @@ impl DeviceProfile {
     pub(super) fn add_weakness(&mut self, weakness: Accept, what: &str) -> Result<(), HsmError> {
         if !self.accept.contains(&weakness) {
             return Err(HsmError::Refused(format!(
-                "{what} (what that means is in SECURITY.md; to use it all the same: hsm.accept = \
-                 [\"{weakness}\"])"
+                "{what} (SECURITY.md explains the risk; to use the token anyway, set hsm.accept \
+                 = [\"{weakness}\"])"
             )));
         }
         if !self.weaknesses.iter().any(|(_, known)| known == what) {
             tracing::warn!(
                 accepted = weakness.name(),
-                "the token is weak, as was accepted: {what}"
+                "the token has an accepted weakness: {what}"
             );
             self.weaknesses.push((weakness, what.to_owned()));
         }
         Ok(())
     }
 
-    /// Like [`DeviceProfile::add_weakness`], for what earlier versions did not look for: a token that holds a
-    /// KEK goes on opening what exists.
+    /// Like [`DeviceProfile::add_weakness`], but only warns if the token already holds a KEK. Used
+    /// for checks that older releases lacked, so that an upgrade does not make existing keys
+    /// unusable.
     pub(super) fn add_found(
         &mut self,
         weakness: Accept,
@@ -151,7 +155,8 @@ impl DeviceProfile {
         Ok(())
     }
 
-    /// Records why the token, which holds a KEK, would be refused as a new one.
+    /// Flags a token that already holds a KEK for replacement, because of a weakness that would
+    /// disqualify a new token.
     pub(super) fn found_in_use(&mut self, what: &str) {
         if !self.found.iter().any(|known| known == what) {
             tracing::warn!("the token is in use and should be replaced: {what}");

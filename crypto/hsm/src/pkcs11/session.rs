@@ -1,7 +1,7 @@
-//! The contract, implemented in one PKCS#11 session.
+//! The PKCS#11 implementation of the `Session` trait.
 //!
-//! The device encrypts with the KEK itself where it has AES-GCM (`device_keks.rs`); otherwise this
-//! process does (`memory_keks.rs`).
+//! A device with AES-GCM encrypts with the KEK itself (`device_keks.rs`). Otherwise this process
+//! does (`memory_keks.rs`).
 
 use std::sync::Arc;
 
@@ -26,12 +26,13 @@ use crate::memory_kek;
 
 pub(super) struct TokenSession {
     library: Arc<Library>,
-    /// The initialization of the module in which it was opened.
+    /// The module's initialization counter when the session was opened.
     initialization: u64,
     keys: SessionKeys,
 }
 
-/// Apart from the library, so that they can be used while a guard of the library is held.
+/// The session's key handles. They are a separate struct so that they can be borrowed mutably while
+/// a library guard is held.
 struct SessionKeys {
     objects: Objects,
     keks: DeviceKeks,
@@ -39,7 +40,7 @@ struct SessionKeys {
 }
 
 impl TokenSession {
-    /// The caller holds a guard of the library.
+    /// Wraps an open session. The caller must hold the library's call guard.
     pub(super) fn new(raw: Raw, library: Arc<Library>, shared: Arc<Shared>) -> Self {
         let objects = Objects::new(raw, shared);
         let (keks, identity) = (DeviceKeks::default(), IdentityKey::default());
@@ -116,7 +117,7 @@ impl Session for TokenSession {
             KekPlace::Device(_) => keks.accept(objects, name, kek, share, canary)?,
             KekPlace::Memory => memory_keks::accept(objects, name, kek, share, canary)?,
         }
-        // An epoch is made when a node joins, which may have brought its keys into this token.
+        // A new KEK often means that a node has joined, so recheck which nodes share this token.
         node_keys::note_sharers(objects, name)
     }
 
@@ -149,7 +150,7 @@ impl Session for TokenSession {
     }
 
     fn unwrap(&mut self, kek: KekId, sealed: &Sealed, aad: &[u8]) -> Result<SecretBytes, Fault> {
-        // Checked here, because SoftHSM accepts an empty IV.
+        // Validate the lengths here, because SoftHSM accepts an empty IV.
         if !matches!(sealed.iv.len(), 12 | 16) || sealed.ciphertext.len() < cipher::TAG {
             return Err(Fault::Suspect("the blob is too short".to_owned()));
         }

@@ -1,4 +1,4 @@
-//! What all sessions of a token share.
+//! State shared by all sessions of a PKCS#11 token.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -10,12 +10,12 @@ use crate::memory_kek::MemoryKek;
 
 pub(super) struct Shared {
     creation: Mutex<()>,
-    /// The name under which this process found its keys.
+    /// The node name under which this process's keys are stored.
     node: Mutex<Option<String>>,
     profile: Mutex<DeviceProfile>,
-    /// It never changes while the token is open.
+    /// Whether the KEK is used in the device or in memory. Fixed while the token is open.
     kek_place: KekPlace,
-    /// Only for a device without AES-GCM.
+    /// The cache of decrypted KEKs, used only for devices without AES-GCM.
     memory_keks: Mutex<HashMap<KekId, Arc<MemoryKek>>>,
 }
 
@@ -30,7 +30,8 @@ impl Shared {
         }
     }
 
-    /// Held while an object is searched and then created: two threads at once would create two.
+    /// Acquires the lock that serializes find-or-create operations, so that two threads cannot
+    /// create duplicate objects.
     pub(super) fn creation(&self) -> MutexGuard<'_, ()> {
         lock(&self.creation)
     }

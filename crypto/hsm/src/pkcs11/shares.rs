@@ -1,4 +1,4 @@
-//! Wrapping a KEK to the enrolment key of a slot, and using the own enrolment key on a share.
+//! Wraps a KEK to a node's enrolment key, and unwraps KEKs with this node's enrolment key.
 
 use crypto::share::{self, Hash};
 use cryptoki::error::Error;
@@ -15,7 +15,7 @@ use crate::error::HsmError;
 use crate::fault::Fault;
 use crate::spki;
 
-/// Wraps a key of this session to a public key that is not in this device.
+/// Wraps a key in this session to an external RSA public key.
 pub(super) fn wrap_to(
     raw: &Raw,
     hash: Hash,
@@ -32,8 +32,8 @@ pub(super) fn wrap_to(
     wrapped.map_err(|error| classify(&error))
 }
 
-/// Calls `open` with the mechanism, the enrolment key and the ciphertext of a share: to unwrap the
-/// share, or to decrypt it.
+/// Parses a wrapped KEK and passes the OAEP mechanism, the enrolment key and the ciphertext to
+/// `open`, which unwraps or decrypts it.
 pub(super) fn open<T>(
     objects: &Objects,
     name: &str,
@@ -44,8 +44,8 @@ pub(super) fn open<T>(
     let (hash, ciphertext) = share::parse(share).map_err(|error| bad(error.to_string()))?;
     let private = objects.private_key(Role::Enrolment, name)?;
     let attempt = || open(&oaep(hash), private, ciphertext).map_err(|error| suspect(&error));
-    // A device reports a bad share and a failure of its own with the same codes. The enrolment key
-    // was found just now, so a share that fails twice is bad.
+    // Devices use the same error codes for a bad ciphertext and an internal failure. The device has
+    // just answered a key lookup, so two failures in a row mean that the ciphertext is bad.
     let opened = match attempt() {
         Err(Fault::Suspect(_)) => attempt(),
         first => first,

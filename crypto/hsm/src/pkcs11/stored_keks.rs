@@ -1,5 +1,5 @@
-//! How many KEKs the token holds. One that holds any is in use, and is never refused for what earlier versions did not
-//! look for.
+//! Counts the KEKs in a token. A token with any KEK is in use, so checks added in later releases
+//! only warn about it instead of rejecting it.
 
 use cryptoki::error::Error;
 use cryptoki::object::{Attribute, AttributeType, ObjectClass};
@@ -7,7 +7,8 @@ use cryptoki::session::Session as Raw;
 
 use super::templates::kek;
 
-/// KEKs are secret keys where the device uses them, and data objects where this process does.
+/// Counts the KEKs of the given object class. KEKs are secret keys if the device does the
+/// encryption, and data objects otherwise.
 pub(super) fn count(raw: &Raw, class: ObjectClass) -> Result<usize, Error> {
     let found = raw.find_objects(&[Attribute::Class(class), Attribute::Token(true)])?;
     let ours = found.into_iter().filter(|object| {

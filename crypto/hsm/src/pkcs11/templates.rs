@@ -1,10 +1,9 @@
 //! The attribute templates of all objects in the token.
 //!
-//! The protection of the KEK rests on them. With weaker templates it was extracted in three ways:
-//! by an enrolment key that decrypts, by an unwrap that asks for a readable key, and by a KEK that
-//! wraps.
+//! These templates protect the KEK. Weaker ones allow three extraction attacks: decrypting with the
+//! enrolment key, unwrapping to a readable key, and wrapping with the KEK.
 //!
-//! Attributes that a device refuses are left out where that is possible (`templates/optional.rs`).
+//! Attributes that a device rejects are omitted where possible (`templates/optional.rs`).
 
 pub(super) mod attack;
 pub(super) mod kek;

@@ -1,4 +1,4 @@
-//! The PKCS#11 token as the worker pool sees it.
+//! The PKCS#11 implementation of the `Hsm` trait.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::fault::Fault;
 use crate::info::Info;
 use crate::pin::Pins;
 
-/// A token, logged in.
+/// A PKCS#11 token that is open and logged in.
 pub(crate) struct Token {
     login: Login,
     info: TokenInfo,
@@ -45,7 +45,7 @@ impl Token {
         }
     }
 
-    /// The accepted weaknesses that were found, in words.
+    /// Returns the detected weaknesses that the operator has accepted, with descriptions.
     pub(crate) fn weaknesses(&self) -> Vec<(Accept, String)> {
         self.shared.profile().weaknesses().to_vec()
     }

@@ -1,6 +1,7 @@
-//! Submitting a call and waiting for its answer.
+//! Submits an HSM call and waits for its result.
 //!
-//! The wait ends at the limit, whatever the worker does. Every call is counted and timed here.
+//! The wait times out even if the worker is still busy. This module also records the metrics for
+//! every call.
 
 use std::sync::mpsc;
 use std::time::{Duration, Instant};

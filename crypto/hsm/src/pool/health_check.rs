@@ -1,4 +1,4 @@
-//! The health check: a call to the token that goes before all others.
+//! The health check: an HSM call that skips to the front of the queue.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,8 +25,8 @@ impl HealthCheck {
         Self { queue, known_keys, limit: deadline.min(LIMIT) }
     }
 
-    /// Decrypts the last canary that was set. Without one it looks for the node's identity key, and
-    /// without node keys it asks for random bytes.
+    /// Decrypts the current KEK's canary ciphertext. Without one, looks up the node's identity key,
+    /// or requests random bytes if the node has no keys yet.
     pub(super) fn run(&self) -> Result<(), HsmError> {
         let (canary, node) = (self.known_keys.last_canary(), self.known_keys.node().ok());
         let known_keys = Arc::clone(&self.known_keys);
@@ -38,7 +38,7 @@ impl HealthCheck {
                     match refreshed.and_then(|()| canary::opens(session, *kek, Some(canary))) {
                         Ok(true) => Ok(()),
                         Ok(false) => {
-                            Err(Fault::Device("the KEK does not open its canary".to_owned()))
+                            Err(Fault::Device("the KEK does not decrypt its canary".to_owned()))
                         }
                         Err(fault) => Err(known_keys.diagnose(session, *kek, fault)),
                     }

@@ -1,4 +1,4 @@
-//! A call that waits for a worker.
+//! An HSM call that is queued for a worker thread.
 
 use std::time::Instant;
 
@@ -12,7 +12,7 @@ pub(super) struct Job {
     run: Run,
 }
 
-/// Without a worker it answers [`HsmError::Closed`].
+/// Runs the call on a worker, or fails it with [`HsmError::Closed`] if given `None`.
 type Run = Box<dyn FnOnce(Option<&mut Worker>) + Send>;
 
 impl Job {
@@ -38,7 +38,7 @@ impl Job {
         (self.run)(Some(worker));
     }
 
-    /// Answers [`HsmError::Closed`].
+    /// Fails the call with [`HsmError::Closed`] without running it.
     pub(super) fn refuse(self) {
         (self.run)(None);
     }

@@ -47,7 +47,7 @@ impl Queue {
         Ok(())
     }
 
-    /// Puts a job before all others, even if the queue is full.
+    /// Adds a job to the front of the queue, even if the queue is full.
     pub(super) fn submit_first(&self, job: Job) -> Result<(), HsmError> {
         let mut state = lock(&self.state);
         if state.closed {
@@ -81,7 +81,7 @@ impl Queue {
         state.closed
     }
 
-    /// Refuses new jobs and answers the waiting ones with [`HsmError::Closed`].
+    /// Rejects new jobs and fails the queued ones with [`HsmError::Closed`].
     pub(super) fn close(&self) {
         let waiting = {
             let mut state = lock(&self.state);

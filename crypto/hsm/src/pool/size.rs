@@ -1,7 +1,7 @@
-//! The size of the pool: how many workers it should have now.
+//! The target number of HSM workers.
 //!
-//! A device that refuses another session makes the pool smaller. After a while the pool tries to
-//! grow again, by one worker at a time.
+//! The pool shrinks when the device refuses to open another session. It later tries to grow again,
+//! one worker at a time.
 
 use std::sync::Mutex;
 use std::time::{Duration, Instant};
@@ -17,7 +17,7 @@ pub(super) struct Size {
     reduction: Mutex<Reduction>,
 }
 
-/// The workers that the device has no session for.
+/// How many workers were removed because the device ran out of sessions, and when.
 #[derive(Default)]
 struct Reduction {
     workers: usize,
@@ -34,7 +34,7 @@ impl Size {
         self.configured
     }
 
-    /// Removes one worker from the target, unless it is the last. Returns whether it did.
+    /// Lowers the target by one worker, unless only one is left. Returns whether it did.
     pub(super) fn reduce(&self, what: &str) -> bool {
         SESSIONS_REFUSED.inc();
         let mut reduction = lock(&self.reduction);
@@ -45,11 +45,11 @@ impl Size {
         reduction.since = Some(Instant::now());
         let workers = self.configured - reduction.workers;
         WORKERS.set(workers);
-        tracing::warn!(workers, what, "the token gives no further session: fewer workers share it");
+        tracing::warn!(workers, what, "the token allows no more sessions: continuing with fewer workers");
         true
     }
 
-    /// The number of workers that there should be now. Grows again when it is time.
+    /// Returns the target number of workers. A reduced pool regains one worker every `GROW_AFTER`.
     pub(super) fn target(&self) -> usize {
         let mut reduction = lock(&self.reduction);
         let is_due = reduction.since.is_some_and(|since| since.elapsed() >= GROW_AFTER);

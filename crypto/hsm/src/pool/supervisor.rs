@@ -15,8 +15,8 @@ use crate::health::Health;
 use crate::metrics::HEALTHY;
 
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The slot is unhealthy after this many health checks in a row without an answer. Any other fault
-/// makes it unhealthy at once.
+/// The HSM slot becomes unhealthy after this many consecutive health check timeouts. Any other
+/// failure makes it unhealthy immediately.
 const SLOW_MAX: u32 = 3;
 
 pub(super) struct Supervisor {
@@ -68,7 +68,7 @@ impl Supervisor {
     }
 }
 
-/// The health after a check; `None` leaves it as it is.
+/// Returns the new health after a check, or `None` to keep the current one.
 fn judge(checked: Result<(), HsmError>, stuck: Option<String>, slow: u32) -> Option<Health> {
     match (checked, stuck) {
         (Err(HsmError::Closed), _) => None,

@@ -1,4 +1,4 @@
-//! The pool against a token that hangs, or has few sessions.
+//! Tests the worker pool against a token that hangs or has few sessions.
 
 use std::sync::mpsc;
 use std::time::Instant;
@@ -32,7 +32,7 @@ fn a_call_that_hangs_ends_at_its_deadline_and_its_worker_is_replaced() {
     let (fake, pool) = pool(1, 16);
     fake.hang();
     assert_eq!(random(&pool), Err(HsmError::Deadline(pool.deadline())));
-    // The hung call keeps its thread; a new worker answers.
+    // The hung call still blocks its thread, so a replacement worker must serve new calls.
     fake.stop_hanging();
     until(|| random(&pool).is_ok());
     assert_eq!(fake.hanging(), 1);

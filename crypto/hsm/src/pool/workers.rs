@@ -15,7 +15,7 @@ use crate::contract::Hsm;
 use crate::lock::lock;
 use crate::worker::Worker;
 
-/// How many workers may be stuck for each configured one.
+/// The limit on stuck worker threads, as a multiple of the configured pool size.
 pub(super) const STUCK_FACTOR: usize = 3;
 
 pub(super) struct Workers {
@@ -25,10 +25,10 @@ pub(super) struct Workers {
     threads: Vec<(Arc<WorkerState>, JoinHandle<()>)>,
 }
 
-/// What the supervisor sees of a worker.
+/// The state that a worker thread shares with the supervisor.
 #[derive(Default)]
 struct WorkerState {
-    /// The deadline of the call that it is in.
+    /// The deadline of the worker's current call, if any.
     busy_until: Mutex<Option<Instant>>,
     abandoned: AtomicBool,
 }
@@ -47,7 +47,8 @@ impl Workers {
         workers
     }
 
-    /// Replaces stuck workers. Returns a reason if so many are stuck that no more are started.
+    /// Replaces stuck workers. Returns an error message if the limit on stuck workers has been
+    /// reached.
     pub(super) fn replace_stuck(&mut self) -> Option<String> {
         let target = self.size.target();
         self.threads.retain(|(_, thread)| !thread.is_finished());
@@ -62,13 +63,13 @@ impl Workers {
         let missing = target.saturating_sub(self.threads.len() - stuck);
         let cap = self.size.configured() * STUCK_FACTOR;
         for _ in 0..missing.min(cap.saturating_sub(stuck)) {
-            tracing::info!(stuck, "another worker for the token");
+            tracing::info!(stuck, "starting another HSM worker");
             self.spawn_worker();
         }
         (stuck >= cap).then(|| format!("{stuck} calls never came back from the token"))
     }
 
-    /// Waits for all workers, together no longer than `limit`. Returns whether all have ended.
+    /// Waits up to `limit` in total for all workers to exit. Returns whether they did.
     pub(super) fn join(self, limit: Duration) -> bool {
         let until = Instant::now() + limit;
         for (_, thread) in self.threads {
@@ -98,7 +99,7 @@ impl Workers {
 /// it.
 fn work(worker: &mut Worker, state: &WorkerState, queue: &Queue, size: &Size) {
     while let Some(job) = queue.next() {
-        // The caller has stopped waiting at its deadline; its answer is dropped with the job.
+        // Skip an expired job, because its caller has already timed out.
         if Instant::now() >= job.deadline() {
             continue;
         }
@@ -106,9 +107,9 @@ fn work(worker: &mut Worker, state: &WorkerState, queue: &Queue, size: &Size) {
         if let Some(what) = worker.session_refusal()
             && size.reduce(&what)
         {
-            // Another worker that has a session takes the call.
+            // Requeue the job for a worker that has a session.
             if let Err(refused) = queue.submit_first(job) {
-                tracing::debug!(%refused, "the call of a worker that ends");
+                tracing::debug!(%refused, "cannot requeue the call of an exiting worker");
             }
             return;
         }

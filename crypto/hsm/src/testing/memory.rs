@@ -1,7 +1,7 @@
-//! A token that exists only in memory, for tests that start a node each.
+//! An in-memory token for tests that each start a node.
 //!
-//! The embedded token derives a key from its PIN and generates an RSA-3072 key, which takes longer than most
-//! tests. This one does neither: it has no enrolment key, and a share is the KEK in plaintext.
+//! Opening the embedded token hashes a PIN and generates an RSA-3072 key, which takes longer than
+//! most tests. This token skips both. It has no enrolment key and distributes KEKs in plaintext.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Mutex};
@@ -28,7 +28,7 @@ pub fn in_memory(options: Options) -> Slot {
     Slot::of(Arc::new(MemoryToken { identity: Arc::new(identity), keks: Arc::default() }), options)
 }
 
-/// Each session is a clone, and clones share their keys.
+/// An in-memory token. Each session is a clone that shares the same keys.
 #[derive(Clone)]
 struct MemoryToken {
     identity: Arc<EcdsaKeyPair>,

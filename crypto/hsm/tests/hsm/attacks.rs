@@ -1,9 +1,9 @@
-//! The attacks that extracted a KEK from a token with weak templates, tried on tokens with the
-//! templates of this crate. The attacker has the PIN, a share and a PKCS#11 tool.
+//! Checks that this crate's templates stop the attacks that extract a KEK from a weakly configured
+//! token. The attacker has the PIN, a wrapped KEK and a PKCS#11 tool.
 //!
-//! 1. The enrolment key decrypts the share.
-//! 2. The enrolment key unwraps the share to a readable key.
-//! 3. The KEK wraps a key, or is wrapped, and the result is decrypted.
+//! 1. Decrypt the wrapped KEK with the enrolment key.
+//! 2. Unwrap the KEK to a readable key.
+//! 3. Wrap the KEK, or wrap another key with it, and decrypt the result.
 
 use crypto::Sealed;
 use cryptoki::context::Pkcs11;
@@ -38,7 +38,7 @@ on_every_module!(
     kryoptic_does_not_weaken_attributes
 );
 
-/// A token with a KEK, the share of it, and an attacker who is logged in.
+/// A token that holds a KEK, the wrapped copy of that KEK, and a logged-in attacker.
 struct Scenario {
     attacker: Attacker,
     share: Vec<u8>,
@@ -146,8 +146,8 @@ async fn weaken_attributes() -> Result {
     scenario.end().await
 }
 
-/// None of the three attacks has an equivalent on the embedded token: a share only becomes a KEK
-/// inside it, and it only decrypts blobs under a KEK.
+/// The embedded token's interface offers no way to extract a KEK: it imports wrapped KEKs only
+/// internally, and decrypts only data encrypted under a KEK.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_embedded_token_offers_no_way_to_extract_a_kek() -> Result {
     let folder = tempfile::tempdir()?;
@@ -155,12 +155,12 @@ async fn the_embedded_token_offers_no_way_to_extract_a_kek() -> Result {
     let slot = embedded(folder.path(), "token").open();
     let made = epoch(KEK, &[(&slot, "one")]).await?;
     let share = &made.shares[0];
-    // 1 and 2: a share where a blob is expected.
+    // Try to decrypt the wrapped KEK by passing it off as an ordinary wrapped key.
     let (iv, ciphertext) = share[1..].split_at(12);
     let disguised = Sealed { iv: iv.to_vec(), ciphertext: ciphertext.to_vec() };
     let opened = slot.unwrap(KEK, disguised, crypto::canary::aad(&KEK.0)).await;
     assert_eq!(opened.map(drop), Err(HsmError::Integrity));
-    // 3: a KEK as a recipient, or the canary as a share.
+    // Try to use the KEK's ID as a recipient, and to import the canary ciphertext as a KEK.
     assert!(slot.make_epoch(hsm::KekId([9; 16]), vec![KEK.0.to_vec()]).await.is_err());
     let accepted = slot.accept_share(hsm::KekId([9; 16]), made.canary.clone(), made.canary).await;
     assert!(matches!(accepted, Err(HsmError::BadShare(_))), "{accepted:?}");
@@ -177,7 +177,8 @@ on_every_module!(
     keys_with_weak_attributes_are_refused_on_kryoptic
 );
 
-/// An attacker, or an old tool, has created keys under the names that this program searches.
+/// Keys with weak attributes must be rejected if an attacker or an old tool created them under the
+/// node's key IDs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn weak_keys_are_refused() -> Result {
@@ -218,14 +219,15 @@ async fn weak_keys_are_refused() -> Result {
     Ok(())
 }
 
-/// Has the PIN and a PKCS#11 tool.
+/// An attacker with the token's PIN and direct PKCS#11 access.
 struct Attacker {
     context: Pkcs11,
     session: Session,
 }
 
 impl Attacker {
-    /// Only while no slot is open: a library allows one context at a time.
+    /// Logs in directly. No `Slot` may be open, because a PKCS#11 library allows only one context
+    /// at a time.
     fn log_in(label: &str) -> Result<Self> {
         let (context, session) = child::log_in(label, &PIN.to_owned().into())?;
         Ok(Self { context, session })
@@ -253,7 +255,8 @@ impl Attacker {
         Ok(())
     }
 
-    /// The error must say that the device refused. Any other failure of the attempt proves nothing.
+    /// Asserts that the device explicitly denies the attack. An unrelated failure would prove
+    /// nothing.
     #[track_caller]
     fn refuses<T>(&self, attempt: impl FnOnce(&Session) -> Result<T, Error>) {
         match attempt(&self.session) {
@@ -288,7 +291,7 @@ impl Attacker {
         let private = [Attribute::Token(false), Attribute::Decrypt(true), Attribute::Unwrap(true)];
         let pair =
             self.session.generate_key_pair(&Mechanism::RsaPkcsKeyPairGen, &public, &private)?;
-        // The control: with an extractable key, the same attack succeeds.
+        // Control case: the same attack succeeds against an extractable key.
         let other = self.extractable()?;
         self.session.wrap_key(&oaep(), pair.0, other)?;
         Ok(pair)

@@ -18,9 +18,9 @@ const LABELS: [&str; 2] = ["one", "two"];
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Module {
     SoftHsm,
-    /// `KRYOPTIC_MODULE`; `cargo xtask test --full` builds it.
+    /// The Kryoptic module at the path in `KRYOPTIC_MODULE`. `cargo xtask test --full` builds it.
     Kryoptic,
-    /// SoftHSM behind the module `quirks.c`, which imitates other devices, with these quirks.
+    /// SoftHSM behind the `quirks.c` shim, which imitates the listed quirks of other devices.
     Quirks(&'static str),
 }
 
@@ -93,7 +93,8 @@ fn library(module: Module) -> PathBuf {
     }
 }
 
-/// Builds the module. Tests that do so at the same time replace the file with the same bytes.
+/// Compiles the `quirks.c` shim. Concurrent builds are safe, because each atomically installs
+/// identical bytes.
 fn build_quirks() -> PathBuf {
     let folder = Path::new(env!("CARGO_TARGET_TMPDIR"));
     let (module, fresh) = (folder.join("quirks.so"), tempfile::NamedTempFile::new_in(folder));
@@ -120,7 +121,7 @@ pub(crate) fn folder() -> PathBuf {
 }
 
 pub(crate) fn quirk(quirks: &str) {
-    // By renaming, because the module reads the file at every call.
+    // Replace the file atomically, because the shim reads it on every call.
     let fresh = folder().join("quirks.fresh");
     std::fs::write(&fresh, quirks).expect("written");
     std::fs::rename(fresh, folder().join("quirks")).expect("renamed");
@@ -134,7 +135,7 @@ pub(crate) fn logins() -> Vec<String> {
     text.lines().map(str::to_owned).collect()
 }
 
-/// Opens a user session without a slot of this crate. The caller finalizes the library.
+/// Opens a raw PKCS#11 user session, bypassing `Slot`. The caller must finalize the library.
 pub(crate) fn log_in(label: &str, pin: &AuthPin) -> Result<(Pkcs11, Session)> {
     let context = Pkcs11::new(module())?;
     context.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK))?;
@@ -152,8 +153,8 @@ pub(crate) fn log_in(label: &str, pin: &AuthPin) -> Result<(Pkcs11, Session)> {
 fn make_tokens() -> Result {
     let context = Pkcs11::new(module())?;
     for label in LABELS {
-        // SoftHSM shows a new empty slot after each token, but only after the module was
-        // initialized again.
+        // SoftHSM offers a new empty slot after each token is created, but only once the module is
+        // reinitialized.
         context.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK))?;
         let slots = context.get_all_slots()?;
         let empty = slots.into_iter().find(|slot| {
@@ -171,7 +172,7 @@ fn make_tokens() -> Result {
     Ok(())
 }
 
-/// Makes a key that looks like this KEK, and is another one.
+/// Creates a different key with the same ID and attributes as this KEK.
 pub(crate) fn plant_key(label: &str, kek: hsm::KekId) -> Result {
     let (context, session) = log_in(label, &PIN.to_owned().into())?;
     let template = [

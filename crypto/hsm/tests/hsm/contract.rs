@@ -1,4 +1,4 @@
-//! The contract that every kind of token keeps.
+//! The conformance suite that every type of HSM token must pass.
 
 use crypto::{Sealed, SecretBytes};
 use hsm::{Health, HsmError, KekId, OpenError, Rewrap, Slot};

@@ -1,4 +1,4 @@
-//! The embedded token, and its file.
+//! Tests of the embedded token and its file format.
 
 use std::os::unix::fs::PermissionsExt;
 use std::time::{Duration, Instant};
@@ -76,8 +76,8 @@ async fn the_last_clone_to_go_releases_the_file() -> Result {
     Ok(())
 }
 
-/// A token file of format 1, with its share, its canary and its blob, must open as long as that
-/// format is supported.
+/// A format 1 token file, wrapped KEK, canary and wrapped key must stay readable for as long as
+/// that format is supported.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_formats_do_not_change() -> Result {
     let directory = tempfile::tempdir()?;
@@ -89,7 +89,7 @@ async fn the_formats_do_not_change() -> Result {
         let sealed = Sealed::of_length(10, &hex::decode(SEALED)?).expect("a blob");
         let opened = slot.unwrap(KEK, sealed, b"its place".to_vec()).await?;
         opened.expose(|key| assert_eq!(key, b"a data key"));
-        // Again, with the KEK from the share.
+        // For the second round, reimport the KEK from its golden wrapped copy.
         slot.forget(KEK).await?;
         let share = include_bytes!("../golden/share-v1").to_vec();
         slot.accept_share(KEK, share, hex::decode(CANARY)?).await?;

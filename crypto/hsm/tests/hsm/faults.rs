@@ -1,4 +1,4 @@
-//! Faults of a device, and how the slot recovers from them without being opened again.
+//! Tests that an open HSM slot recovers from device faults by itself.
 
 use std::time::{Duration, Instant};
 
@@ -28,7 +28,7 @@ fault!(a_call_that_never_comes_back_costs_one_worker, hung_calls);
 fault!(a_slow_device_is_healthy, slow_calls);
 fault!(a_device_that_fails_is_told_from_a_bad_blob, failing_device);
 
-/// A slot with a KEK whose canary the health check decrypts.
+/// Opens a slot, imports a KEK and enables the health check for it.
 async fn serving(token: &TestToken) -> Result<Slot> {
     let slot = Slot::open(token.config(PIN), Options { workers: 4, ..options() })?;
     epoch(KEK, &[(&slot, "one")]).await?;
@@ -59,7 +59,7 @@ async fn rotated_pin() -> Result {
     epoch(KEK, &[(&slot, "one")]).await?;
     logins();
 
-    // The PIN is changed, and a fault makes the slot log in again: the token refuses the old PIN
+    // Change the PIN and inject a fault that forces a new login. The old PIN must be tried only
     // once.
     change_pin(PIN, "a new one")?;
     quirk("fail=48");
@@ -69,7 +69,7 @@ async fn rotated_pin() -> Result {
     assert!(used(&slot).await.is_err(), "the file does not have the new PIN yet");
     let refused = logins().into_iter().filter(|login| login == "login 160").count();
     assert_eq!(refused, 1, "however many calls there were");
-    // A third PIN, also wrong, is presented once; with the right one the slot recovers.
+    // A mistyped PIN is also tried only once. The slot recovers when the file has the correct PIN.
     std::fs::write(&pin_file, "a typing error")?;
     tokio::time::sleep(Duration::from_secs(3)).await;
     assert_eq!(logins(), ["login 160"]);
@@ -81,8 +81,8 @@ async fn rotated_pin() -> Result {
     Ok(())
 }
 
-/// In another process, as an operator would: in this one SoftHSM accepts the old PIN until it is
-/// initialized again.
+/// Changes the PIN from another process, as an operator would. SoftHSM in this process accepts the
+/// old PIN until it is reinitialized.
 pub(crate) fn change_pin(old: &str, new: &str) -> Result {
     let child = std::process::Command::new(std::env::current_exe()?)
         .args(["--exact", "--ignored", "faults::changes_the_pin"])
@@ -205,7 +205,7 @@ async fn failing_device() -> Result {
     let moved = slot.unwrap(KEK, sealed.clone(), b"elsewhere".to_vec()).await;
     assert_eq!(moved.map(drop), Err(HsmError::Integrity));
     assert!(slot.health().borrow().is_healthy(), "a damaged blob is no fault of the device");
-    // CKR_DEVICE_ERROR
+    // Make every call fail with `CKR_DEVICE_ERROR` (48).
     quirk("fail=48");
     let failed = slot.unwrap(KEK, sealed.clone(), b"aad".to_vec()).await.map(drop);
     assert!(matches!(failed, Err(HsmError::Device(_))), "{failed:?}");
@@ -213,7 +213,8 @@ async fn failing_device() -> Result {
     quirk("");
     becomes(&slot, hsm::Health::is_healthy).await;
     slot.unwrap(KEK, sealed, b"aad".to_vec()).await?;
-    // A device reports a bad share with the same code as a single failure of its own.
+    // A bad wrapped KEK and a transient device failure have the same error code, so the import is
+    // retried once.
     let own = slot.node_keys("one").await?.enrolment_spki;
     for (refusals, taken) in [(1, true), (2, false)] {
         let kek = KekId([refusals; 16]);

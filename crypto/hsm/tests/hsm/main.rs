@@ -1,7 +1,7 @@
-//! The contract on every kind of token, then the special behaviour of each kind.
+//! Runs the conformance suite on every type of token, plus the tests specific to each type.
 //!
-//! PKCS#11 modules read their configuration from the environment of the process. Their tests
-//! therefore run in a child process of this binary with an environment of its own (`child.rs`).
+//! PKCS#11 modules read their configuration from environment variables, so their tests run in child
+//! processes (`child.rs`).
 
 mod attacks;
 mod child;

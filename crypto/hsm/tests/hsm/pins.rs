@@ -1,4 +1,5 @@
-//! A wrong PIN reaches the token once, whatever is started, ended or repeated around it.
+//! Tests that a wrong PIN is sent to the token only once, despite restarts, crashes and concurrent
+//! processes.
 
 use std::process::{Child, Command};
 
@@ -8,9 +9,9 @@ use super::child::{self, Module, logins, quirk};
 use super::faults::change_pin;
 use super::support::{KEK, PIN, Result, becomes, epoch, options, token};
 
-/// `CKF_USER_PIN_FINAL_TRY`
+/// The PKCS#11 token flag `CKF_USER_PIN_FINAL_TRY`.
 const FINAL_TRY: u32 = 0x2_0000;
-/// `CKF_USER_PIN_LOCKED`
+/// The PKCS#11 token flag `CKF_USER_PIN_LOCKED`.
 const LOCKED: u32 = 0x4_0000;
 
 macro_rules! pins {
@@ -81,7 +82,8 @@ async fn restarts() -> Result {
 #[ignore = "runs in a child"]
 fn processes() -> Result {
     logins();
-    // Each looks at the record while another is still in its login.
+    // Slow the logins down, so that each process checks the PIN history while another is still
+    // logging in.
     quirk("slow=100");
     let started: Vec<_> = (0..4).map(|_| open_elsewhere("wrong")).collect();
     for mut process in started {

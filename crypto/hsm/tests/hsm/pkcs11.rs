@@ -1,4 +1,5 @@
-//! Real PKCS#11 modules: what all of them do, and what SoftHSM does when its directory is removed.
+//! Tests against real PKCS#11 modules, including SoftHSM's behaviour when its token directory is
+//! removed.
 
 use std::path::PathBuf;
 
@@ -38,7 +39,8 @@ async fn epochs_cross_between_kinds() -> Result {
     Ok(())
 }
 
-/// Each of two slots makes an epoch, and decrypts what the other one wrapped.
+/// Generates a KEK in each of two slots, and checks that each slot unwraps keys that the other
+/// wrapped.
 pub(crate) async fn open_each_others_blobs(ours: &Slot, theirs: &Slot) -> Result {
     for (kek, slots) in [
         (KekId([1; 16]), [(ours, "ours"), (theirs, "theirs")]),
@@ -59,8 +61,8 @@ fn softhsm_recovers_when_its_directory_comes_back() {
     child::run(Module::SoftHsm, "pkcs11::a_removed_token_comes_back");
 }
 
-/// Only finalizing and initializing the module helps here: SoftHSM still lists the token and
-/// accepts logins.
+/// After its directory is removed, SoftHSM still lists the token and accepts logins. Only
+/// reinitializing the module recovers it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "runs in a child"]
 async fn a_removed_token_comes_back() -> Result {

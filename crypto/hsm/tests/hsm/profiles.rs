@@ -1,5 +1,5 @@
-//! Devices with other capabilities: which weaknesses are refused, how the slot adapts to the rest,
-//! and that the profile shows it.
+//! Tests devices with unusual capabilities: which are rejected, how the slot adapts to the others,
+//! and what the device profile reports.
 
 use crypto::wrapped::Suite;
 use hsm::{Accept, OpenError, Slot};
@@ -37,7 +37,8 @@ async fn templates_are_not_enforced() -> Result {
     Ok(())
 }
 
-/// They have ignored the template since before anybody looked.
+/// A token that already holds a KEK keeps working when a newer check finds that it ignores unwrap
+/// templates.
 #[test]
 fn a_token_in_use_is_not_refused_for_what_is_found_later() {
     child::run(Module::Quirks(""), "profiles::a_token_in_use_turns_out_to_be_weak");
@@ -74,7 +75,8 @@ async fn rsa_keys_are_too_short() -> Result {
     Ok(())
 }
 
-/// It says "the IV that was used", and means the caller's.
+/// This device appends an IV to the ciphertext as if it had generated one, but only echoes the
+/// caller's IV.
 #[test]
 fn no_iv_is_used_twice_on_a_device_that_appends_what_it_is_given() {
     child::run(Module::Quirks("echo-iv"), "profiles::the_device_appends_what_it_is_given");
@@ -95,7 +97,7 @@ async fn the_device_appends_what_it_is_given() -> Result {
     Ok(())
 }
 
-/// Two messages under one IV give each other away.
+/// Reusing an AES-GCM IV exposes the plaintexts, so a token that does so may only decrypt.
 #[test]
 fn a_token_that_repeats_ivs_opens_and_seals_no_more() {
     child::run(Module::Quirks("stuck-iv"), "profiles::the_device_repeats_ivs");
@@ -156,8 +158,8 @@ async fn the_device_makes_ivs(length: usize) -> Result {
     assert_eq!(sealed.iv.len(), length);
     assert!(device.info().profile.contains(&format!("({length} bytes)")));
 
-    // The device stops making IVs while it is in use: then no blob is made under an IV from
-    // elsewhere.
+    // If the device stops generating IVs while in use, wrapping must fail instead of using the
+    // placeholder IV.
     quirk("");
     let sealed = device.wrap(hsm::KekId([1; 16]), secret(b"key"), Vec::new()).await;
     assert!(sealed.is_err(), "{sealed:?}");
@@ -189,7 +191,8 @@ async fn the_kek_is_in_memory() -> Result {
     file.close().await;
     slot.close().await;
 
-    // After the device gains AES-GCM, the enrolment key that was made to decrypt is refused.
+    // Once the device supports AES-GCM, its existing enrolment key is rejected, because that key
+    // allows decryption.
     quirk("");
     let slot = Slot::open(accepted("one").config(PIN), options())?;
     let refused = slot.node_keys("ours").await.unwrap_err().to_string();

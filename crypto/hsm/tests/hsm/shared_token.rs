@@ -1,4 +1,4 @@
-//! Nodes that share one token, as all clients of a network HSM do.
+//! Tests nodes that share one token, as the clients of a network HSM do.
 
 use hsm::KekId;
 
@@ -38,7 +38,8 @@ async fn store_at_once(accept: &[hsm::Accept]) -> Result {
     let made = one.make_epoch(KEK, recipients).await?;
     one.accept_share(KEK, made.shares[0].clone(), made.canary.clone()).await?;
     if accept.is_empty() {
-        // The second node looks before the first one has stored it.
+        // Simulate a race in which the second node searches for the KEK before the first has stored
+        // it.
         quirk("unseen=1");
     }
     two.accept_share(KEK, made.shares[1].clone(), made.canary.clone()).await?;
@@ -64,7 +65,7 @@ async fn store_at_once(accept: &[hsm::Accept]) -> Result {
     Ok(())
 }
 
-/// Two different keys under one id: somebody else made one of them.
+/// Two different keys with the same KEK ID mean that one was created outside Strongroom.
 #[test]
 fn a_second_key_of_the_same_id_is_refused() {
     child::run(Module::Quirks(""), "shared_token::somebody_adds_a_key");

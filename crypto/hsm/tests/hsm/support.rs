@@ -20,7 +20,7 @@ pub(crate) type Result<T = (), E = Box<dyn std::error::Error>> = std::result::Re
 #[derive(Clone)]
 pub(crate) enum TestToken {
     Embedded(PathBuf),
-    /// A token of the module that this process was started for.
+    /// A token in the PKCS#11 module that this child process is testing.
     Pkcs11 {
         label: String,
         accept: Vec<Accept>,
@@ -74,7 +74,7 @@ pub(crate) fn embedded(directory: &Path, name: &str) -> TestToken {
     TestToken::Embedded(directory.join(name))
 }
 
-/// Makes an epoch whose KEK all of these slots accept.
+/// Generates a KEK in the first slot and imports it into all the given slots.
 pub(crate) async fn epoch(kek: KekId, slots: &[(&Slot, &str)]) -> Result<MadeEpoch, HsmError> {
     let mut recipients = Vec::new();
     for (slot, name) in slots {
@@ -94,7 +94,7 @@ pub(crate) fn verifies(identity_spki: &[u8], message: &[u8], signature: &[u8]) -
         .is_ok()
 }
 
-/// Waits for this health, as long as a recovery may take.
+/// Waits until the slot's health satisfies `wanted`, allowing enough time for a recovery.
 pub(crate) async fn becomes(slot: &Slot, wanted: impl Fn(&Health) -> bool) -> Health {
     let mut health = slot.health();
     let seen = tokio::time::timeout(Duration::from_secs(40), health.wait_for(|now| wanted(now)));

@@ -1,4 +1,5 @@
-//! Devices of real vendors, played by the quirks module as their documents describe them (`quirks/vendors.h`).
+//! Tests against simulations of vendor HSMs, based on the vendors' documentation
+//! (`quirks/vendors.h`).
 
 use crypto::wrapped::Suite;
 use hsm::{Accept, OpenError, Verdict};
@@ -13,7 +14,7 @@ fn why_refused(token: &TestToken) -> String {
     why.clone()
 }
 
-/// Examines a token without keys, which must leave it without keys.
+/// Probes an empty token and asserts that it is usable. Probing must not leave any keys behind.
 fn probe(token: &TestToken) -> Verdict {
     let report = hsm::probe(token.config(PIN), "one", 2).unwrap();
     assert!(report.verdict() != Verdict::Bad, "{report:#?}");

@@ -3,7 +3,7 @@
 use cryptoki::object::{Attribute, KeyType, ObjectClass};
 use cryptoki::types::Ulong;
 
-/// The key that is attacked. It protects nothing.
+/// The template of a throwaway key that serves as the target of the test attacks.
 pub(crate) fn throwaway() -> Vec<Attribute> {
     vec![
         Attribute::ValueLen(Ulong::new(32)),
@@ -14,13 +14,13 @@ pub(crate) fn throwaway() -> Vec<Attribute> {
     ]
 }
 
-/// An unwrapped key that stays secret, and could be wrapped to somebody else.
+/// The template of an unwrapped key that is unreadable but can be exported by wrapping it again.
 pub(crate) fn exportable() -> Vec<Attribute> {
     unwrapped(true)
 }
 
-/// An unwrapped key that could be read, or wrapped again. The unwrap template of the enrolment key
-/// has to prevent it.
+/// The template of an unwrapped key that can be read or exported. The enrolment key's
+/// `CKA_UNWRAP_TEMPLATE` must reject it.
 pub(crate) fn readable() -> Vec<Attribute> {
     unwrapped(false)
 }

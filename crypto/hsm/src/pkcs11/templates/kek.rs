@@ -1,4 +1,4 @@
-//! Templates of KEKs: while an epoch is made, when a slot has accepted one, and sealed in a device
+//! Attribute templates for KEKs: newly generated, imported, and stored encrypted on a device
 //! without AES-GCM.
 
 use cryptoki::mechanism::MechanismType;
@@ -12,13 +12,14 @@ use crate::pkcs11::profile::{DeviceProfile, UnwrapForm};
 /// The labels of all KEKs begin with this.
 pub(crate) const LABEL: &[u8] = b"strongroom/kek/";
 
-/// The longest label of a data object, in bytes.
+/// The maximum length of a data object's label on a `YubiHSM` 2, in bytes.
 const YUBIHSM_LABEL: usize = 40;
 
 /// The id of the keys that are only made to test the device.
 pub(crate) const TRIAL: KekId = KekId(*b"strongroom trial");
 
-/// A new KEK while it is wrapped to the recipients: extractable, and gone with the session.
+/// The template of a newly generated KEK: a session object that is extractable, so that it can be
+/// wrapped to the recipients.
 pub(crate) fn made(kek: KekId, profile: &DeviceProfile) -> Vec<Attribute> {
     let mut template = common(kek, profile.limits_mechanisms());
     template.extend([
@@ -31,7 +32,8 @@ pub(crate) fn made(kek: KekId, profile: &DeviceProfile) -> Vec<Attribute> {
     template
 }
 
-/// An accepted KEK. It is a session object first, until it has decrypted the canary.
+/// The template of an imported KEK. The KEK is first imported as a session object and verified, and
+/// only then stored.
 pub(crate) fn accepted(
     kek: KekId,
     storage: Storage,
@@ -49,13 +51,13 @@ pub(crate) fn accepted(
         template.push(Attribute::ValueLen(Ulong::new(32)));
     }
     if form.modifiable {
-        // It must be the last one: SoftHSM refuses any attribute after it.
+        // `CKA_MODIFIABLE` must come last, because SoftHSM rejects any attribute after it.
         template.push(Attribute::Modifiable(false));
     }
     template
 }
 
-/// The attributes that the device must report of a KEK before the KEK is used.
+/// The attributes that the device must report for a KEK before it is used.
 pub(crate) fn expected(profile: &DeviceProfile) -> Vec<Attribute> {
     let mut expected = vec![
         Attribute::Private(true),
@@ -71,18 +73,19 @@ pub(crate) fn expected(profile: &DeviceProfile) -> Vec<Attribute> {
     expected
 }
 
-/// A KEK in a device without AES-GCM: a data object with the share, which the enrolment key of
-/// `node` decrypts.
+/// The template of the data object that stores a KEK, encrypted to `node`'s enrolment key, on a
+/// device without AES-GCM.
 ///
-/// It says nothing of `CKA_PRIVATE`: TPMs have private data objects only, and `YubiHSM` 2 public ones only, which also
-/// need a login. The share is a ciphertext.
+/// `CKA_PRIVATE` is omitted: TPMs support only private data objects, and `YubiHSM` 2 only public
+/// ones, which still need a login. Either is safe, because the value is encrypted.
 pub(crate) fn sealed(kek: KekId, node: &str, share: Vec<u8>) -> Vec<Attribute> {
     let mut template = sealed_search(label(kek));
     template.extend([Attribute::Application(node.as_bytes().to_vec()), Attribute::Value(share)]);
     template
 }
 
-/// How a share is found: by its label, or by what a `YubiHSM` 2 keeps of it.
+/// The search templates for a stored KEK: its full label, and the truncated label that a `YubiHSM`
+/// 2 keeps.
 pub(crate) fn sealed_searches(kek: KekId) -> [Vec<Attribute>; 2] {
     let label = label(kek);
     [sealed_search(label.clone()), sealed_search(label[..YUBIHSM_LABEL].to_vec())]
@@ -92,7 +95,7 @@ fn sealed_search(label: Vec<u8>) -> Vec<Attribute> {
     vec![Attribute::Class(ObjectClass::DATA), Attribute::Token(true), Attribute::Label(label)]
 }
 
-/// A key that tests AES-GCM on the device; it protects nothing.
+/// The template of a throwaway key for testing AES-GCM.
 pub(crate) fn trial(limited: bool) -> Vec<Attribute> {
     let mut template = common(TRIAL, limited);
     template.extend([

@@ -1,4 +1,5 @@
-//! Templates of the two key pairs of a node, and of the enrolment keys of other slots.
+//! Attribute templates for a node's two key pairs, and for the public enrolment keys of other
+//! nodes.
 
 use std::ffi::c_ulong;
 
@@ -11,10 +12,10 @@ use super::object::Storage;
 use super::optional::UNWRAP_TEMPLATE;
 use crate::pkcs11::profile::{DeviceProfile, KekPlace};
 
-/// Of the enrolment key.
+/// The size of the RSA enrolment key.
 pub(crate) const RSA_BITS: u64 = 3072;
 
-/// secp256r1
+/// The DER-encoded OID of the secp256r1 curve.
 const P256: [u8; 10] = [0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
 const CKA_CLASS: c_ulong = 0x0000;
 const CKA_KEY_TYPE: c_ulong = 0x0100;
@@ -23,13 +24,14 @@ const CKA_WRAP: c_ulong = 0x0106;
 const CKA_UNWRAP: c_ulong = 0x0107;
 const CKA_EXTRACTABLE: c_ulong = 0x0162;
 
-/// The values in the unwrap template, which contains pointers to them.
+/// Attribute values for `CKA_UNWRAP_TEMPLATE`. They are statics because the template holds raw
+/// pointers to them.
 static SECRET_KEY: c_ulong = 4;
 static AES: c_ulong = 0x1f;
 static NO: u8 = 0;
 static YES: u8 = 1;
 
-/// Which of the two keys of a node.
+/// Selects a node's enrolment key or its identity key.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub(crate) enum Role {
     Enrolment,
@@ -44,13 +46,13 @@ impl Role {
         }
     }
 
-    /// The name of the node in the label of one of its keys.
+    /// Extracts the node name from a key's label.
     pub(crate) fn name_in(self, label: &[u8]) -> Option<String> {
         let label = str::from_utf8(label).ok()?;
         label.strip_prefix(&self.label("")).map(str::to_owned)
     }
 
-    /// Objects are found by `CKA_ID`; the label is for people.
+    /// Returns the key's `CKA_ID`. Lookups use this ID; the label is only for display.
     pub(crate) fn id(self, name: &str) -> Vec<u8> {
         sha256(self.label(name).as_bytes())[..16].to_vec()
     }
@@ -59,7 +61,7 @@ impl Role {
         [Attribute::Id(self.id(name)), Attribute::Label(self.label(name).into_bytes())]
     }
 
-    /// The attributes that the device must report of the private key before the key is trusted.
+    /// The attributes that the device must report for the private key before it is trusted.
     pub(crate) fn expected(self, kek_place: KekPlace) -> Vec<Attribute> {
         let unseals = self == Self::Enrolment && kek_place == KekPlace::Memory;
         let mut expected = vec![
@@ -124,7 +126,8 @@ pub(crate) fn enrolment_private(
     template
 }
 
-/// An array of `CK_ATTRIBUTE { type, pointer to the value, its length }`.
+/// Encodes the value of `CKA_UNWRAP_TEMPLATE`: an array of `CK_ATTRIBUTE { type, pointer, length
+/// }`.
 fn unwrap_template() -> Vec<u8> {
     let number = size_of::<c_ulong>();
     let attributes = [
@@ -174,7 +177,7 @@ pub(crate) fn identity_private(name: &str) -> Vec<Attribute> {
     template
 }
 
-/// The public enrolment key of another slot, imported to wrap one share.
+/// The template for temporarily importing another node's public enrolment key, to wrap a KEK to it.
 pub(crate) fn recipient(modulus: Vec<u8>, exponent: Vec<u8>) -> Vec<Attribute> {
     vec![
         Attribute::Class(ObjectClass::PUBLIC_KEY),

@@ -1,13 +1,13 @@
-//! What all objects have in common: how long they exist, and how they are found.
+//! Attributes common to all PKCS#11 objects: their lifetime and their search template.
 
 use cryptoki::object::{Attribute, ObjectClass};
 
-/// How long an object exists.
+/// The lifetime of a PKCS#11 object.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Storage {
-    /// Until it is destroyed.
+    /// The object is stored in the token until it is destroyed.
     Token,
-    /// Until its session ends.
+    /// The object is destroyed when its session ends.
     Session,
 }
 
@@ -17,7 +17,8 @@ impl Storage {
     }
 }
 
-/// Finds token objects only: session objects that an epoch left behind are not keys of this node.
+/// A search template that matches only token objects, so that session objects left over from KEK
+/// generation are ignored.
 pub(crate) fn search(class: ObjectClass, id: Vec<u8>) -> Vec<Attribute> {
     vec![Attribute::Class(class), Attribute::Token(true), Attribute::Id(id)]
 }

@@ -1,8 +1,8 @@
-//! Attributes that a device may refuse.
+//! Handles template attributes that a device may reject.
 //!
-//! For one attribute that it does not know, a device refuses the whole template, even if that attribute only repeats a
-//! default. As few as possible are left out then. What a key can be used for without them is tested, not assumed
-//! (`enforcement.rs`).
+//! A device rejects a whole template for one unknown attribute, even one that only restates a
+//! default. This module omits as few as possible. `enforcement.rs` then tests what the resulting
+//! key can do.
 
 use std::fmt;
 
@@ -13,10 +13,11 @@ use crate::error::HsmError;
 use crate::fault::Fault;
 use crate::pkcs11::faults::{classify, is_about_attributes};
 
-/// `cryptoki` has no name for it.
+/// `CKA_UNWRAP_TEMPLATE`, for which `cryptoki` has no constant.
 pub(crate) const UNWRAP_TEMPLATE: AttributeType = AttributeType::VendorDefined(0x4000_0212);
 
-/// `CKA_PRIVATE` can be left out where it is false: some devices have no public objects.
+/// The attributes that may be omitted. `CKA_PRIVATE` is optional only when false, because some
+/// devices have no public objects.
 const OPTIONAL: [AttributeType; 6] = [
     AttributeType::Private,
     AttributeType::SignRecover,
@@ -26,15 +27,16 @@ const OPTIONAL: [AttributeType; 6] = [
     UNWRAP_TEMPLATE,
 ];
 
-/// The device takes the templates in no form.
+/// The device rejected the templates, even without their optional attributes.
 #[derive(Debug)]
 pub(crate) struct Refused {
     error: Error,
-    /// The attribute that it refuses, though the object needs it.
+    /// The required attribute that the device rejects, if it could be identified.
     needed: Option<AttributeType>,
 }
 
-/// Calls `make` with the templates, and with less and less of them while the device refuses their attributes.
+/// Calls `make` with the templates, and retries without optional attributes while the device
+/// rejects them.
 pub(crate) fn make<T, const N: usize>(
     templates: [&[Attribute]; N],
     make: impl Fn([Vec<Attribute>; N]) -> Result<T, Error>,
@@ -63,7 +65,7 @@ pub(crate) fn make<T, const N: usize>(
             make_without(&[&optional[..], &[*kind]].concat()).map(&destroy).is_ok()
         };
         let needed = if is_about_attributes(&error) {
-            // Without `CKA_TOKEN`, a key that is only tried might stay.
+            // Never omit `CKA_TOKEN`, or a test key might be stored permanently.
             let kinds = templates.iter().copied().flatten().map(Attribute::attribute_type);
             kinds
                 .filter(|kind| !OPTIONAL.contains(kind) && *kind != AttributeType::Token)
@@ -75,8 +77,8 @@ pub(crate) fn make<T, const N: usize>(
     })
 }
 
-/// One of the sets of these attributes. In the order of the numbers, the first set without which a device takes a
-/// template has no attribute that the device would take.
+/// Returns the attributes selected by the bit mask `choice`. Trying masks in increasing order
+/// ensures that the first success omits no attribute unnecessarily.
 fn chosen(optional: &[AttributeType], choice: u32) -> Vec<AttributeType> {
     let is_chosen = |(place, _): &(usize, &AttributeType)| choice >> place & 1 == 1;
     optional.iter().enumerate().filter(is_chosen).map(|(_, kind)| *kind).collect()
@@ -122,7 +124,8 @@ mod tests {
         Attribute::Sign(true),
     ];
 
-    /// What a device that refuses these attributes makes of a key pair, and how many were destroyed.
+    /// Creates a key pair on a fake device that rejects the given attributes. Returns the accepted
+    /// templates and the number of test keys destroyed.
     fn pair(refused: &[Attribute]) -> (Result<[Vec<Attribute>; 2], String>, usize) {
         let destroyed = Cell::new(0);
         let made = make(
