@@ -1,5 +1,5 @@
-//! The two files that let nodes found a cluster and join it in the operators' name: who the operators
-//! are, and the grant that they signed beforehand. Text, a line for each thing; `#` begins a comment.
+//! The two files with which operators authorize auto-bootstrap: the operator keys, and a pre-signed
+//! admission grant. Both are text with one entry per line, and `#` starts a comment.
 //!
 //! ```text
 //! threshold = 2                      statement = <hex: what was signed>
@@ -8,34 +8,38 @@
 //!                                    names_signature = <64 hex digits of the operator> <hex>
 //! ```
 //!
-//! What the statement says is not read here.
+//! This module treats the signed statement as opaque bytes.
 
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 
 use thiserror::Error;
 
-/// What is signed has no business being larger.
+/// The maximum size of the signed statement, in bytes.
 const STATEMENT_MAX: usize = 4 * 1024;
 
+/// The file that lists a cluster's operator keys.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct OperatorsFile {
-    /// How many of them have to sign.
+    /// The number of operators that must sign.
     pub threshold: u16,
-    /// Ed25519 public keys.
+    /// The operators' Ed25519 public keys.
     pub operators: Vec<[u8; 32]>,
 }
 
+/// The file that holds an operator-signed admission grant.
 #[derive(Clone, Debug, Default, Eq, PartialEq)]
 pub struct GrantFile {
     pub statement: Vec<u8>,
-    /// Who signed, and the signature.
+    /// Pairs of an operator's public key and their signature over `statement`.
     pub signatures: Vec<([u8; 32], Vec<u8>)>,
-    /// What the certificates of all members may name. These have signatures of their own.
+    /// Host names allowed in every member's certificate. They are signed separately, in
+    /// `names_signatures`.
     pub names: BTreeSet<String>,
     pub names_signatures: Vec<([u8; 32], Vec<u8>)>,
 }
 
+/// A syntax error in an operators file or a grant file.
 #[derive(Clone, Debug, Eq, Error, PartialEq)]
 pub enum Unreadable {
     #[error("line {line}: {why}")]
@@ -64,7 +68,7 @@ impl OperatorsFile {
             match name {
                 "threshold" => {
                     let number = value.parse().ok().filter(|number| *number > 0);
-                    threshold = Some(number.ok_or(wrong("the threshold is a number from 1 on"))?);
+                    threshold = Some(number.ok_or(wrong("the threshold must be a number of at least 1"))?);
                 }
                 "operator" => operators.push(key(value).map_err(wrong)?),
                 _ => return Err(wrong("`threshold = N` or `operator = KEY` is expected")),
@@ -119,7 +123,7 @@ impl GrantFile {
     }
 }
 
-/// The lines that say something, with their numbers.
+/// Splits the text into `(line number, name, value)` entries, skipping blank lines and comments.
 fn lines(text: &str) -> Result<Vec<(usize, &str, &str)>, Unreadable> {
     let text = text.trim_start_matches('\u{feff}');
     (1..)
@@ -138,14 +142,14 @@ fn signature(text: &str) -> Result<([u8; 32], Vec<u8>), &'static str> {
     let (by, signature) = text.split_once(' ').ok_or("`signature = KEY SIGNATURE` is expected")?;
     let mut bytes = [0; 64];
     hex::decode_to_slice(signature.trim(), &mut bytes)
-        .map_err(|_| "a signature has 128 hexadecimal digits")?;
+        .map_err(|_| "a signature must have 128 hexadecimal digits")?;
     Ok((key(by)?, bytes.to_vec()))
 }
 
 fn key(text: &str) -> Result<[u8; 32], &'static str> {
     let mut key = [0; 32];
     hex::decode_to_slice(text.trim(), &mut key)
-        .map_err(|_| "an operator's public key has 64 hexadecimal digits")?;
+        .map_err(|_| "an operator's public key must have 64 hexadecimal digits")?;
     Ok(key)
 }
 
@@ -177,8 +181,8 @@ mod tests {
         for (text, why) in [
             (String::new(), "a line `operator = KEY` is missing"),
             (format!("operator = {operator}"), "the line `threshold = N` is missing"),
-            ("\nthreshold = 0".into(), "line 2: the threshold is a number from 1 on"),
-            ("operator = 12".into(), "line 1: an operator's public key has 64 hexadecimal digits"),
+            ("\nthreshold = 0".into(), "line 2: the threshold must be a number of at least 1"),
+            ("operator = 12".into(), "line 1: an operator's public key must have 64 hexadecimal digits"),
             ("-----BEGIN PRIVATE KEY-----".into(), "line 1: `name = value` is expected"),
         ] {
             assert_eq!(OperatorsFile::parse(&text).unwrap_err().to_string(), why, "{text}");

@@ -1,11 +1,11 @@
-//! What backups are encrypted with: files of the format age v1 (C2SP), for X25519 recipients.
+//! Backup encryption in the age v1 format (C2SP), with X25519 recipients.
 //!
-//! Anybody's tool for that format opens them, so a backup outlives this program. Both directions
-//! stream in constant memory (64 KiB at a time). Encryption is for recipients, by anybody: a file that
-//! opens was not changed since it was made, which does not say who made it.
+//! Any age tool can decrypt the files, so backups do not depend on Strongroom. Encryption and
+//! decryption stream in 64 KiB chunks. Anyone can encrypt to a recipient, so successful decryption
+//! proves that a file is unmodified, but not who created it.
 //!
-//! This is the one place that knows the crate `age`. Its passphrases, plugins, SSH keys and ASCII
-//! armour are deliberately not offered.
+//! Only this module uses the `age` crate. Passphrases, plugins, SSH keys and ASCII armour are
+//! deliberately unsupported.
 
 use std::fmt;
 use std::io::{self, BufReader, Read, Write};
@@ -21,25 +21,26 @@ use base64::engine::general_purpose::STANDARD;
 use x25519_dalek::{PublicKey, StaticSecret};
 use zeroize::Zeroizing;
 
-/// Of plaintext, in one encrypted chunk of the format.
+/// The number of plaintext bytes in one age chunk.
 const CHUNK: u64 = 64 << 10;
 const TAG: u64 = 16;
 const BUFFER: usize = 256 << 10;
 
-/// Whom a backup is for: a public X25519 key.
+/// An X25519 public key that a backup is encrypted to.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Recipient(age::x25519::Recipient);
 
+/// Why a backup recipient is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecipientError {
-    /// The text is not echoed: it may be the wrong half.
-    #[error("a private key stands where the public one of a recipient belongs")]
+    /// A private key was given. The error message must not echo it.
+    #[error("a recipient must be a public key, but this is a private key")]
     Private,
-    #[error("a recipient is `age1` and 58 characters, or a raw X25519 key of 32 bytes in base64")]
+    #[error("a recipient must be `age1` and 58 characters, or a raw X25519 key of 32 bytes in base64")]
     Malformed,
-    #[error("its checksum does not match: a character of it is wrong or missing")]
+    #[error("its checksum does not match: a character is wrong or missing")]
     Checksum,
-    #[error("this public key is a weak one, which anybody could open")]
+    #[error("this public key is weak: anyone could decrypt the backup")]
     Weak,
 }
 
@@ -61,7 +62,7 @@ impl FromStr for Recipient {
             let raw = STANDARD.decode(text).map_err(|_| RecipientError::Malformed)?;
             raw.try_into().map_err(|_| RecipientError::Malformed)?
         };
-        // With a key of small order every exchange comes to the same known secret.
+        // Reject small-order points, for which every key exchange yields the same known secret.
         let probe = StaticSecret::from([0x5a; 32]).diffie_hellman(&PublicKey::from(raw));
         if !probe.was_contributory() {
             return Err(RecipientError::Weak);
@@ -72,7 +73,7 @@ impl FromStr for Recipient {
     }
 }
 
-/// As `age1...`.
+/// Formats the recipient as `age1...`.
 impl fmt::Display for Recipient {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
@@ -85,9 +86,10 @@ impl fmt::Debug for Recipient {
     }
 }
 
-/// The private keys that open backups, as they stand in a file of identities.
+/// The private keys from an age identity file, which decrypt backups.
 pub struct Identities(Vec<age::x25519::Identity>);
 
+/// Why an age identity file is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IdentityError {
     #[error("there is no identity in it: a line `AGE-SECRET-KEY-1...` is expected")]
@@ -99,12 +101,12 @@ pub enum IdentityError {
 }
 
 impl Identities {
-    /// Draws a new key.
+    /// Generates a new random identity.
     pub fn generate() -> Self {
         Self(vec![age::x25519::Identity::generate()])
     }
 
-    /// Reads a file of identities.
+    /// Parses an age identity file.
     pub fn parse(file: &str) -> Result<Self, IdentityError> {
         if ["age-encryption.org/", "-----BEGIN AGE"].iter().any(|start| file.starts_with(start)) {
             return Err(IdentityError::Encrypted);
@@ -120,7 +122,7 @@ impl Identities {
         if identities.is_empty() { Err(IdentityError::None) } else { Ok(Self(identities)) }
     }
 
-    /// As the text of a file.
+    /// Formats the keys as an age identity file.
     pub fn to_file(&self) -> Zeroizing<String> {
         let mut file = Zeroizing::new(String::with_capacity(256 * self.0.len()));
         for identity in &self.0 {
@@ -133,7 +135,7 @@ impl Identities {
         file
     }
 
-    /// Whom to make backups for, to open them with these.
+    /// Returns the public keys of these identities.
     pub fn recipients(&self) -> Vec<Recipient> {
         self.0.iter().map(|identity| Recipient(identity.to_public())).collect()
     }
@@ -145,14 +147,15 @@ impl fmt::Debug for Identities {
     }
 }
 
-/// Encrypts what is written to it. Without [`Encrypting::finish`] what it wrote does not open.
+/// A writer that encrypts its input. The output cannot be decrypted unless [`Encrypting::finish`]
+/// is called.
 pub struct Encrypting<W: Write> {
     stream: StreamWriter<Counted<W>>,
     head: u64,
 }
 
 impl<W: Write> Encrypting<W> {
-    /// Any one of the recipients can open it; there must be one.
+    /// Starts a file that any one of `recipients` can decrypt. At least one recipient is required.
     pub fn start(recipients: &[Recipient], target: W) -> io::Result<Self> {
         let written = Arc::new(AtomicU64::new(0));
         let each = recipients.iter().map(|recipient| &recipient.0 as &dyn age::Recipient);
@@ -162,7 +165,7 @@ impl<W: Write> Encrypting<W> {
         Ok(Self { stream, head: written.load(Ordering::Relaxed) })
     }
 
-    /// How long the file becomes with a plaintext of `bytes`.
+    /// Returns the size of the encrypted file for a plaintext of `bytes` bytes.
     pub fn length(&self, bytes: u64) -> u64 {
         self.head + bytes + bytes.div_ceil(CHUNK).max(1) * TAG
     }
@@ -188,7 +191,8 @@ impl<W: Write> fmt::Debug for Encrypting<W> {
     }
 }
 
-/// How much was written; the stream around it does not give it back before its end.
+/// Counts the bytes written. The counter is shared, because the age stream owns this writer until
+/// it finishes.
 struct Counted<W> {
     target: W,
     written: Arc<AtomicU64>,
@@ -206,14 +210,14 @@ impl<W: Write> Write for Counted<W> {
     }
 }
 
-/// Why a file does not begin to open.
+/// Why a backup's header cannot be decrypted.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
-    #[error("it is no encrypted backup (age v1), or its beginning is damaged")]
+    #[error("it is not an encrypted backup (age v1), or its header is damaged")]
     NoBackup,
     #[error("it is for other recipients: none of these identities opens it")]
     OtherRecipients,
-    #[error("it can not be read: {0}")]
+    #[error("it cannot be read: {0}")]
     Io(#[from] io::Error),
 }
 
@@ -230,8 +234,8 @@ impl From<DecryptError> for OpenError {
     }
 }
 
-/// Decrypts what is read from it, and only gives what is authentic. Only one that was read to its end
-/// is known to be whole.
+/// A reader that decrypts a backup and yields only authenticated data. Truncation is detected only
+/// by reading to the end.
 pub struct Decrypting<R: Read>(StreamReader<BufReader<R>>);
 
 impl<R: Read> Decrypting<R> {
@@ -300,7 +304,8 @@ mod tests {
     #[test]
     fn a_changed_a_cut_and_a_longer_file_do_not_open() {
         let ours = Identities::generate();
-        // The last chunk is a full one here: then its end is told by a flag alone.
+        // With 65,536 bytes the last chunk is full, so only its final-chunk flag marks the end of
+        // the file.
         for length in [100, 65_536] {
             let file = encrypted(&ours.recipients(), &vec![7; length]);
             let step = if length > 1000 { 97 } else { 1 };
@@ -319,7 +324,7 @@ mod tests {
 
     #[test]
     fn recipients_are_read_in_both_forms_or_refused_with_a_reason() {
-        // The public key of the first example of the format's documentation.
+        // The public key from the first example in the age documentation.
         let text = "age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p";
         let recipient: Recipient = text.parse().unwrap();
         assert_eq!(recipient.to_string(), text);

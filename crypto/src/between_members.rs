@@ -1,7 +1,7 @@
-//! Secret bytes on their way between members, which authenticate each other and encrypt what they say.
+//! Serde support for sending secrets between cluster members over mutually authenticated TLS.
 //!
-//! [`SecretBytes`] can not be serialised by accident: a field says `#[serde(with =
-//! "crypto::between_members")]`, and a search for it finds every one.
+//! [`SecretBytes`] cannot be serialized by accident. Each field must opt in with `#[serde(with =
+//! "crypto::between_members")]`, so a search finds them all.
 
 use std::fmt;
 

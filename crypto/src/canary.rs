@@ -1,33 +1,35 @@
-//! The canary: a few known bytes under a KEK. Whoever opens it has the right KEK, and a device that
-//! opens it works.
+//! The canary: a known plaintext encrypted under a KEK. Decrypting it proves that the KEK is
+//! correct and the HSM works.
 //!
-//! `iv 12 or 16 | ciphertext | tag 16`, AES-256-GCM; the KEK's id is authenticated with it.
+//! The format is `iv 12 or 16 | ciphertext | tag 16`, using AES-256-GCM with the KEK's ID in the
+//! AAD.
 
 use crate::{CryptographicFailure, Sealed, SecretBytes, gcm};
 
 const BYTES: &[u8; 32] = b"strongroom kek canary, version 1";
 
-/// What a canary is made of; it is not secret.
+/// Returns the fixed plaintext of every canary. It is not secret.
 pub fn plaintext() -> SecretBytes {
     SecretBytes::from_zeroizing(BYTES.to_vec().into())
 }
 
-/// Takes a canary apart. `None` where it can be none.
+/// Splits a canary into its IV and ciphertext. Returns `None` if the length is invalid.
 pub fn parse(canary: &[u8]) -> Option<Sealed> {
     Sealed::of_length(BYTES.len(), canary)
 }
 
-/// `label 0x00 | id of the KEK`
+/// Returns the canary's AAD: `label 0x00 | KEK ID`.
 pub fn aad(kek: &[u8; 16]) -> Vec<u8> {
     [&b"strongroom.canary.v1\0"[..], kek].concat()
 }
 
-/// Whether the bytes that were opened are those of the canary.
+/// Returns whether the decrypted bytes equal the canary's known plaintext.
 pub fn is_right(opened: &SecretBytes) -> bool {
     opened.expose(|bytes| bytes == BYTES)
 }
 
-/// Opens a canary with the bytes of a KEK that is in no slot: what a kit gives.
+/// Verifies a plaintext KEK against its canary in software. Used for KEKs unwrapped with a recovery
+/// kit.
 pub fn check(kek: &SecretBytes, id: &[u8; 16], canary: &[u8]) -> Result<(), CryptographicFailure> {
     let canary = parse(canary).ok_or(CryptographicFailure)?;
     let opened = gcm::open_sealed(kek, &aad(id), &canary)?;

@@ -1,7 +1,8 @@
-//! The part of DER (X.690) that keys and certificates need: tags of one byte, definite lengths.
+//! The subset of DER (X.690) that keys and certificates need: single-byte tags and definite
+//! lengths.
 //!
-//! The reader refuses every length and integer that is not in its shortest form. It does not recurse
-//! and copies nothing, so it may see secrets.
+//! The reader rejects lengths and integers that are not minimally encoded. It neither recurses nor
+//! copies, so it is safe to use on secrets.
 
 pub(crate) const BOOLEAN: u8 = 0x01;
 pub(crate) const INTEGER: u8 = 0x02;
@@ -16,17 +17,18 @@ pub(crate) const GENERALIZED_TIME: u8 = 0x18;
 pub(crate) const SEQUENCE: u8 = 0x30;
 pub(crate) const SET: u8 = 0x31;
 
-/// The tag `[number]` of a primitive value.
+/// Returns the context-specific tag `[number]` for a primitive value.
 pub(crate) const fn primitive(number: u8) -> u8 {
     0x80 | number
 }
 
-/// The tag `[number]` of a value that holds others.
+/// Returns the context-specific tag `[number]` for a constructed value.
 pub(crate) const fn constructed(number: u8) -> u8 {
     0xa0 | number
 }
 
-/// An element with these parts as its content. It is allocated once, so a secret leaves no copy.
+/// Encodes an element whose content is the concatenation of `parts`. It allocates only once, so no
+/// stray copy of a secret is left in memory.
 pub(crate) fn element(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     let length: usize = parts.iter().map(|part| part.len()).sum();
     let digits = length.to_be_bytes();
@@ -50,12 +52,12 @@ pub(crate) fn sequence(parts: &[&[u8]]) -> Vec<u8> {
     element(SEQUENCE, parts)
 }
 
-/// A bit string of whole bytes.
+/// Encodes a BIT STRING with no unused bits.
 pub(crate) fn bit_string(bytes: &[u8]) -> Vec<u8> {
     element(BIT_STRING, &[&[0], bytes])
 }
 
-/// The integer of these big-endian bytes, which is not negative.
+/// Encodes big-endian bytes as a non-negative INTEGER.
 pub(crate) fn unsigned(bytes: &[u8]) -> Vec<u8> {
     match without_leading_zeros(bytes) {
         digits @ [0..=0x7f, ..] => element(INTEGER, &[digits]),
@@ -67,13 +69,13 @@ fn without_leading_zeros(bytes: &[u8]) -> &[u8] {
     &bytes[bytes.iter().take_while(|byte| **byte == 0).count()..]
 }
 
-/// The content of the one element that these bytes are.
+/// Returns the content of `bytes`, which must be exactly one element with this tag.
 pub(crate) fn content(tag: u8, bytes: &[u8]) -> Option<&[u8]> {
     let mut reader = Reader(bytes);
     reader.take(tag).filter(|_| reader.is_empty())
 }
 
-/// Elements, one after another.
+/// A reader over consecutive DER elements.
 pub(crate) struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -81,18 +83,19 @@ impl<'a> Reader<'a> {
         Self(elements)
     }
 
-    /// Reads the members of the one sequence that these bytes are.
+    /// Returns a reader over the elements of `bytes`, which must be exactly one SEQUENCE.
     pub(crate) fn of_sequence(bytes: &'a [u8]) -> Option<Self> {
         content(SEQUENCE, bytes).map(Self)
     }
 
-    /// The content of the next element. Stays in place unless it is whole and has this tag.
+    /// Consumes the next element and returns its content. Does not advance if the element is
+    /// truncated or has another tag.
     pub(crate) fn take(&mut self, tag: u8) -> Option<&'a [u8]> {
         let (length, rest) = match self.0.strip_prefix(&[tag])? {
             [short @ 0..=0x7f, rest @ ..] => (u16::from(*short), rest),
             [0x81, low @ 0x80..=0xff, rest @ ..] => (u16::from(*low), rest),
             [0x82, high @ 1..=0xff, low, rest @ ..] => (u16::from_be_bytes([*high, *low]), rest),
-            // No key has 64 KiB.
+            // Longer lengths are unsupported, because no key reaches 64 KiB.
             _ => return None,
         };
         let (content, rest) = rest.split_at_checked(length.into())?;
@@ -100,7 +103,8 @@ impl<'a> Reader<'a> {
         Some(content)
     }
 
-    /// The next integer, if it is not negative: big-endian without leading zeros, so zero is empty.
+    /// Reads a non-negative INTEGER as big-endian bytes without leading zeros. Zero is an empty
+    /// slice.
     pub(crate) fn unsigned(&mut self) -> Option<&'a [u8]> {
         match self.take(INTEGER)? {
             [0, digits @ ..] => matches!(digits, [] | [0x80..=0xff, ..]).then_some(digits),

@@ -1,4 +1,4 @@
-//! Any cipher with the traits of the crate `aead`, with its tag apart.
+//! Encryption with a detached tag, for any cipher that implements the `aead` crate's traits.
 
 use aes_gcm::aead::{AeadCore, AeadInOut, KeyInit, Nonce, Tag};
 

@@ -1,4 +1,4 @@
-//! Hash functions, comparison in constant time, and the length prefix every binding here uses.
+//! Hash functions, length-prefixed hashing and constant-time comparison.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ pub fn hash(algorithm: HashAlgorithm, message: &[u8]) -> Vec<u8> {
     digest::digest(function(algorithm), message).as_ref().to_vec()
 }
 
-/// Hashes a message that comes in pieces.
+/// Hashes a message incrementally.
 pub struct Hasher(digest::Context);
 
 impl Hasher {
@@ -49,8 +49,8 @@ pub fn sha256(bytes: &[u8]) -> [u8; 32] {
     Sha256::digest(bytes).into()
 }
 
-/// The digest of several parts, each with its length before it, so that ("ab", "c") and ("a", "bc")
-/// differ.
+/// Hashes several length-prefixed parts, so that ("ab", "c") and ("a", "bc") give different
+/// digests.
 pub fn sha256_parts(parts: &[&[u8]]) -> [u8; 32] {
     let mut hash = Sha256::new();
     for part in parts {
@@ -60,7 +60,7 @@ pub fn sha256_parts(parts: &[&[u8]]) -> [u8; 32] {
     hash.finalize().into()
 }
 
-/// Equality whose time depends only on the lengths.
+/// Compares two byte strings in constant time. Timing depends only on their lengths.
 #[must_use]
 pub fn equal(ours: &[u8], theirs: &[u8]) -> bool {
     ours.ct_eq(theirs).into()

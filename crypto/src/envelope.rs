@@ -1,13 +1,13 @@
-//! The ciphertext that callers keep.
+//! The format of the ciphertexts returned to callers.
 //!
 //! ```text
 //! format u8 = 1 | suite u8 | key id 16 | version u32 BE | nonce | bytes | tag 16
 //! ```
 //!
-//! The header is authenticated together with the caller's additional data, so a ciphertext can not
-//! be moved to another key or version. Nothing here checks that the caller may use the key, and
-//! nothing counts messages: a suite with short nonces is safe for `Algorithm::messages_max` of them
-//! under one version, and its owner has to count.
+//! The header is authenticated along with the caller's AAD, which binds a ciphertext to its key and
+//! version. This module neither authorizes callers nor counts messages. A suite with short nonces
+//! is safe for only `Algorithm::messages_max` messages per key version, and the calling code must
+//! enforce that.
 
 use crate::detached::TAG;
 pub(crate) use crate::suite::HEADER;
@@ -16,10 +16,10 @@ use crate::{CryptoError, CryptographicFailure, SecretBytes};
 
 const FORMAT: u8 = 1;
 
-/// The most plaintext of one message that is accepted; the API's own limit is far below.
+/// The maximum plaintext size. The API enforces a much lower limit.
 pub const PLAINTEXT_MAX: usize = 1 << 30;
 
-/// Which key made a ciphertext.
+/// The ciphertext header, which identifies the cipher suite, key and key version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
     pub suite: Suite,
@@ -28,7 +28,7 @@ pub struct Header {
 }
 
 impl Header {
-    /// Reads the header, unauthenticated: good for finding the key, and for nothing else.
+    /// Parses the header without authenticating it. Use the result only to look up the key.
     pub fn parse(ciphertext: &[u8]) -> Result<Self, CryptographicFailure> {
         split(ciphertext).map(|parts| parts.header)
     }
@@ -43,7 +43,7 @@ impl Header {
     }
 }
 
-/// Encrypts a message under a random nonce, where the suite has one.
+/// Encrypts a message, with a random nonce if the suite uses one.
 pub fn encrypt(
     header: Header,
     key: &SecretBytes,
@@ -56,7 +56,7 @@ pub fn encrypt(
     encrypt_with(header, key, nonce, aad, plaintext)
 }
 
-/// Decrypts a message and checks that header and additional data are the ones it was made with.
+/// Decrypts a message and authenticates its header and AAD.
 pub fn decrypt(
     key: &SecretBytes,
     aad: &[u8],
@@ -121,7 +121,7 @@ fn split(ciphertext: &[u8]) -> Result<Parts<'_>, CryptographicFailure> {
     Ok(Parts { header, nonce, bytes, tag })
 }
 
-/// `label 0x00 | header | u64 length of the caller's data | the caller's data`
+/// Builds the full AAD: `label 0x00 | header | u64 length of the caller's AAD | the caller's AAD`.
 fn authenticated(header: Header, aad: &[u8]) -> Vec<u8> {
     let label = b"strongroom.envelope.v1\0";
     let mut bytes = Vec::with_capacity(label.len() + HEADER + 8 + aad.len());
@@ -155,7 +155,7 @@ mod tests {
         SecretBytes::random(suite.key_len()).unwrap()
     }
 
-    /// A ciphertext of today must open for as long as there are ciphertexts.
+    /// Existing ciphertexts must stay decryptable forever.
     #[test]
     fn the_format_does_not_change() {
         for (suite, expected) in SUITES.into_iter().zip(GOLDEN) {

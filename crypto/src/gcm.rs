@@ -1,5 +1,5 @@
-//! What is sealed in one piece under a key of its own: `iv 12 | ciphertext | tag 16`, AES-256-GCM.
-//! A slot that chooses the IV itself may take one of 16 bytes.
+//! One-shot AES-256-GCM in the format `iv 12 | ciphertext | tag 16`. An HSM that generates its own
+//! IVs may use a 16-byte IV instead.
 
 use aes_gcm::aead::consts::U16;
 use aes_gcm::aead::{AeadInOut, KeyInit};
@@ -11,36 +11,36 @@ use crate::{CryptoError, CryptographicFailure, SecretBytes, detached};
 const KEY: usize = 32;
 const IV: usize = 12;
 const TAG: usize = 16;
-/// The IVs of slots.
+/// The IV lengths that HSMs use.
 pub(crate) const IVS: [usize; 2] = [IV, 16];
 
-/// AES-256-GCM under an IV of 16 bytes.
+/// AES-256-GCM with a 16-byte IV.
 pub type Aes256Gcm16 = AesGcm<Aes256, U16>;
 
-/// What a slot makes of a few bytes, and opens again.
+/// An AES-GCM ciphertext and its IV, as produced by an HSM.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sealed {
-    /// 12 or 16 bytes.
+    /// The IV, which is 12 or 16 bytes long.
     pub iv: Vec<u8>,
-    /// The ciphertext and its tag of 16 bytes.
+    /// The ciphertext, followed by its 16-byte tag.
     pub ciphertext: Vec<u8>,
 }
 
 impl Sealed {
-    /// Takes `iv | ciphertext | tag 16` apart, where the length of what was sealed is known.
+    /// Parses `iv | ciphertext | tag 16`, using the known plaintext length to infer the IV length.
     pub fn of_length(plaintext: usize, bytes: &[u8]) -> Option<Self> {
         let iv = bytes.len().checked_sub(plaintext + TAG).filter(|iv| IVS.contains(iv))?;
         let (iv, ciphertext) = bytes.split_at(iv);
         Some(Self { iv: iv.to_vec(), ciphertext: ciphertext.to_vec() })
     }
 
-    /// `iv | ciphertext | tag 16`
+    /// Serializes the value as `iv | ciphertext | tag 16`.
     pub fn to_bytes(&self) -> Vec<u8> {
         [&self.iv[..], &self.ciphertext].concat()
     }
 }
 
-/// Seals under a random IV.
+/// Encrypts with AES-256-GCM and a random IV.
 pub(crate) fn seal(
     key: &SecretBytes,
     aad: &[u8],
@@ -61,7 +61,7 @@ pub(crate) fn seal(
     Ok(sealed)
 }
 
-/// Opens what a slot sealed.
+/// Decrypts a ciphertext produced by an HSM, with either IV length.
 pub(crate) fn open_sealed(
     key: &SecretBytes,
     aad: &[u8],
@@ -72,7 +72,7 @@ pub(crate) fn open_sealed(
     open(key, iv, aad, ciphertext)
 }
 
-/// Opens what [`seal`] sealed.
+/// Decrypts the output of [`seal`].
 pub(crate) fn open(
     key: &SecretBytes,
     aad: &[u8],
@@ -82,7 +82,7 @@ pub(crate) fn open(
     open_under::<Aes256Gcm>(key, iv, aad, ciphertext)
 }
 
-/// `ciphertext | tag 16`
+/// Decrypts `ciphertext`, whose last 16 bytes are the tag, with the cipher `C`.
 fn open_under<C: AeadInOut + KeyInit>(
     key: &SecretBytes,
     iv: &[u8],

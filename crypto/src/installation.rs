@@ -1,7 +1,8 @@
-//! What the expected members of an installation share: one secret, and the keys that it becomes.
+//! The secret that auto-bootstrap nodes share, and the keys derived from it.
 //!
-//! Whoever has the secret may be admitted, and a member holds the KEK: it is worth as much as a PIN.
-//! Everything is bound to a lineage, so that one secret in two clusters opens neither with the other's.
+//! A node with the secret can join and receive the KEK, so protect it like an HSM PIN. Derived keys
+//! are bound to a lineage, so keys from one cluster are useless in another that uses the same
+//! secret.
 
 use std::fmt;
 
@@ -13,23 +14,26 @@ use crate::SecretBytes;
 use crate::digest::sha256_parts;
 use crate::sign::OperatorKey;
 
-/// Shorter ones could be guessed by whoever sees a grant.
+/// The minimum length of the shared secret. A shorter one could be brute-forced from the public key
+/// in an admission grant.
 pub const LENGTH_MIN: usize = 32;
 
-/// The end of a grant that lasts until it is revoked: 9999-01-01, in milliseconds. Later years have no
-/// date in RFC 3339.
+/// The expiry of a grant that lasts until it is revoked: 9999-01-01 in Unix milliseconds. RFC 3339
+/// cannot represent later years.
 pub const UNTIL_REVOKED_MS: u64 = 253_370_764_800_000;
 
+/// The error for a shared secret shorter than [`LENGTH_MIN`].
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("the shared secret has {0} characters, at least {LENGTH_MIN} are needed")]
 pub struct TooShort(usize);
 
+/// The secret with which auto-bootstrap nodes authenticate each other.
 pub struct SharedSecret(SecretBytes);
 
 impl SharedSecret {
-    /// Takes the text of a file: white space around it is not part of it.
+    /// Parses the contents of a secret file, ignoring surrounding whitespace.
     pub fn parse(text: &str) -> Result<Self, TooShort> {
-        // Some editors begin a file with a mark that nobody sees.
+        // Strip the byte-order mark that some editors add.
         let text = text.trim_start_matches('\u{feff}').trim();
         if text.len() < LENGTH_MIN {
             return Err(TooShort(text.len()));
@@ -37,27 +41,28 @@ impl SharedSecret {
         Ok(Self(SecretBytes::from_zeroizing(Zeroizing::new(text.as_bytes().to_vec()))))
     }
 
-    /// The operator of a cluster that was founded without any, until a person takes over.
+    /// Derives the temporary operator key that a cluster uses until real operators take over.
     pub fn operator(&self, lineage: &[u8; 16]) -> OperatorKey {
         OperatorKey::from_seed(&self.derive("operator", lineage))
     }
 
-    /// The key of the installation's grant: it admits the expected members.
+    /// Derives the admission grant's signing key, which admits the expected members.
     pub fn admitting(&self, lineage: &[u8; 16]) -> OperatorKey {
         OperatorKey::from_seed(&self.admitting_seed(lineage))
     }
 
-    /// As it stands in the text of a join token.
+    /// Derives the seed of the admission grant's key, which is embedded in the join token.
     pub fn admitting_seed(&self, lineage: &[u8; 16]) -> Zeroizing<[u8; 32]> {
         self.derive("admitting", lineage)
     }
 
-    /// The secret part of the installation's join token.
+    /// Derives the secret part of the auto-bootstrap join token.
     pub fn join_secret(&self, lineage: &[u8; 16]) -> Zeroizing<String> {
         Zeroizing::new(hex::encode(self.derive("join", lineage).as_slice()))
     }
 
-    /// Shows to another who has the secret that one has it. `parts` say what is told, by whom, to whom.
+    /// Computes a MAC that proves knowledge of the shared secret. `parts` should cover the message,
+    /// the sender and the recipient.
     pub fn tag(&self, parts: &[&[u8]]) -> [u8; 32] {
         *self.derive("tag", &sha256_parts(parts))
     }
@@ -79,7 +84,8 @@ impl fmt::Debug for SharedSecret {
     }
 }
 
-/// The id of the installation's join token: everybody can tell it from others.
+/// Returns the ID of the auto-bootstrap join token. It depends only on the lineage, so it can be
+/// recognized without the secret.
 pub fn join_token(lineage: &[u8; 16]) -> [u8; 16] {
     let digest = sha256_parts(&[b"strongroom.installation.join-token", lineage]);
     digest[..16].try_into().expect("it is longer")

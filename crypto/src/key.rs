@@ -1,7 +1,7 @@
-//! The keys of callers, of every algorithm in the catalogue, and what they can do.
+//! Cryptographic operations on users' keys, for every supported algorithm.
 //!
-//! Nothing here knows a key's purpose, state or owner: it does whatever its algorithm can.
-//! Symmetric encryption is in [`crate::envelope`].
+//! This module does not check a key's purpose, state or owner. Symmetric encryption is in
+//! [`crate::envelope`].
 
 mod agreement;
 mod common;
@@ -36,18 +36,19 @@ pub use self::public::{PublicKey, spki_of_pem};
 pub use self::signed::Signed;
 use crate::{CryptoError, CryptographicFailure, SecretBytes};
 
-/// A secret or private key.
+/// A symmetric or private key.
 ///
-/// Its stored form is the smallest: the bytes of a symmetric key, the big-endian scalar of a curve
-/// at full length, a seed, or PKCS#1 DER for RSA. The first use expands it, and the result is kept.
-/// That result is on the libraries' heap, also where the stored form is in a vault.
+/// Keys are stored in their most compact form: raw symmetric bytes, a full-length big-endian
+/// scalar, a seed, or PKCS#1 DER for RSA. The first operation parses the key and caches the result.
+/// That cached copy is on the ordinary heap, even if the stored form is in locked memory.
 pub struct Key {
     algorithm: Algorithm,
     stored: SecretBytes,
     expanded: OnceLock<Option<Expanded>>,
 }
 
-/// Boxed, because most keys in a cache are never expanded.
+/// A key parsed for its cryptographic library. The variants are boxed, because most cached keys are
+/// never parsed.
 enum Expanded {
     Hmac(Box<hmac::Key>),
     Rsa(Box<rsa::Private>),
@@ -60,12 +61,13 @@ enum Expanded {
 }
 
 impl Key {
-    /// Takes the stored form, unchecked: if it is damaged, its uses fail.
+    /// Wraps a key's stored bytes without validating them. If they are corrupt, operations on the
+    /// key fail.
     pub fn new(algorithm: Algorithm, stored: SecretBytes) -> Self {
         Self { algorithm, stored, expanded: OnceLock::new() }
     }
 
-    /// For RSA this takes up to seconds: call it where blocking is allowed.
+    /// Generates a key. RSA can take seconds, so call this only where blocking is allowed.
     pub fn generate(algorithm: Algorithm) -> Result<Self, CryptoError> {
         let stored = match (algorithm.family(), ecdsa::Curve::of(algorithm)) {
             (Family::Rsa, _) => rsa::generate(algorithm),
@@ -101,7 +103,7 @@ impl Key {
         Ok(PublicKey::new(self.algorithm, raw.to_vec()))
     }
 
-    /// Only ECDSA looks at the encoding. `Jws` gives the same bytes as `Raw`.
+    /// Signs a message or digest. `encoding` affects only ECDSA, and `Jws` is the same as `Raw`.
     pub fn sign(
         &self,
         scheme: Scheme,
@@ -131,7 +133,7 @@ impl Key {
         Ok(hmac::sign(key, message).as_ref().to_vec())
     }
 
-    /// Compares in constant time. A truncated MAC is not valid.
+    /// Verifies a MAC in constant time. Truncated MACs are rejected.
     #[must_use]
     pub fn verify_mac(&self, message: &[u8], mac: &[u8]) -> bool {
         matches!(self.expand(), Some(Expanded::Hmac(key)) if hmac::verify(key, message, mac).is_ok())
@@ -146,7 +148,7 @@ impl Key {
         key.decrypt(&self.stored, scheme, ciphertext).ok_or(CryptographicFailure)
     }
 
-    /// The shared secret with a public key, raw or as SPKI DER. It has not been through a KDF.
+    /// Computes the ECDH shared secret with a raw or SPKI DER public key. No KDF is applied.
     pub fn agree(&self, peer: &[u8]) -> Result<SecretBytes, CryptographicFailure> {
         let Some(Expanded::Agreement(key)) = self.expand() else {
             return Err(CryptographicFailure);
@@ -155,7 +157,8 @@ impl Key {
         key.agree(unpacked.as_ref().map_or(peer, PublicKey::raw)).ok_or(CryptographicFailure)
     }
 
-    /// Success proves nothing: a wrong ciphertext of the right length gives an unrelated secret.
+    /// Decapsulates a shared secret. Success does not authenticate the ciphertext: a wrong one of
+    /// the right length yields an unrelated secret.
     pub fn decapsulate(&self, ciphertext: &[u8]) -> Result<SecretBytes, CryptographicFailure> {
         let shared = match self.expand().ok_or(CryptographicFailure)? {
             Expanded::MlKem(key) => key.decapsulate(ciphertext),
@@ -181,7 +184,7 @@ impl Key {
         symmetric::derive(&self.stored, context, bytes)
     }
 
-    /// Tells an operation that the algorithm does not have from a damaged key.
+    /// Returns the parsed key, with distinct errors for an unsupported operation and a corrupt key.
     fn expanded(&self, supported: bool, operation: &'static str) -> Result<&Expanded, CryptoError> {
         if !supported {
             return Err(CryptoError::Unsupported { algorithm: self.algorithm, operation });

@@ -1,12 +1,11 @@
-//! A recovery kit: an RSA key pair made offline, to which every epoch of the KEK is wrapped besides
-//! the members, and whose private half is split among people, M of N.
+//! Recovery kits. A kit is an RSA key pair, generated offline, to which every KEK is also wrapped.
+//! Its private key is split among N people, any M of whom can recover it.
 //!
-//! The secret is split (`shamir`) and seals the private key (AES-256-GCM; kit, threshold and
-//! number of shares are authenticated), so shares that do not belong together are noticed and never
-//! give a wrong key. The checksum tells a typing error from that.
+//! A random secret is split with Shamir's scheme and encrypts the private key with AES-256-GCM. The
+//! kit ID, threshold and share count are authenticated, so mismatched shares are detected and never
+//! yield a wrong key. A separate checksum detects typing errors.
 //!
-//! Whoever combines M shares has, in the memory of that machine and for that time, the key to every
-//! epoch that is escrowed to the kit.
+//! A machine that combines M shares temporarily holds the key to every KEK wrapped to the kit.
 
 mod label;
 mod share;
@@ -23,10 +22,10 @@ use share::SECRET;
 pub use label::{KitError, Label, SHARES_MAX};
 pub use share::KitShare;
 
-/// Bytes of a kit's name, at most.
+/// The maximum length of a recovery kit's name, in bytes.
 pub const NAME_MAX: usize = 64;
 
-/// The private half of a kit, whole, in the memory of this process.
+/// The complete private key of a recovery kit, held in memory.
 #[derive(Debug)]
 pub struct KitPrivate {
     id: [u8; 16],
@@ -44,12 +43,13 @@ impl KitPrivate {
         self.id
     }
 
-    /// `SubjectPublicKeyInfo`: what the operators sign for and the cluster wraps to.
+    /// Returns the kit's `SubjectPublicKeyInfo`, which operators sign and to which KEKs are
+    /// wrapped.
     pub fn public(&self) -> &[u8] {
         self.key.public()
     }
 
-    /// The shares, any `threshold` of which bring this back.
+    /// Splits the kit into shares, any `threshold` of which can reconstruct it.
     pub fn split(
         &self,
         name: &str,
@@ -72,7 +72,7 @@ impl KitPrivate {
         Ok(points.into_iter().map(share).collect())
     }
 
-    /// Puts a kit together again. The same share given twice counts once.
+    /// Reconstructs a kit from its shares. Duplicate shares count once.
     pub fn combine(shares: &[KitShare]) -> Result<Self, KitError> {
         let first = shares.first().ok_or(KitError::TooFew { needed: 1, found: 0 })?;
         let mut distinct = BTreeMap::new();
@@ -91,7 +91,7 @@ impl KitPrivate {
         if distinct.len() < usize::from(needed) {
             return Err(KitError::TooFew { needed, found: distinct.len() });
         }
-        // Exactly as many as are needed: more would only have to agree.
+        // Use exactly the threshold number of shares, since more add no information.
         let chosen: Vec<&Point> =
             distinct.values().take(needed.into()).map(|share| &share.point).collect();
         let secret = shamir::combine(&chosen);
@@ -100,15 +100,15 @@ impl KitPrivate {
         Ok(Self { id: first.label.id, key: PrivateKey::from_pkcs8(pkcs8)? })
     }
 
-    /// Wraps an escrowed KEK to another recipient, a slot's enrolment key: `escrowed` is what the
-    /// cluster wrapped to this kit, what comes back is a share for that slot. The KEK is in this
-    /// process's memory meanwhile, and wiped.
+    /// Unwraps a KEK that was wrapped to this kit, and rewraps it to an HSM's enrolment key. The
+    /// plaintext KEK is briefly in memory and then zeroized.
     pub fn rewrap(&self, escrowed: &[u8], recipient: &[u8]) -> Result<Vec<u8>, KitError> {
         let kek = self.key.open(escrowed).map_err(|CryptographicFailure| KitError::Foreign)?;
         Ok(kek_share::wrap(recipient, &kek)?)
     }
 
-    /// Whether an escrowed KEK is the one of this canary: what a drill asks.
+    /// Checks, for a recovery drill, that this kit can unwrap the KEK and that the KEK decrypts its
+    /// canary ciphertext.
     pub fn check(&self, escrowed: &[u8], kek: &[u8; 16], canary: &[u8]) -> Result<(), KitError> {
         let opened = self.key.open(escrowed).map_err(|CryptographicFailure| KitError::Foreign)?;
         canary::check(&opened, kek, canary).map_err(|CryptographicFailure| KitError::Foreign)

@@ -1,7 +1,6 @@
-//! Secrets, formats and algorithms: the part of Strongroom that is only about bytes.
+//! Strongroom's cryptographic algorithms, data formats and secret types.
 //!
-//! There is deliberately no I/O on the network or on files by name here, no cluster and no HSM.
-//! What this crate can not name it can not misuse.
+//! This crate deliberately has no access to the network, the file system, the cluster or the HSM.
 
 pub mod admission;
 pub mod backup;
@@ -39,14 +38,16 @@ pub use random::random;
 pub use secret::SecretBytes;
 pub use vault::Vault;
 
-/// Something did not open: the wrong key, the wrong place, a changed byte, a wrong format.
+/// Decryption or verification failed, for example because of a wrong key, wrong AAD or corrupt
+/// data.
 ///
-/// One answer for every way to fail, so that which check failed can not be learned from outside.
+/// The error carries no detail, so an attacker cannot learn which check failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("cryptographic failure")]
 pub struct CryptographicFailure;
 
-/// What can go wrong while making something new; none of it depends on a secret.
+/// An error while generating, encrypting or signing. It never depends on secret data, so it is safe
+/// to report.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CryptoError {
     #[error("the key has {got} bytes, expected {expected}")]
@@ -55,10 +56,10 @@ pub enum CryptoError {
     TooLong { what: &'static str, got: usize, max: usize },
     #[error("{0} is malformed")]
     Malformed(&'static str),
-    #[error("a key of {algorithm} can not {operation}")]
+    #[error("a key of {algorithm} cannot {operation}")]
     Unsupported { algorithm: model_types::Algorithm, operation: &'static str },
     #[error("the cryptographic library failed to {0}")]
     Library(&'static str),
-    #[error("the operating system gives no randomness: {0}")]
+    #[error("the operating system's random number generator failed: {0}")]
     Random(#[from] getrandom::Error),
 }

@@ -1,5 +1,5 @@
-//! Signatures under checkpoints (c2sp.org/signed-note): Ed25519 of the log key, ECDSA of members, and the
-//! cosignatures of witnesses (c2sp.org/tlog-cosignature).
+//! Signatures on audit log checkpoints (c2sp.org/signed-note): Ed25519 by the log key, ECDSA by
+//! members, and witness cosignatures (c2sp.org/tlog-cosignature).
 
 use aws_lc_rs::signature::{ECDSA_P256_SHA256_ASN1, ML_DSA_44, UnparsedPublicKey};
 use base64::Engine;
@@ -13,10 +13,10 @@ const ED25519: u8 = 1;
 const COSIGNATURE_ED25519: u8 = 4;
 const COSIGNATURE_ML_DSA: u8 = 6;
 const ML_DSA_KEY_BYTES: usize = 1_312;
-/// An uncompressed point of P-256, with which its `SubjectPublicKeyInfo` ends.
+/// The length of the uncompressed P-256 point at the end of a `SubjectPublicKeyInfo`.
 const POINT_BYTES: usize = 65;
 
-/// The private half of a log key. It is wiped when it is dropped.
+/// The private key that signs audit log checkpoints. It is zeroized on drop.
 #[derive(Debug)]
 pub struct LogSigner(SigningKey);
 
@@ -25,20 +25,21 @@ impl LogSigner {
         seed.expose(|seed| SigningKey::try_from(seed).ok()).map(Self)
     }
 
+    /// Returns the verifier key in the signed-note format, `name+id+key`.
     pub fn vkey(&self, origin: &str) -> String {
         let public = self.0.verifying_key();
         let id = hex::encode(Verifier::of_log(origin, public).id);
         format!("{origin}+{id}+{}", STANDARD.encode([&[ED25519][..], public.as_bytes()].concat()))
     }
 
-    /// Its line under the checkpoint.
+    /// Signs a checkpoint and returns the signature line to append to it.
     pub fn sign(&self, checkpoint: &Checkpoint) -> String {
         let signature = self.0.sign(checkpoint.to_string().as_bytes());
         Verifier::of_log(&checkpoint.origin, self.0.verifying_key()).line(&signature.to_bytes())
     }
 }
 
-/// A public key with its name.
+/// A named public key that verifies signatures on checkpoints.
 #[derive(Clone, Debug)]
 pub struct Verifier {
     name: String,
@@ -60,7 +61,7 @@ impl Verifier {
         Self::parse_any(vkey).filter(|it| matches!(it.key, PublicKey::Log(_)))
     }
 
-    /// The same of a witness. See [`cosigner_vkey`].
+    /// Parses a witness's verifier key, after normalizing it with [`cosigner_vkey`].
     pub fn parse_witness(vkey: &str) -> Option<Self> {
         Self::parse_any(&cosigner_vkey(vkey))
     }
@@ -90,7 +91,7 @@ impl Verifier {
         &self.name
     }
 
-    /// `spki` is that of its identity key.
+    /// Creates the verifier for a cluster member. `spki` is the member's public identity key.
     pub fn of_member(origin: &str, node: u64, spki: &[u8]) -> Self {
         let point = spki[spki.len().saturating_sub(POINT_BYTES)..].to_vec();
         Self {
@@ -100,6 +101,7 @@ impl Verifier {
         }
     }
 
+    /// Formats a signature as a signed-note signature line.
     pub fn line(&self, signature: &[u8]) -> String {
         format!("\u{2014} {} {}\n", self.name, STANDARD.encode([&self.id, signature].concat()))
     }
@@ -147,7 +149,8 @@ impl Verifier {
         )
     }
 
-    /// The signature in the first line of this key, if it is good. Lines of other keys are ignored.
+    /// Returns the signature from the first line that names this key, if it is valid for `text`.
+    /// Other keys' lines are ignored.
     pub fn signature_among(&self, lines: &str, text: &str) -> Option<Vec<u8>> {
         let prefix = format!("\u{2014} {} ", self.name);
         let mut named =
@@ -173,7 +176,7 @@ pub fn cosigner_vkey(vkey: &str) -> String {
     format!("{name}+{}+{}", hex::encode(key_id(&name, &typed)), STANDARD.encode(&typed))
 }
 
-/// `typed` is the type of the signature, and the public key.
+/// Computes a signed-note key ID. `typed` is the signature type byte followed by the public key.
 fn key_id(name: &str, typed: &[u8]) -> [u8; 4] {
     sha256(&[name.as_bytes(), b"\n", typed].concat()).as_chunks().0[0]
 }

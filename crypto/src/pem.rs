@@ -1,4 +1,4 @@
-//! The text form of DER (RFC 7468), for what is public: nothing here is wiped.
+//! PEM encoding (RFC 7468), for public data only: buffers are not zeroized.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -12,13 +12,13 @@ pub(crate) fn encode(label: &str, der: &[u8]) -> String {
     format!("{BEGIN}{label}{DASHES}\n{}\n{END}{label}{DASHES}\n", lines.join("\n"))
 }
 
-/// A block that has begun. Its label can be judged before its content is decoded.
+/// An undecoded PEM block, so that callers can check its label before decoding the content.
 pub(crate) struct Block<'a> {
     pub(crate) label: &'a str,
     rest: &'a str,
 }
 
-/// Text between the blocks is skipped, as RFC 7468 allows.
+/// Iterates over the PEM blocks in `text`, skipping anything between them as RFC 7468 allows.
 pub(crate) fn blocks(text: &str) -> impl Iterator<Item = Block<'_>> {
     text.split(BEGIN).skip(1).map(|block| {
         let (label, rest) = block.split_once(DASHES).unwrap_or_default();

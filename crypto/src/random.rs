@@ -1,6 +1,6 @@
-//! Randomness of the operating system, for keys, nonces and salts.
+//! Random bytes from the operating system, for keys, nonces and salts.
 
-/// Fills all of it, or nothing may be made from it.
+/// Fills `bytes` with random data. On error, the buffer must not be used.
 #[expect(clippy::disallowed_methods, reason = "keys come from the operating system alone")]
 pub fn random(bytes: &mut [u8]) -> Result<(), getrandom::Error> {
     getrandom::fill(bytes)

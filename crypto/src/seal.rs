@@ -1,8 +1,8 @@
-//! Sealing for one recipient: HPKE (RFC 9180), base mode, HKDF-SHA256, AES-256-GCM. The KEM is
-//! DHKEM(X25519, HKDF-SHA256), or ML-KEM or X-Wing as in draft-ietf-hpke-pq.
+//! Public-key encryption with HPKE (RFC 9180) in base mode, using HKDF-SHA256 and AES-256-GCM. The
+//! KEM is DHKEM(X25519, HKDF-SHA256), or ML-KEM or X-Wing as in draft-ietf-hpke-pq.
 //!
-//! A sealed message is `enc | ciphertext | tag 16`. Base mode does not say who sealed it: that
-//! takes a signature beside it.
+//! A sealed message is `enc | ciphertext | tag 16`. Base mode does not authenticate the sender,
+//! which would need a separate signature.
 
 mod schedule;
 
@@ -20,10 +20,10 @@ use crate::{CryptoError, CryptographicFailure, SecretBytes};
 const X25519: usize = 32;
 const MALFORMED: CryptoError = CryptoError::Malformed("the public key of the recipient");
 
-/// A KEM whose shared secret HPKE takes as it is.
+/// A post-quantum KEM, whose shared secret goes directly into the HPKE key schedule.
 struct PostQuantum {
     algorithm: Algorithm,
-    /// In the registry of HPKE.
+    /// The KEM's ID in the HPKE registry.
     id: u16,
     public_bytes: usize,
     encapsulated_bytes: usize,
@@ -37,7 +37,7 @@ const POST_QUANTUM: [PostQuantum; 4] = [
     PostQuantum { algorithm: Algorithm::XWing,     id: 0x647a, public_bytes: 1216, encapsulated_bytes: 1120 },
 ];
 
-/// The private half of a recipient.
+/// The X25519 key pair of an HPKE recipient.
 pub struct Recipient {
     private: SecretBytes,
     public: [u8; 32],
@@ -69,7 +69,7 @@ impl Recipient {
         &self.private
     }
 
-    /// Opens what was sealed for this recipient with the same `info`.
+    /// Decrypts a message sealed to this recipient. `info` must match the sender's.
     pub fn open(&self, info: &[u8], sealed: &[u8]) -> Result<SecretBytes, CryptographicFailure> {
         open_x25519(&self.private, info, sealed)
     }
@@ -81,13 +81,14 @@ impl std::fmt::Debug for Recipient {
     }
 }
 
-/// The algorithm of a recipient whose raw public key has so many bytes.
+/// Infers a recipient's algorithm from the length of its raw public key.
 pub fn recipient_algorithm(length: usize) -> Option<Algorithm> {
     let kem = POST_QUANTUM.iter().find(|kem| kem.public_bytes == length);
     kem.map(|kem| kem.algorithm).or((length == X25519).then_some(Algorithm::X25519))
 }
 
-/// Seals for a raw public key; `info` says what for, and has to be the same when it is opened.
+/// Encrypts to a raw public key. `info` binds the message to a context and must match on
+/// decryption.
 pub fn seal(recipient: &[u8], info: &[u8], plaintext: &[u8]) -> Result<Vec<u8>, CryptoError> {
     let Some(kem) = POST_QUANTUM.iter().find(|kem| kem.public_bytes == recipient.len()) else {
         return seal_x25519(recipient, info, plaintext);
@@ -97,7 +98,7 @@ pub fn seal(recipient: &[u8], info: &[u8], plaintext: &[u8]) -> Result<Vec<u8>, 
     Ok([encapsulated, schedule::seal(kem.id, &shared, info, plaintext)?].concat())
 }
 
-/// Opens what was sealed for the public half of this key with the same `info`.
+/// Decrypts a message sealed to this key's public key. `info` must match the sender's.
 pub fn open(key: &Key, info: &[u8], sealed: &[u8]) -> Result<SecretBytes, CryptographicFailure> {
     if key.algorithm() == Algorithm::X25519 {
         return open_x25519(key.stored(), info, sealed);
@@ -160,7 +161,8 @@ mod tests {
         assert!(ours.open(b"other", &sealed).is_err());
         assert!(recipient().open(b"backup", &sealed).is_err());
         for bit in 0..sealed.len() * 8 {
-            // X25519 ignores the top bit of a public key, but HPKE hashes the key as it was sent.
+            // Even the top bit, which X25519 ignores, must be detected, because HPKE hashes the
+            // public key as sent.
             let mut bad = sealed.clone();
             bad[bit / 8] ^= 1 << (bit % 8);
             assert!(ours.open(b"backup", &bad).is_err(), "bit {bit}");
@@ -200,7 +202,7 @@ mod tests {
             assert_eq!(seal(&vec![9; length], b"", b"secret"), Err(MALFORMED));
         }
         for kem in POST_QUANTUM {
-            // Every coefficient is above the modulus.
+            // An all-`0xff` key is invalid, because every coefficient exceeds the ML-KEM modulus.
             assert_eq!(seal(&vec![0xff; kem.public_bytes], b"", b"secret"), Err(MALFORMED));
         }
     }

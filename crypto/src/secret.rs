@@ -1,4 +1,4 @@
-//! Secret bytes, and the few things that may be done with them.
+//! A container for secret bytes with a deliberately small interface.
 
 use std::fmt;
 use std::sync::Arc;
@@ -8,11 +8,11 @@ use zeroize::Zeroizing;
 
 use crate::vault::{Kept, Vault};
 
-/// Secret bytes on the heap or in a [`Vault`], so that moves leave no copies behind, wiped when
-/// dropped.
+/// Secret bytes that are zeroized on drop. They live on the heap or in locked memory ([`Vault`]),
+/// so moves leave no copies.
 ///
-/// There is deliberately no `Clone`, `PartialEq`, `Serialize` or `Deref`. `expose` is the one way
-/// in: a search for it finds every reader.
+/// The type deliberately lacks `Clone`, `PartialEq`, `Serialize` and `Deref`. Only `expose` reads
+/// the bytes, so a search for it finds every reader.
 ///
 /// ```compile_fail
 /// let secret = crypto::SecretBytes::random(32).unwrap();
@@ -26,7 +26,7 @@ enum Memory {
 }
 
 impl SecretBytes {
-    /// Builds a secret in place; nothing is left behind when the filler fails.
+    /// Builds a secret in place. The buffer is zeroized if `fill` fails.
     pub fn fill<E>(
         length: usize,
         fill: impl FnOnce(&mut [u8]) -> Result<(), E>,
@@ -36,18 +36,18 @@ impl SecretBytes {
         Ok(Self(Memory::Heap(bytes)))
     }
 
-    /// Draws a fresh secret from the operating system.
+    /// Generates a secret with the operating system's RNG.
     pub fn random(length: usize) -> Result<Self, getrandom::Error> {
         Self::fill(length, crate::random)
     }
 
-    /// Takes over bytes that are wiped already. Their buffer must not have been reallocated while
-    /// it was filled: that would have left a copy.
+    /// Takes ownership of a self-zeroizing buffer. The buffer must not have been reallocated while
+    /// it was filled, since that leaves a copy behind.
     pub fn from_zeroizing(bytes: Zeroizing<Vec<u8>>) -> Self {
         Self(Memory::Heap(bytes))
     }
 
-    /// Moves it into locked memory, for as long as it stays; gives it back where there is no room.
+    /// Moves the secret into locked memory. Returns it unchanged as `Err` if there is no room.
     pub fn lock_in(self, vault: &Arc<Vault>) -> Result<Self, Self> {
         match vault.keep(self.bytes()) {
             Some(kept) => Ok(Self(Memory::Locked(kept))),
@@ -70,12 +70,13 @@ impl SecretBytes {
         self.bytes().is_empty()
     }
 
-    /// The one way in. Search for `expose` to find every place that sees a secret.
+    /// Passes the secret bytes to a closure. This is the only accessor, so searching for `expose`
+    /// finds every reader.
     pub fn expose<T>(&self, see: impl FnOnce(&[u8]) -> T) -> T {
         see(self.bytes())
     }
 
-    /// Equality whose time depends only on the lengths.
+    /// Compares two secrets in constant time. Timing depends only on their lengths.
     #[must_use]
     pub fn ct_eq(&self, other: &Self) -> bool {
         self.bytes().ct_eq(other.bytes()).into()

@@ -1,19 +1,20 @@
-//! Shamir's secret sharing over GF(2^8) (Shamir 1979), byte by byte, with the polynomial of AES
-//! (FIPS 197, 4). Fewer than `threshold` shares say nothing about the secret.
+//! Shamir's secret sharing (Shamir 1979), byte by byte over GF(2^8) with the AES polynomial (FIPS
+//! 197, 4). Fewer than `threshold` shares reveal nothing about the secret.
 //!
-//! Nothing here tells a right secret from a wrong one, or a whole share from a damaged one: that is
-//! for the format around the shares.
+//! This module has no integrity checks. The share file format detects corrupt shares and wrong
+//! results.
 
 use crate::{CryptoError, SecretBytes};
 
-/// One point of the polynomials: its x, which is not secret, and one y for each byte of the secret.
+/// One share: a public x coordinate, and one y value for each byte of the secret.
 #[derive(Debug)]
 pub(crate) struct Point {
     pub(crate) x: u8,
     pub(crate) y: SecretBytes,
 }
 
-/// `count` points, any `threshold` of which bring the secret back. 1 <= `threshold` <= `count`.
+/// Splits a secret into `count` shares, any `threshold` of which reconstruct it. Requires `1 <=
+/// threshold <= count`.
 pub(crate) fn split(
     secret: &SecretBytes,
     threshold: u8,
@@ -22,13 +23,14 @@ pub(crate) fn split(
     if threshold == 0 || threshold > count {
         return Err(CryptoError::Malformed("a threshold of more than there are shares"));
     }
-    // The coefficients of x^1, x^2, ...: one row of the length of the secret each.
+    // Random coefficients for x^1, x^2 and so on. Each row has one coefficient per byte of the
+    // secret.
     let rows =
         (1..threshold).map(|_| SecretBytes::random(secret.len())).collect::<Result<Vec<_>, _>>()?;
     Ok((1..=count).map(|x| Point { x, y: evaluate(secret, &rows, x) }).collect())
 }
 
-/// Horner's rule from the highest coefficient down to the secret.
+/// Evaluates the polynomials at `x` with Horner's rule. The secret is the constant term.
 fn evaluate(secret: &SecretBytes, rows: &[SecretBytes], x: u8) -> SecretBytes {
     fold(secret.len(), |sums| {
         for row in rows.iter().rev().chain([secret]) {
@@ -41,12 +43,14 @@ fn evaluate(secret: &SecretBytes, rows: &[SecretBytes], x: u8) -> SecretBytes {
     })
 }
 
-/// Lagrange's interpolation at 0. The xs must be distinct and not 0, the ys of one length.
+/// Reconstructs the secret by Lagrange interpolation at 0. The x values must be distinct and
+/// non-zero, and all y values must have the same length.
 pub(crate) fn combine(points: &[&Point]) -> SecretBytes {
     let length = points.first().map_or(0, |point| point.y.len());
     fold(length, |sums| {
         for point in points {
-            // The product of x' / (x' - x) over the other points; minus is plus here.
+            // The Lagrange weight is the product of x' / (x' - x) over the other points.
+            // Subtraction in GF(2^8) is XOR.
             let weight =
                 points.iter().filter(|other| other.x != point.x).fold(1, |weight, other| {
                     multiply(weight, multiply(other.x, invert(other.x ^ point.x)))
@@ -71,7 +75,7 @@ fn fold(length: usize, work: impl FnOnce(&mut [u8])) -> SecretBytes {
     }
 }
 
-/// Without tables and branches: how long it takes says nothing about the factors.
+/// Multiplies in GF(2^8) in constant time, without tables or branches.
 fn multiply(a: u8, b: u8) -> u8 {
     let (mut a, mut b, mut product) = (a, b, 0);
     for _ in 0..8 {
@@ -82,7 +86,7 @@ fn multiply(a: u8, b: u8) -> u8 {
     product
 }
 
-/// a^254, which is 1/a.
+/// Computes the inverse in GF(2^8) as a^254.
 fn invert(a: u8) -> u8 {
     let mut power = a;
     for _ in 0..6 {
@@ -109,7 +113,7 @@ mod tests {
 
     #[test]
     fn the_field_is_that_of_aes() {
-        // FIPS 197, 4.2 and 4.2.1.
+        // The multiplication examples from FIPS 197, sections 4.2 and 4.2.1.
         assert_eq!(multiply(0x57, 0x83), 0xc1);
         assert_eq!(multiply(0x57, 0x13), 0xfe);
         for a in 1..=255 {
@@ -117,7 +121,7 @@ mod tests {
         }
     }
 
-    /// Computed by hand with the products of the table above: f(x) = 0x2a + 0x57 x + 0x83 x^2.
+    /// Evaluates and interpolates the known polynomial f(x) = 0x2a + 0x57 x + 0x83 x^2.
     #[test]
     fn a_known_polynomial_is_found_again() {
         let rows = [secret(&[0x57]), secret(&[0x83])];
@@ -133,7 +137,8 @@ mod tests {
         }
     }
 
-    /// Made by another implementation (a table of logarithms to the base 3, in Python).
+    /// These shares come from an independent Python implementation that uses base-3 logarithm
+    /// tables.
     #[test]
     fn points_of_another_implementation_combine() {
         let points = [point(1, &VECTOR[0]), point(2, &VECTOR[1]), point(5, &VECTOR[2])];

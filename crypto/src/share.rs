@@ -1,14 +1,15 @@
-//! A share: a KEK wrapped to one RSA key.
+//! A KEK share: a complete copy of a KEK, wrapped to one RSA key.
 //!
 //! ```text
 //! hash u8 (1: SHA-1, 2: SHA-256; MGF1 with the same, empty label) | RSA-OAEP ciphertext
 //! ```
 //!
-//! Shares are made with SHA-1: SoftHSM 2.6 knows no other, and what a recipient knows can not be seen
-//! from its public key. OAEP does not rest on the collision resistance that SHA-1 lost. Both are read.
-//! The label is empty for the same reason; the context is bound by the signed record around a share.
+//! Shares are created with SHA-1, because SoftHSM 2.6 supports nothing else and a public key does
+//! not reveal what its holder supports. OAEP does not depend on collision resistance. Both hashes
+//! are accepted when unwrapping. The label is empty, also for SoftHSM; the signed record around a
+//! share binds its context.
 //!
-//! Here is also what does this in software: for the embedded token and for recovery kits.
+//! This module also implements wrapping in software, for the embedded token and recovery kits.
 
 use std::fmt;
 
@@ -21,15 +22,17 @@ use zeroize::Zeroizing;
 
 use crate::{CryptoError, CryptographicFailure, SecretBytes};
 
-/// The least bits of a key that is wrapped to.
+/// The minimum size of a recipient's RSA key.
 const BITS_MIN: usize = 3072;
 
+/// The hash used for RSA-OAEP and MGF1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Hash {
     Sha1,
     Sha256,
 }
 
+/// Encodes a wrapped KEK from its OAEP hash and ciphertext.
 pub fn assemble(hash: Hash, ciphertext: &[u8]) -> Vec<u8> {
     let byte = match hash {
         Hash::Sha1 => 1,
@@ -38,6 +41,7 @@ pub fn assemble(hash: Hash, ciphertext: &[u8]) -> Vec<u8> {
     [&[byte], ciphertext].concat()
 }
 
+/// Splits a wrapped KEK into its OAEP hash and ciphertext.
 pub fn parse(share: &[u8]) -> Result<(Hash, &[u8]), CryptoError> {
     let hash = match share.first() {
         Some(1) => Hash::Sha1,
@@ -48,13 +52,13 @@ pub fn parse(share: &[u8]) -> Result<(Hash, &[u8]), CryptoError> {
     Ok((hash, &share[1..]))
 }
 
-/// Wraps a KEK to a public key, `SubjectPublicKeyInfo` of RSA with 3072 bits or more, with the hash
-/// that every recipient knows.
+/// Wraps a KEK to an RSA `SubjectPublicKeyInfo` of at least 3072 bits. Uses OAEP with SHA-1, which
+/// every recipient supports.
 pub fn wrap(recipient: &[u8], kek: &SecretBytes) -> Result<Vec<u8>, CryptoError> {
     wrap_with(Hash::Sha1, recipient, kek)
 }
 
-/// The same, for a recipient that is known to know this hash.
+/// Like [`wrap`], but with an OAEP hash that the recipient is known to support.
 pub fn wrap_with(hash: Hash, recipient: &[u8], kek: &SecretBytes) -> Result<Vec<u8>, CryptoError> {
     let refused = || CryptoError::Malformed("the recipient's RSA key");
     let public = PublicEncryptingKey::from_der(recipient).map_err(|_| refused())?;
@@ -76,7 +80,7 @@ fn algorithm(hash: Hash) -> &'static OaepAlgorithm {
     }
 }
 
-/// An RSA-3072 key in the memory of this process. It opens shares and does nothing else.
+/// An in-memory RSA-3072 private key that is used only to unwrap KEKs.
 pub struct PrivateKey {
     key: OaepPrivateDecryptingKey,
     public: Vec<u8>,
@@ -101,7 +105,7 @@ impl PrivateKey {
         Ok(Self { key, public, pkcs8 })
     }
 
-    /// `SubjectPublicKeyInfo` in DER.
+    /// Returns the public key as a DER `SubjectPublicKeyInfo`.
     pub fn public(&self) -> &[u8] {
         &self.public
     }
@@ -110,7 +114,7 @@ impl PrivateKey {
         &self.pkcs8
     }
 
-    /// The KEK in a share that was wrapped to this key.
+    /// Unwraps a KEK that was wrapped to this key.
     pub fn open(&self, share: &[u8]) -> Result<SecretBytes, CryptographicFailure> {
         let (hash, ciphertext) = parse(share).map_err(|_| CryptographicFailure)?;
         let mut length = 0;

@@ -1,5 +1,5 @@
-//! Operators' private keys: Ed25519 (RFC 8032), in PKCS#8 PEM files. What is signed, and how it is
-//! verified, is in `trust`.
+//! Operators' private keys: Ed25519 (RFC 8032) in PKCS#8 PEM files. The `trust` crate defines and
+//! verifies the signed statements.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ impl OperatorKey {
         Ok(Self(SigningKey::from_bytes(&seed)))
     }
 
-    /// The key of 32 random bytes.
+    /// Creates a key from a 32-byte random seed.
     pub fn from_seed(seed: &[u8; 32]) -> Self {
         Self(SigningKey::from_bytes(seed))
     }
@@ -42,6 +42,7 @@ impl OperatorKey {
         OperatorPublic(self.0.verifying_key().to_bytes())
     }
 
+    /// Signs `message`, using `domain` for domain separation.
     pub fn sign(&self, domain: &str, message: &[u8]) -> [u8; 64] {
         self.0.sign(&separated(domain, message)).to_bytes()
     }
@@ -71,13 +72,13 @@ mod tests {
         assert!(other.verify("member", b"node 1", &signature).is_err());
     }
 
-    /// OpenSSL writes the same file: `openssl genpkey -algorithm ed25519`.
+    /// The PEM format matches the output of `openssl genpkey -algorithm ed25519`.
     #[test]
     fn a_key_survives_its_file_and_openssl_s_are_read() {
         let key = OperatorKey::generate().unwrap();
         let again = OperatorKey::from_pem(&key.to_pem()).unwrap();
         assert_eq!(again.public(), key.public());
-        // RFC 8410, section 10.3.
+        // The example key from RFC 8410, section 10.3.
         let pem = "-----BEGIN PRIVATE KEY-----\n\
             MC4CAQAwBQYDK2VwBCIEINTuctv5E1hK1bbY8fdp+K06/nwoy/HU++CXqI9EdVhC\n\
             -----END PRIVATE KEY-----\n";

@@ -1,7 +1,7 @@
-//! A statement of operators in a file: bytes, and signatures over them.
+//! The file format of a statement signed by operators.
 //!
-//! What the bytes mean is told by their label, which is also the domain of the signatures: a file of
-//! one kind is worth nothing as another.
+//! The label identifies the type of statement and is also the signature domain, so one type cannot
+//! be passed off as another.
 //!
 //! ```text
 //! strongroom-signed-v1 LABEL
@@ -17,11 +17,12 @@ use base64::engine::general_purpose::STANDARD;
 
 use crate::sign::{OperatorKey, OperatorPublic};
 
-/// The label of statements about what is destroyed or revoked.
+/// The label of statements that list destroyed or revoked keys.
 pub const TOMBSTONES: &str = "tombstones";
 
 const MAGIC: &str = "strongroom-signed-v1";
 
+/// A labelled statement and the operators' signatures over it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Signed {
     label: String,
@@ -29,13 +30,14 @@ pub struct Signed {
     signatures: BTreeMap<OperatorPublic, Vec<u8>>,
 }
 
+/// Why a signed statement was rejected.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SignedError {
-    #[error("it is no signed statement of this program")]
+    #[error("it is not a Strongroom signed statement")]
     Malformed,
     #[error("it is a statement about {found}, not about {expected}")]
     Label { expected: String, found: String },
-    #[error("a signature in it is not that of its operator: it was changed")]
+    #[error("a signature in it is invalid: it was changed after signing")]
     Changed,
     #[error("expected signatures of {expected} operators of this cluster, got {got}")]
     TooFew { expected: usize, got: usize },
@@ -79,8 +81,8 @@ impl Signed {
         Ok(signed)
     }
 
-    /// The statement, if at least `threshold` of these operators signed it, and nobody else's
-    /// signature in it is wrong.
+    /// Returns the statement if at least `threshold` of `operators` signed it and every signature
+    /// in the file is valid.
     pub fn verify(
         &self,
         label: &str,

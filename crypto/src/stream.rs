@@ -1,17 +1,18 @@
-//! Files of any size, encrypted in constant memory.
+//! Encrypts files of any size in constant memory.
 //!
 //! ```text
 //! magic "SRSTREAM" | format u8 = 1 | u32 BE length of the wrapped data key | it | salt 16 | chunks
 //! magic "SRSTREAM" | format u8 = 2 | the same three | SHA-256 of the header of format 1 | chunks
 //! ```
 //!
-//! The chunks are STREAM (Hoang, Reyhanitabar, Rogaway, Vizár 2015) over AES-256-GCM: 64 KiB of
-//! plaintext each, under the nonce `0^7 | u32 BE counter | u8 last`. The key of the chunks is
-//! HKDF-SHA256 of the data key with the salt, bound to the whole header of format 1. Format 2
-//! is such a file whose data key was wrapped anew, with the chunks left as they were. A chunk's plaintext is
-//! written only after its tag was checked; truncation, reordering and any changed bit are found.
-//! What was written before the fault was found is genuine, but is not the whole file: a caller
-//! writes to a temporary name and renames at the end.
+//! The chunks use STREAM (Hoang, Reyhanitabar, Rogaway, Vizár 2015) over AES-256-GCM, with 64 KiB
+//! of plaintext each and the nonce `0^7 | u32 BE counter | u8 last`. The chunk key is derived from
+//! the data key and salt with HKDF-SHA256, and is bound to the whole format 1 header. Format 2 is a
+//! file whose data key was rewrapped without changing the chunks.
+//!
+//! Each chunk is authenticated before its plaintext is written, which detects truncation,
+//! reordering and modification. Output written before an error is authentic but incomplete, so
+//! callers should write to a temporary file and rename it on success.
 
 use std::io::{self, Read, Write};
 
@@ -22,7 +23,7 @@ use zeroize::Zeroizing;
 
 use crate::{SecretBytes, sha256};
 
-/// How every encrypted file begins.
+/// The magic bytes at the start of every encrypted file.
 pub const MAGIC: &[u8; 8] = b"SRSTREAM";
 const FORMAT: u8 = 1;
 const FORMAT_MOVED: u8 = 2;
@@ -31,6 +32,7 @@ const TAG: usize = 16;
 const CHUNK: usize = 64 * 1024;
 const WRAPPED_MAX: usize = 64 * 1024;
 
+/// An error while encrypting or decrypting a file.
 #[derive(Debug, thiserror::Error)]
 pub enum StreamError {
     #[error("this is not an encrypted file of Strongroom")]
@@ -45,21 +47,22 @@ pub enum StreamError {
     TooLong(&'static str),
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("the operating system gives no randomness: {0}")]
+    #[error("the operating system's random number generator failed: {0}")]
     Random(#[from] getrandom::Error),
 }
 
-/// The head of an encrypted file; the wrapped data key in it is for the cluster to open.
+/// The header of an encrypted file. It contains the wrapped data key, which the cluster must
+/// unwrap.
 #[derive(Debug)]
 pub struct StreamHeader {
     wrapped_key: Vec<u8>,
     salt: [u8; SALT],
-    /// The SHA-256 of the header that the chunks were written under.
+    /// The SHA-256 digest of the file's original header, to which the chunk key is bound.
     first: [u8; 32],
 }
 
 impl StreamHeader {
-    /// Reads the head and leaves the source at the first chunk.
+    /// Reads the header, leaving `source` positioned at the first chunk.
     pub fn read(source: &mut impl Read) -> Result<Self, StreamError> {
         let mut bytes = vec![0; MAGIC.len() + 1 + 4];
         let got = read_full(source, &mut bytes)?;
@@ -97,12 +100,13 @@ impl StreamHeader {
         &self.wrapped_key
     }
 
-    /// Whether the data key had another wrapping before this one.
+    /// Returns whether the data key has been rewrapped since the file was encrypted.
     pub fn was_moved(&self) -> bool {
         Self::new(&self.wrapped_key, &self.salt).is_ok_and(|unmoved| unmoved.first != self.first)
     }
 
-    /// A header for the same chunks, with another wrapping of the same data key.
+    /// Encodes a replacement header with a rewrapped copy of the same data key. The chunks stay
+    /// valid.
     pub fn moved(&self, wrapped_key: &[u8]) -> Result<Vec<u8>, StreamError> {
         Ok([&encoded(FORMAT_MOVED, wrapped_key, &self.salt)?[..], &self.first].concat())
     }
@@ -124,7 +128,7 @@ impl StreamHeader {
     }
 }
 
-/// Encrypts everything the source holds; `progress` is told the bytes of plaintext done so far.
+/// Encrypts all of `source`. `progress` receives the number of plaintext bytes processed so far.
 pub fn encrypt(
     data_key: &SecretBytes,
     wrapped_key: &[u8],
@@ -137,7 +141,8 @@ pub fn encrypt(
     encrypt_with(data_key, wrapped_key, &salt, source, target, progress)
 }
 
-/// Decrypts the chunks that follow a header; `progress` is told the bytes of plaintext written.
+/// Decrypts the chunks after the header. `progress` receives the number of plaintext bytes written
+/// so far.
 pub fn decrypt(
     header: &StreamHeader,
     data_key: &SecretBytes,
@@ -149,7 +154,8 @@ pub fn decrypt(
     let mut chunks = Chunks::new(source, CHUNK + TAG)?;
     let mut done = 0;
     while let Some(Chunk { counter, last, bytes }) = chunks.next()? {
-        // Only a file of nothing has an empty chunk; another one would be a second form.
+        // Only an empty file may have an empty chunk, so that each plaintext has a single valid
+        // encoding.
         if bytes.len() < TAG || (bytes.len() == TAG && counter > 0) {
             return Err(StreamError::Truncated);
         }
@@ -205,7 +211,7 @@ fn nonce(counter: u32, last: bool) -> Nonce {
     Nonce::assume_unique_for_key(nonce)
 }
 
-/// Reads a source in chunks and knows which one is the last, by reading one ahead.
+/// Reads a source in chunks, with one chunk of lookahead to detect the last.
 struct Chunks<'a, R> {
     source: &'a mut R,
     size: usize,

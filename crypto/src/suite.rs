@@ -1,4 +1,4 @@
-//! The AEADs below the header of a ciphertext.
+//! The AEAD cipher suites that a ciphertext header can select.
 
 use aes_gcm::{Aes128Gcm, KeyInit};
 use aes_siv::siv::Aes256Siv;
@@ -10,7 +10,7 @@ use crate::{CryptographicFailure, SecretBytes, xaes};
 
 pub(crate) const HEADER: usize = 1 + 1 + 16 + 4;
 
-/// Which algorithm encrypts; a number once given out is never reused.
+/// An AEAD cipher suite. The numbers are stored in ciphertexts and must never be reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Suite {
@@ -24,8 +24,8 @@ pub enum Suite {
     Aes192Gcm = 4,
     /// AES-256-GCM-SIV (RFC 8452): random 96-bit nonces.
     Aes256GcmSiv = 5,
-    /// AES-SIV (RFC 5297) with two AES-256 keys and no nonce: equal input gives equal ciphertexts.
-    /// The synthetic IV stands last, where the other suites have their tag.
+    /// Deterministic AES-SIV (RFC 5297) with two AES-256 keys and no nonce. The synthetic IV goes
+    /// at the end, in place of the tag.
     Aes256Siv = 6,
 }
 
@@ -47,12 +47,12 @@ impl Suite {
         }
     }
 
-    /// How many bytes longer than its plaintext a ciphertext is.
+    /// Returns how many bytes encryption adds to a plaintext.
     pub const fn overhead(self) -> usize {
         HEADER + self.nonce_len() + TAG
     }
 
-    /// The suite that this number was given out for.
+    /// Returns the suite with this number, if there is one.
     pub const fn of_number(number: u8) -> Option<Self> {
         match number {
             1 => Some(Self::XAes256Gcm),
@@ -154,7 +154,8 @@ fn siv(key: &[u8]) -> Result<Aes256Siv, CryptographicFailure> {
     Aes256Siv::new_from_slice(key).map_err(|_| CryptographicFailure)
 }
 
-/// To SIV an empty component differs from none, and a nonce is the last one (RFC 5297, 3).
+/// Builds the SIV associated data: the AAD, then the nonce (RFC 5297, 3). An empty nonce is
+/// omitted, because SIV treats an empty component differently from a missing one.
 fn siv_components<'a>(aad: &'a [u8], nonce: &'a [u8]) -> impl Iterator<Item = &'a [u8]> {
     std::iter::once(aad).chain((!nonce.is_empty()).then_some(nonce))
 }

@@ -1,9 +1,11 @@
-//! HMAC-SHA-256 for the audit log: whole for webhooks, cut to 128 bits for the tags of callers' texts.
+//! HMAC-SHA-256 for the audit log: full length for webhook signatures, and truncated to 128 bits to
+//! tag caller-supplied text.
 
 use aws_lc_rs::hmac;
 
 use crate::SecretBytes;
 
+/// An HMAC-SHA-256 key for the audit log.
 #[derive(Debug)]
 pub struct TagKey(hmac::Key);
 
@@ -16,6 +18,7 @@ impl TagKey {
         hmac::sign(&self.0, bytes).as_ref().as_chunks().0[0]
     }
 
+    /// Returns the HMAC of `text`, truncated to 128 bits.
     pub fn tag(&self, text: &[u8]) -> [u8; 16] {
         self.mac(text).as_chunks().0[0]
     }

@@ -1,8 +1,8 @@
-//! Memory for secrets that stay for a while: locked into RAM, left out of core dumps and of forked
-//! processes, wiped when a secret leaves. The one file of this crate that holds `unsafe`.
+//! Memory for long-lived secrets. It is locked into RAM, excluded from core dumps and forked
+//! processes, and zeroized when freed. This is the crate's only `unsafe` code.
 //!
-//! A vault is one mapping that is cut into blocks; a secret takes as many neighbouring ones as it
-//! needs. It does not grow: what does not fit is the caller's to keep elsewhere, or not at all.
+//! One fixed-size mapping is divided into blocks, and each secret occupies contiguous blocks. The
+//! caller decides what to do with a secret that does not fit.
 #![expect(unsafe_code, reason = "no safe interface maps, locks and reads memory of our own")]
 
 use std::ffi::c_void;
@@ -13,24 +13,25 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use rustix::mm::{Advice, MapFlags, ProtFlags, madvise, mlock, mmap_anonymous, munmap};
 use zeroize::Zeroize;
 
-/// Room for any symmetric key, and for the largest of HMAC.
+/// The allocation unit, large enough for any generated symmetric or HMAC key.
 const BLOCK: usize = 64;
 
+/// A fixed-size pool of locked memory for secrets.
 #[derive(Debug)]
 pub struct Vault {
     memory: NonNull<u8>,
     blocks: Mutex<Blocks>,
 }
 
-/// Which blocks are taken.
+/// Tracks which blocks are allocated.
 #[derive(Debug)]
 struct Blocks {
     taken: Vec<bool>,
-    /// Where the next search begins.
+    /// The index at which the next search for free blocks starts.
     next: usize,
 }
 
-/// Bytes in a vault. They are wiped, and their blocks given back, when this is dropped.
+/// A secret in locked memory. Dropping it zeroizes and frees its blocks.
 #[derive(Debug)]
 pub(crate) struct Kept {
     vault: Arc<Vault>,
@@ -38,25 +39,28 @@ pub(crate) struct Kept {
     length: usize,
 }
 
-// SAFETY: the mapping lives as long as the vault, and a block is reached only through the one `Kept`
-// that took it, which writes it while it is made and while it is dropped, and else only reads it.
+// SAFETY: the mapping lives as long as the `Vault`. Each block is accessed only through the `Kept`
+// that owns it, which writes to it only on creation and drop.
 unsafe impl Send for Vault {}
-// SAFETY: as above; the list of the blocks is under a lock.
+// SAFETY: each block has a single owner and is read-only while shared, and a mutex guards the
+// allocation table.
 unsafe impl Sync for Vault {}
 
 impl Vault {
-    /// Maps and locks memory for so many secrets of up to 64 bytes, at least one.
+    /// Maps and locks memory for `secrets` secrets of up to 64 bytes each, and for at least one.
     ///
     /// # Errors
-    /// When there is none, or the process may not lock so much (`RLIMIT_MEMLOCK`).
+    ///
+    /// Fails if memory is exhausted or the size exceeds `RLIMIT_MEMLOCK`.
     pub fn new(secrets: usize) -> io::Result<Arc<Self>> {
         let blocks = secrets.max(1);
         let (protection, flags) = (ProtFlags::READ | ProtFlags::WRITE, MapFlags::PRIVATE);
-        // SAFETY: a new mapping at an address of the kernel's choice touches nobody's memory.
+        // SAFETY: a new anonymous mapping at a kernel-chosen address cannot overlap existing
+        // memory.
         let mapped = unsafe { mmap_anonymous(ptr::null_mut(), blocks * BLOCK, protection, flags) }?;
         let memory = NonNull::new(mapped.cast()).ok_or(io::ErrorKind::OutOfMemory)?;
         let blocks = Blocks { taken: vec![false; blocks], next: 0 };
-        // From here on dropping it unmaps.
+        // Construct the value first, so that `Drop` unmaps the memory if locking fails.
         let vault = Self { memory, blocks: Mutex::new(blocks) };
         vault.protect()?;
         Ok(Arc::new(vault))
@@ -64,8 +68,8 @@ impl Vault {
 
     fn protect(&self) -> io::Result<()> {
         let (start, length) = self.mapping();
-        // SAFETY: this is the mapping that was made above, and none of these changes what is in it
-        // for this process.
+        // SAFETY: the range is exactly this value's own mapping, and none of these calls changes
+        // its contents in this process.
         unsafe {
             mlock(start, length)?;
             madvise(start, length, Advice::LinuxDontDump)?;
@@ -74,12 +78,12 @@ impl Vault {
         Ok(())
     }
 
-    /// Copies bytes in; `None` when there is no room for them.
+    /// Copies `bytes` into locked memory. Returns `None` if there is no room.
     pub(crate) fn keep(self: &Arc<Self>, bytes: &[u8]) -> Option<Kept> {
         let first = self.blocks().take(bytes.len().div_ceil(BLOCK).max(1))?;
         let kept = Kept { vault: Arc::clone(self), first, length: bytes.len() };
-        // SAFETY: `take` gave these blocks to this caller alone, they are as long as the bytes, and
-        // the bytes can not be in them.
+        // SAFETY: the newly allocated blocks are exclusively owned, are large enough, and cannot
+        // overlap `bytes`.
         unsafe { ptr::copy_nonoverlapping(bytes.as_ptr(), kept.start(), bytes.len()) };
         Some(kept)
     }
@@ -89,7 +93,8 @@ impl Vault {
     }
 
     fn blocks(&self) -> MutexGuard<'_, Blocks> {
-        // Each change under this lock is one call.
+        // Ignore poisoning: every update under this lock is a single call, so the table stays
+        // consistent.
         self.blocks.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -97,14 +102,14 @@ impl Vault {
 impl Drop for Vault {
     fn drop(&mut self) {
         let (start, length) = self.mapping();
-        // SAFETY: whoever keeps something here holds the vault, so nobody does any more. Unmapping
-        // unlocks. There is nothing to be done when it fails.
+        // SAFETY: every stored secret holds an `Arc` to this value, so none is left. Unmapping also
+        // unlocks the memory. A failure cannot be handled here.
         let _ = unsafe { munmap(start, length) };
     }
 }
 
 impl Blocks {
-    /// So many neighbours that are free, from where the last search ended on.
+    /// Allocates `count` contiguous blocks, searching from where the last search ended.
     fn take(&mut self, count: usize) -> Option<usize> {
         let free = |first: &usize| {
             self.taken.get(*first..first + count).is_some_and(|blocks| !blocks.contains(&true))
@@ -118,20 +123,20 @@ impl Blocks {
 
 impl Kept {
     fn start(&self) -> *mut u8 {
-        // SAFETY: `take` gave blocks of the mapping.
+        // SAFETY: the allocator returns only block indexes within the mapping.
         unsafe { self.vault.memory.as_ptr().add(self.first * BLOCK) }
     }
 
     pub(crate) fn bytes(&self) -> &[u8] {
-        // SAFETY: these bytes were written when this was made, and nobody writes to them until it is
-        // dropped.
+        // SAFETY: the bytes were initialized on creation and are not written again until drop.
         unsafe { std::slice::from_raw_parts(self.start(), self.length) }
     }
 }
 
 impl Drop for Kept {
     fn drop(&mut self) {
-        // SAFETY: nobody else reaches these bytes, see above, and whoever borrowed them is done.
+        // SAFETY: this value owns the bytes exclusively, and `&mut self` guarantees that no borrow
+        // remains.
         unsafe { std::slice::from_raw_parts_mut(self.start(), self.length) }.zeroize();
         let count = self.length.div_ceil(BLOCK).max(1);
         self.vault.blocks().taken[self.first..self.first + count].fill(false);
@@ -153,7 +158,7 @@ mod tests {
         assert!(vault.keep(&[]).is_none(), "even nothing takes a block");
         let start = two.start();
         drop(two);
-        // SAFETY: the mapping is still there, and nobody keeps anything in these blocks.
+        // SAFETY: the mapping is still alive, and the freed blocks have not been reallocated.
         assert_eq!(unsafe { std::slice::from_raw_parts(start, 100) }, [0; 100]);
         let four = vault.keep(&[4; 128]).unwrap();
         assert_eq!(

@@ -1,4 +1,4 @@
-//! A key version wrapped under a KEK, as the replicated state holds it.
+//! The format of a key version wrapped under a KEK, as stored in the replicated state.
 //!
 //! ```text
 //! off len
@@ -15,9 +15,9 @@
 //! ..      the public key, if there is one; it also ends the additional data
 //! ```
 //!
-//! The additional data is never stored: it is rebuilt from the record a blob stands in, so a blob
-//! that was moved to another record does not open. This module only lays bytes out; the HSM does the
-//! wrapping. Lengths are checked here, before an HSM is asked: some accept an empty IV.
+//! The AAD is not stored. It is rebuilt from the containing record, so a blob moved to another
+//! record fails to decrypt. This module only encodes and parses; the HSM does the encryption.
+//! Lengths are validated here first, because some HSMs accept an empty IV.
 
 use crate::gcm::IVS;
 use crate::{CryptoError, CryptographicFailure, Sealed};
@@ -27,12 +27,13 @@ const FORMAT: u8 = 1;
 const TAG: usize = 16;
 const HEAD: usize = 24;
 
-/// Whose IV it is. Each is authenticated with the blob, and every slot opens both.
+/// Whether the host or the HSM generated the IV. The choice is authenticated, and every HSM can
+/// unwrap both.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Suite {
-    /// Drawn from the slot's generator by the host, and given to the slot: 12 bytes.
+    /// The host supplied a 12-byte IV, drawn from the HSM's RNG.
     GivenIv,
-    /// Made by the slot, which accepts no other: 12 or 16 bytes.
+    /// The HSM generated the 12- or 16-byte IV itself, because it does not accept external IVs.
     ChosenIv,
 }
 
@@ -58,7 +59,7 @@ impl Suite {
     }
 }
 
-/// Where a wrapped key belongs; all of it is authenticated.
+/// The metadata that a wrapped key is bound to through its AAD.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Place {
     pub lineage: [u8; 16],
@@ -66,28 +67,28 @@ pub struct Place {
     pub version: u32,
     pub purpose: u8,
     pub algorithm: u16,
-    /// Bytes of key material.
+    /// The length of the plaintext key material, in bytes.
     pub length: u16,
     pub flags: u8,
 }
 
-/// Which KEK wraps.
+/// Identifies the KEK that wraps a key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Kek {
     pub id: [u8; 16],
     pub epoch: u32,
 }
 
-/// A blob taken apart: what the HSM is asked to open.
+/// A parsed wrapped key, ready for the HSM to unwrap.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Wrapped {
     pub suite: Suite,
     pub kek: Kek,
-    /// The shape that the HSM gives and takes.
+    /// The IV and ciphertext to pass to the HSM.
     pub sealed: Sealed,
 }
 
-/// The additional data of a wrapped key: `label 0x00 | head of the blob | place`.
+/// Builds a wrapped key's AAD: `label 0x00 | blob header | key metadata`.
 pub fn aad(suite: Suite, kek: Kek, place: &Place) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(96);
     bytes.extend_from_slice(b"strongroom.wrap.v1\0");
@@ -104,7 +105,7 @@ pub fn aad(suite: Suite, kek: Kek, place: &Place) -> Vec<u8> {
     bytes
 }
 
-/// Builds the blob from what the HSM gave.
+/// Encodes the HSM's output as a wrapped key blob.
 pub fn assemble(suite: Suite, kek: Kek, sealed: &Sealed) -> Result<Vec<u8>, CryptoError> {
     if !suite.fits(sealed) {
         return Err(CryptoError::Malformed("the wrapped key of the HSM"));
@@ -124,7 +125,7 @@ pub fn assemble(suite: Suite, kek: Kek, sealed: &Sealed) -> Result<Vec<u8>, Cryp
     Ok(blob)
 }
 
-/// Takes a blob apart and checks every length against the record it stands in.
+/// Parses a wrapped key blob and checks its length against the key's metadata.
 pub fn parse(blob: &[u8], place: &Place) -> Result<Wrapped, CryptographicFailure> {
     let wrapped = parse_any(blob)?;
     if wrapped.sealed.ciphertext.len() != usize::from(place.length) + TAG {
@@ -133,7 +134,8 @@ pub fn parse(blob: &[u8], place: &Place) -> Result<Wrapped, CryptographicFailure
     Ok(wrapped)
 }
 
-/// What [`parse`] takes of a blob, the length of the key in it, and the public key behind it.
+/// Splits a stored blob into the part that [`parse`] accepts, the plaintext key length, and the
+/// trailing public key.
 pub fn split(blob: &[u8]) -> Result<(&[u8], u16, &[u8]), CryptographicFailure> {
     let parts = || {
         let at = HEAD + 1 + usize::from(*blob.get(HEAD)?);
@@ -144,7 +146,7 @@ pub fn split(blob: &[u8]) -> Result<(&[u8], u16, &[u8]), CryptographicFailure> {
     parts().ok_or(CryptographicFailure)
 }
 
-/// Which KEK a blob is under, with no check beyond its shape.
+/// Returns the KEK that wraps a blob, without authenticating the blob.
 pub fn kek_of(blob: &[u8]) -> Result<Kek, CryptographicFailure> {
     parse_any(split(blob)?.0).map(|wrapped| wrapped.kek)
 }

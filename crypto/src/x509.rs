@@ -1,6 +1,6 @@
-//! Certificate requests (RFC 2986), self-signed certificates (RFC 5280), and chains that callers bring.
+//! Certificate requests (RFC 2986), self-signed certificates (RFC 5280) and caller-supplied chains.
 //!
-//! Nothing here judges trust: the signatures, order and dates of a chain are not checked.
+//! This module makes no trust decisions. It does not check a chain's signatures, order or dates.
 
 mod alternative;
 mod chain;
@@ -24,9 +24,9 @@ use crate::{CryptoError, pem};
 const CERTIFICATE: &str = "CERTIFICATE";
 const TRUE: &[u8] = &[der::BOOLEAN, 1, 0xff];
 
-/// 1.2.840.113549.1.9.14
+/// The PKCS#9 `extensionRequest` OID, 1.2.840.113549.1.9.14.
 const EXTENSION_REQUEST: &[u8] = b"\x2a\x86\x48\x86\xf7\x0d\x01\x09\x0e";
-// Extensions, under 2.5.29.
+// The OIDs of X.509 extensions, under 2.5.29.
 const SUBJECT_KEY_IDENTIFIER: &[u8] = b"\x55\x1d\x0e";
 const KEY_USAGE: &[u8] = b"\x55\x1d\x0f";
 const SUBJECT_ALTERNATIVE_NAME: &[u8] = b"\x55\x1d\x11";
@@ -52,7 +52,8 @@ const SIGNATURES: [(Scheme, &[u8]); 4] = [
 /// A certificate request in PEM.
 pub fn csr(key: &Key, purpose: Purpose, subject: &Subject) -> Result<String, CryptoError> {
     let signer = Signer::of(key)?;
-    // A CA cannot tell from the public key that it also encrypts. Other usages are the CA's choice.
+    // Request key usages only for a dual-purpose key, since a CA cannot tell from the public key
+    // that it also encrypts.
     let usage = (purpose == Purpose::SignAndEncrypt).then(|| key_usage(purpose, false));
     let extensions: Vec<u8> =
         usage.into_iter().chain(alternative_names(subject)).flatten().collect();
@@ -69,8 +70,8 @@ pub fn csr(key: &Key, purpose: Purpose, subject: &Subject) -> Result<String, Cry
     Ok(pem::encode("CERTIFICATE REQUEST", &signer.sign(&request)?))
 }
 
-/// A certificate in PEM, with a random serial number. The ends of `valid` are seconds since 1970, and
-/// become `notBefore` and `notAfter`.
+/// Creates a self-signed PEM certificate with a random serial number. `valid` gives `notBefore` and
+/// `notAfter` in Unix seconds.
 pub fn self_signed(
     key: &Key,
     purpose: Purpose,
@@ -85,17 +86,18 @@ pub fn self_signed(
         .ok_or(CryptoError::Malformed("a validity that is empty or ends after the year 9999"))?;
     let mut serial = [0; 16];
     crate::random(&mut serial)?;
-    // Positive, never zero, and always 16 bytes in DER.
+    // Make the serial number positive, non-zero and exactly 16 bytes long in DER.
     serial[0] = (serial[0] & 0x7f) | 0x40;
 
     let constraints = if is_ca { TRUE } else { &[] };
-    // RFC 7093, 2, method 1.
+    // Derive the key identifier as in RFC 7093, section 2, method 1.
     let key_id = &crate::sha256(public.raw())[..20];
     let extensions = sequence(&[
         &extension(BASIC_CONSTRAINTS, TRUE, &sequence(&[constraints])),
         &key_usage(purpose, is_ca),
         &extension(SUBJECT_KEY_IDENTIFIER, &[], &element(der::OCTET_STRING, &[key_id])),
-        // Optional when self-signed, but strict path validators require it of every end-entity certificate.
+        // The authority key identifier is optional when self-signed, but strict validators require
+        // it on every end-entity certificate.
         &extension(
             AUTHORITY_KEY_IDENTIFIER,
             &[],
@@ -137,7 +139,7 @@ impl<'a> Signer<'a> {
 }
 
 fn signature_of(algorithm: Algorithm) -> Option<(Scheme, Vec<u8>)> {
-    // More verifiers of certificates know PKCS#1 v1.5 than PSS.
+    // Use PKCS#1 v1.5 for RSA, because more certificate verifiers support it than PSS.
     let scheme = if algorithm.family() == Family::Rsa {
         Scheme::RsaPkcs1Sha256
     } else {
@@ -167,12 +169,13 @@ fn alternative_names(subject: &Subject) -> Option<Vec<u8>> {
     Some(extension(SUBJECT_ALTERNATIVE_NAME, &[], &sequence(&[names])))
 }
 
-/// DER leaves out a `critical` that is false.
+/// Encodes an extension. Pass an empty `critical` for false, because DER omits default values.
 fn extension(oid: &[u8], critical: &[u8], value: &[u8]) -> Vec<u8> {
     sequence(&[&element(der::OID, &[oid]), critical, &element(der::OCTET_STRING, &[value])])
 }
 
-/// Years before 2050 have two digits (RFC 5280, 4.1.2.5).
+/// Encodes a time as `UTCTime` before 2050 and as `GeneralizedTime` from then on (RFC 5280,
+/// 4.1.2.5).
 fn time(seconds: u64) -> Option<Vec<u8>> {
     let at = ASN1Time::from_timestamp(seconds.try_into().ok()?).ok()?.to_datetime();
     let (year, month, day) = (at.year(), u8::from(at.month()), at.day());

@@ -94,7 +94,7 @@ mod tests {
         assert_eq!(&plaintext, b"XAES-256-GCM");
     }
 
-    /// The two vectors take both sides of the carry in `double`.
+    /// The two test vectors cover both values of the carry bit in the CMAC subkey derivation.
     #[test]
     fn the_known_answers_of_c2sp_hold() {
         known_answer(1, b"", "ce546ef63c9cc60765923609b33a9a1974e96e52daf2fcf7075e2271");
@@ -134,7 +134,7 @@ mod tests {
         );
     }
 
-    /// SHAKE128 (FIPS 202), only as the test above needs it.
+    /// A minimal SHAKE128 (FIPS 202) for the C2SP accumulated test.
     #[derive(Default)]
     struct Shake128 {
         state: [u64; 25],

@@ -35,10 +35,12 @@ impl Private {
         self.public.as_ref()
     }
 
-    /// The library refuses a point that is not on the curve, and an X25519 result of all zeros.
+    /// Computes the shared secret. AWS-LC rejects points that are not on the curve, and an all-zero
+    /// X25519 result.
     pub(super) fn agree(&self, peer: &[u8]) -> Option<SecretBytes> {
         let group = self.key.algorithm();
-        // It would also take hybrid points, and SPKI that spells out a curve in place of naming it.
+        // Allow only raw points. AWS-LC would also accept hybrid points and SPKI with explicit
+        // curve parameters.
         let is_raw = if *group == agreement::X25519 {
             peer.len() == 32
         } else {

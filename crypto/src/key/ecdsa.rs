@@ -18,12 +18,12 @@ use crate::der::{self, Reader};
 
 pub(super) struct Curve {
     algorithms: &'static [Algorithm],
-    /// The hash that the three below are tied to.
+    /// The hash that AWS-LC's signing and verification algorithms for this curve require.
     hash: &'static digest::Algorithm,
     signing: &'static EcdsaSigningAlgorithm,
     raw: &'static EcdsaVerificationAlgorithm,
     der: &'static EcdsaVerificationAlgorithm,
-    /// The group order `n` in hexadecimal, as long as a scalar.
+    /// The group order `n` in hexadecimal, padded to the length of a scalar.
     order: &'static str,
 }
 
@@ -73,9 +73,11 @@ impl Curve {
         scalar(&EcdsaKeyPair::generate(self.signing).ok()?)
     }
 
-    /// The library checks the range of the scalar, and the curve and the point where they are given.
+    /// Extracts the scalar from a SEC 1 key. AWS-LC validates its range, and the curve and public
+    /// point if present.
     pub(super) fn scalar_of_sec1(&self, sec1: &[u8]) -> Option<SecretBytes> {
-        // It would also take PKCS#8 here, and overlook bytes after the end.
+        // Check the structure first, because AWS-LC would also accept PKCS#8 and ignore trailing
+        // bytes.
         let mut reader = Reader::of_sequence(sec1)?;
         reader.unsigned().and_then(|_version| reader.take(der::OCTET_STRING))?;
         scalar(&EcdsaKeyPair::from_private_key_der(self.signing, sec1).ok()?)
@@ -91,9 +93,9 @@ impl Curve {
         negated.min(s.to_vec())
     }
 
-    /// The library offers few pairs of curve and hash. ECDSA takes the leftmost bits of a digest as a
-    /// number (FIPS 186-5, 6.4.1), so a longer digest is cut and a shorter one gets leading zeros:
-    /// the number stays the same.
+    /// Resizes a digest to fit the curve's own hash, because AWS-LC supports few curve and hash
+    /// pairs. ECDSA uses the leftmost bits of a digest as an integer (FIPS 186-5, 6.4.1), so
+    /// truncating a longer digest or left-padding a shorter one with zeros preserves its value.
     fn digest(&self, scheme: Scheme, signed: Signed<'_>) -> Option<Digest> {
         let digest = signed.digest(scheme)?;
         let length = self.hash.output_len();
@@ -108,7 +110,8 @@ fn scalar(pair: &EcdsaKeyPair) -> Option<SecretBytes> {
     Some(secret(pair.private_key().as_be_bytes().ok()?.as_ref()))
 }
 
-/// An `ECPrivateKey` (RFC 5915) that leaves it to its surroundings to name the curve.
+/// Encodes an `ECPrivateKey` (RFC 5915) without curve parameters, which the enclosing structure
+/// supplies.
 pub(super) fn sec1(scalar: &[u8], point: Option<&[u8]>) -> Zeroizing<Vec<u8>> {
     let scalar = Zeroizing::new(der::element(der::OCTET_STRING, &[scalar]));
     let point = point.map(|point| der::element(der::constructed(1), &[&der::bit_string(point)]));

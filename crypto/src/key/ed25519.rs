@@ -1,4 +1,4 @@
-//! Ed25519 by AWS-LC, and Ed25519ph by `ed25519-dalek` (RFC 8032).
+//! Ed25519 using AWS-LC, and Ed25519ph using `ed25519-dalek` (RFC 8032).
 
 use aws_lc_rs::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
 use ed25519_dalek::{Signature, SigningKey, VerifyingKey};
@@ -52,8 +52,8 @@ pub(super) fn verify(
     public.verify_prehashed_strict(Finished::of(signed)?, Some(context), &signature).ok()
 }
 
-/// A finished SHA-512 in the shape of a running one: `ed25519-dalek` takes no digest, only a hasher
-/// that it finishes without adding anything.
+/// Presents a precomputed SHA-512 digest as a hasher. `ed25519-dalek` accepts only a hasher, which
+/// it finalizes without adding data.
 #[derive(Default)]
 struct Finished(Output<sha2::Sha512>);
 

@@ -16,10 +16,10 @@ pub use self::json::from_jwk;
 pub use self::openssh::from_openssh;
 use super::ecdsa::Curve;
 
-/// How an age identity begins.
+/// The prefix of an age private key.
 pub const AGE_PREFIX: &str = "AGE-SECRET-KEY-1";
 
-/// The X25519 key of one age identity.
+/// Decodes an age identity into its X25519 private key.
 pub fn from_age(identity: &str) -> Result<DecodedKey, KeyFileError> {
     let damaged = KeyFileError::Damaged("age identity");
     let decoded = bech32::decode(identity).ok().filter(|_| identity.starts_with(AGE_PREFIX));
@@ -27,8 +27,8 @@ pub fn from_age(identity: &str) -> Result<DecodedKey, KeyFileError> {
     seed.and_then(|seed| DecodedKey::from_seed(Algorithm::X25519, &seed, None)).ok_or(damaged)
 }
 
-/// Bytes without a header: the scalar of an EC key, or an Ed25519 seed followed by its public key,
-/// as Go and libsodium store it.
+/// Decodes a headerless key: an EC scalar, or an Ed25519 seed followed by its public key, as Go and
+/// libsodium store it.
 pub fn from_bare(algorithm: Algorithm, bytes: &[u8]) -> Option<DecodedKey> {
     match bytes.split_at_checked(algorithm.material().bytes.into())? {
         (scalar, []) if Curve::of(algorithm).is_some() => {

@@ -1,21 +1,21 @@
-//! What X.509 and JOSE call the algorithms that have a public key.
+//! The X.509 and JOSE identifiers of the asymmetric algorithms.
 
 use model_types::Algorithm;
 
 use super::row;
 use crate::der;
 
-/// The names of one algorithm.
+/// The X.509 and JOSE identifiers of one algorithm.
 #[derive(Clone, Copy)]
 pub(super) struct Names {
     oid: &'static [u8],
-    /// A whole element, or nothing.
+    /// The DER-encoded algorithm parameters, or an empty slice if there are none.
     parameters: &'static [u8],
-    /// The `crv` of a curve, the `alg` of a post-quantum key.
+    /// The JOSE name: `crv` for a curve, or `alg` for a post-quantum algorithm.
     pub(super) jose: &'static str,
 }
 
-/// 1.2.840.113549.1.1.1 (RFC 8017), with NULL.
+/// OID 1.2.840.113549.1.1.1 (RFC 8017), with NULL parameters.
 const RSA: Names =
     Names { oid: b"\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01", parameters: b"\x05\x00", jose: "RSA" };
 const P256: Names = curve(b"\x06\x08\x2a\x86\x48\xce\x3d\x03\x01\x07", "P-256");
@@ -33,22 +33,22 @@ const NAMES: [(Algorithm, Names); 19] = [
     (Algorithm::EcdhP256, P256),
     (Algorithm::EcdhP384, P384),
     (Algorithm::EcdhP521, P521),
-    // 1.3.101.110 and 112 (RFC 8410).
+    // OIDs 1.3.101.110 and 1.3.101.112 (RFC 8410).
     (Algorithm::X25519, plain(b"\x2b\x65\x6e", "X25519")),
     (Algorithm::Ed25519, plain(b"\x2b\x65\x70", "Ed25519")),
-    // 2.16.840.1.101.3.4.3.17 to 19.
+    // The ML-DSA OIDs, 2.16.840.1.101.3.4.3.17 to 19.
     (Algorithm::MlDsa44, plain(b"\x60\x86\x48\x01\x65\x03\x04\x03\x11", "ML-DSA-44")),
     (Algorithm::MlDsa65, plain(b"\x60\x86\x48\x01\x65\x03\x04\x03\x12", "ML-DSA-65")),
     (Algorithm::MlDsa87, plain(b"\x60\x86\x48\x01\x65\x03\x04\x03\x13", "ML-DSA-87")),
-    // 2.16.840.1.101.3.4.4.1 to 3.
+    // The ML-KEM OIDs, 2.16.840.1.101.3.4.4.1 to 3.
     (Algorithm::MlKem512, plain(b"\x60\x86\x48\x01\x65\x03\x04\x04\x01", "ML-KEM-512")),
     (Algorithm::MlKem768, plain(b"\x60\x86\x48\x01\x65\x03\x04\x04\x02", "ML-KEM-768")),
     (Algorithm::MlKem1024, plain(b"\x60\x86\x48\x01\x65\x03\x04\x04\x03", "ML-KEM-1024")),
-    // 1.3.6.1.4.1.62253.25722 (draft-connolly-cfrg-xwing-kem).
+    // OID 1.3.6.1.4.1.62253.25722 (draft-connolly-cfrg-xwing-kem).
     (Algorithm::XWing, plain(b"\x2b\x06\x01\x04\x01\x83\xe6\x2d\x81\xc8\x7a", "X-Wing")),
 ];
 
-/// 1.2.840.10045.2.1 with a named curve (RFC 5480).
+/// Builds the identifiers of an EC key: OID 1.2.840.10045.2.1 with a named curve (RFC 5480).
 const fn curve(parameters: &'static [u8], jose: &'static str) -> Names {
     Names { oid: b"\x2a\x86\x48\xce\x3d\x02\x01", parameters, jose }
 }

@@ -10,7 +10,8 @@ use super::identifier::names;
 use super::{PublicKey, rsa};
 
 impl PublicKey {
-    /// The members of its JWK (RFC 7517, RFC 8037, and the key type AKP), without `kid` and `use`.
+    /// Returns the key's JWK fields (RFC 7517, RFC 8037 and the AKP key type), without `kid` and
+    /// `use`.
     pub fn jwk(&self) -> BTreeMap<String, String> {
         let name = names(self.algorithm).map(|names| names.jose.to_owned()).unwrap_or_default();
         let text = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);

@@ -1,4 +1,4 @@
-//! The forms in which keys come and go: raw bytes, seeds and PKCS#8 (RFC 5958).
+//! Key import and export formats: raw bytes, seeds and PKCS#8 (RFC 5958).
 
 use std::ops::RangeInclusive;
 
@@ -11,12 +11,12 @@ use crate::der::{self, OCTET_STRING, Reader};
 use crate::{CryptographicFailure, SecretBytes};
 
 const HMAC_BYTES: RangeInclusive<usize> = 16..=1024;
-/// The tag of a seed among the private keys of ML-DSA and ML-KEM.
+/// The DER tag of the seed-only form of an ML-DSA or ML-KEM private key.
 const SEED: u8 = der::primitive(0);
 
 impl Key {
-    /// Takes what a caller brings, and checks that it is one whole key of this algorithm: raw bytes,
-    /// a seed, or PKCS#8 DER. A post-quantum key without its seed is refused.
+    /// Validates and imports key material given as raw bytes, a seed or PKCS#8 DER. A post-quantum
+    /// key must include its seed.
     pub fn import(
         algorithm: Algorithm,
         material: &SecretBytes,
@@ -34,8 +34,9 @@ impl Key {
         })
     }
 
-    /// `None` where the form does not exist: raw for RSA and the NIST and SEC curves, PKCS#8 for
-    /// symmetric keys. PKCS#8 is of version 1 and holds only the seed of a post-quantum key.
+    /// Exports the key. Returns `None` for raw export of RSA, NIST and SEC curve keys, and for
+    /// PKCS#8 export of symmetric keys. PKCS#8 output is version 1 and contains only the seed of a
+    /// post-quantum key.
     pub fn export(&self, format: KeyFormat) -> Option<SecretBytes> {
         self.stored.expose(|stored| match format {
             KeyFormat::Raw => has_raw_form(self.algorithm).then(|| secret(stored)),
@@ -70,7 +71,7 @@ fn has_raw_form(algorithm: Algorithm) -> bool {
     !matches!(Packing::of(algorithm), Some(Packing::Rsa | Packing::Curve(_)))
 }
 
-/// What the `privateKey` of PKCS#8 holds.
+/// The encoding of the `privateKey` field in PKCS#8.
 enum Packing {
     /// `RSAPrivateKey` (RFC 8017).
     Rsa,
@@ -78,9 +79,9 @@ enum Packing {
     Curve(&'static Curve),
     /// The seed in an octet string (RFC 8410).
     Octets,
-    /// A choice of the seed, the expanded key, or both.
+    /// An ASN.1 CHOICE of the seed, the expanded key or both, as used by ML-DSA and ML-KEM.
     Lattice,
-    /// The seed itself.
+    /// The raw seed, without any ASN.1 wrapper.
     Bare,
 }
 
@@ -98,7 +99,8 @@ impl Packing {
     }
 }
 
-/// The seed alone, or beside an expanded key that must follow from it.
+/// Extracts the seed of an ML-DSA or ML-KEM key. If an expanded key is also present, it must match
+/// the seed.
 fn lattice_seed(algorithm: Algorithm, private: &[u8]) -> Option<&[u8]> {
     let Some(mut both) = Reader::of_sequence(private) else {
         return der::content(SEED, private);

@@ -1,7 +1,7 @@
-//! ML-DSA (FIPS 204), pure and hedged.
+//! ML-DSA (FIPS 204), in its pure and hedged variant.
 //!
-//! `aws-lc-rs` has no way to pass a context, so a signature with one is made and verified by the crate
-//! `ml-dsa`. All others are AWS-LC's.
+//! `aws-lc-rs` does not support context strings, so signatures with a context use the `ml-dsa`
+//! crate. All others use AWS-LC.
 
 use std::sync::OnceLock;
 
@@ -19,10 +19,10 @@ use crate::SecretBytes;
 
 /// Signs a message with a context.
 type Signer = Box<dyn Fn(&[u8], &[u8]) -> Option<Vec<u8>> + Send + Sync>;
-/// Takes a message, a context and a signature.
+/// Verifies a signature, given the public key, message, context and signature.
 type Verify = fn(&PublicKey, &[u8], &[u8], &[u8]) -> Option<()>;
 
-/// One parameter set in both libraries.
+/// The AWS-LC and `ml-dsa` implementations of one ML-DSA parameter set.
 #[derive(Clone, Copy)]
 pub(super) struct Parameters {
     signing: &'static PqdsaSigningAlgorithm,
@@ -70,7 +70,8 @@ where
 pub(super) struct Private {
     parameters: Parameters,
     pair: PqdsaKeyPair,
-    /// Tens of kilobytes that most keys never need.
+    /// The signer for messages with a context. It is created lazily, because it takes tens of
+    /// kilobytes and is rarely needed.
     with_context: OnceLock<Option<Signer>>,
 }
 
@@ -102,7 +103,7 @@ impl Private {
     }
 }
 
-/// The private key as FIPS 204 encodes it.
+/// Expands a seed into the FIPS 204 private key encoding.
 pub(super) fn expanded(algorithm: Algorithm, seed: &[u8]) -> Option<SecretBytes> {
     Some(secret(Private::new(algorithm, seed)?.pair.private_key().as_raw_bytes().ok()?.as_ref()))
 }

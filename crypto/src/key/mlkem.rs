@@ -1,7 +1,7 @@
 //! ML-KEM (FIPS 203).
 //!
-//! `aws-lc-rs` can not make a key from a seed, so the crate `ml-kem` expands it. AWS-LC encapsulates
-//! and decapsulates.
+//! `aws-lc-rs` cannot derive a key from a seed, so the `ml-kem` crate expands the seed. AWS-LC
+//! performs encapsulation and decapsulation.
 
 use aws_lc_rs::kem::{self, DecapsulationKey, EncapsulationKey};
 use ml_kem::{EncodedSizeUser, KemCore, MlKem512, MlKem768, MlKem1024};
@@ -11,7 +11,7 @@ use zeroize::Zeroize;
 use super::{row, secret};
 use crate::SecretBytes;
 
-/// Gives the decapsulation key and the encapsulation key of a seed.
+/// Expands a seed into its decapsulation and encapsulation keys.
 type Expand = fn(&[u8]) -> Option<(SecretBytes, Vec<u8>)>;
 
 const PARAMETERS: [(Algorithm, (&kem::Algorithm, Expand)); 3] = [
@@ -49,7 +49,7 @@ pub(super) fn encapsulate(algorithm: Algorithm, public: &[u8]) -> Option<(Secret
     Some((secret(shared.as_ref()), ciphertext.as_ref().to_vec()))
 }
 
-/// The decapsulation key as FIPS 203 encodes it.
+/// Expands a seed into the FIPS 203 decapsulation key encoding.
 pub(super) fn expanded(algorithm: Algorithm, seed: &[u8]) -> Option<SecretBytes> {
     let (_, expand) = row(&PARAMETERS, &algorithm)?;
     expand(seed).map(|(private, _)| private)

@@ -1,4 +1,4 @@
-//! The PKCS#8 around a private key (RFC 5958).
+//! Encodes and parses the PKCS#8 container for private keys (RFC 5958).
 
 use model_types::Algorithm;
 use zeroize::Zeroizing;

@@ -1,4 +1,4 @@
-//! The public half of a key: its forms.
+//! Public keys and their encodings.
 
 use model_types::Algorithm;
 
@@ -8,6 +8,7 @@ use crate::{CryptoError, pem};
 
 const LABEL: &str = "PUBLIC KEY";
 
+/// The public key of an asymmetric key pair.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PublicKey {
     pub(super) algorithm: Algorithm,
@@ -15,13 +16,13 @@ pub struct PublicKey {
 }
 
 impl PublicKey {
-    /// Takes PKCS#1 DER (RSA), an uncompressed point, or the bytes of the algorithm's standard.
-    /// They are checked when they are used.
+    /// Wraps a raw public key: PKCS#1 DER for RSA, an uncompressed point, or the algorithm's
+    /// standard encoding. It is validated only when used.
     pub fn new(algorithm: Algorithm, raw: Vec<u8>) -> Self {
         Self { algorithm, raw }
     }
 
-    /// Unpacks a `SubjectPublicKeyInfo` in DER that names this algorithm and curve.
+    /// Parses a DER `SubjectPublicKeyInfo`, which must match the given algorithm and curve.
     pub fn from_spki(algorithm: Algorithm, spki: &[u8]) -> Option<Self> {
         let mut reader = Reader::of_sequence(spki)?;
         let is_ours = reader.take(der::SEQUENCE)? == identifier(algorithm)?;
@@ -33,7 +34,7 @@ impl PublicKey {
         &self.raw
     }
 
-    /// Its `SubjectPublicKeyInfo` (RFC 5280) in DER.
+    /// Encodes the key as a DER `SubjectPublicKeyInfo` (RFC 5280).
     pub fn spki(&self) -> Vec<u8> {
         let identifier = identifier(self.algorithm).unwrap_or_default();
         der::sequence(&[&der::sequence(&[&identifier]), &der::bit_string(&self.raw)])
@@ -48,7 +49,8 @@ impl PublicKey {
     }
 }
 
-/// The DER in a text whose only PEM block is a public key.
+/// Returns the DER bytes from a text that contains exactly one PEM block, which must be a public
+/// key.
 pub fn spki_of_pem(text: &str) -> Option<Vec<u8>> {
     let mut blocks = pem::blocks(text);
     let block = blocks.next().filter(|block| block.label == LABEL && blocks.next().is_none())?;

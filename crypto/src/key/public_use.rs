@@ -1,4 +1,4 @@
-//! What a public key can do alone.
+//! Operations that need only a public key: verify, encrypt and encapsulate.
 
 use model_types::{Algorithm, Encoding, Family, Scheme};
 
@@ -6,7 +6,7 @@ use super::{PublicKey, Signed, ecdsa, ed25519, mldsa, mlkem, rsa, xwing};
 use crate::{CryptoError, SecretBytes};
 
 impl PublicKey {
-    /// Only ECDSA looks at the encoding. `Jws` takes the same bytes as `Raw`.
+    /// Verifies a signature. `encoding` affects only ECDSA, and `Jws` is the same as `Raw`.
     #[must_use]
     pub fn verify(
         &self,
@@ -33,7 +33,7 @@ impl PublicKey {
         rsa::encrypt(self, scheme, "the plaintext", plaintext)
     }
 
-    /// A fresh shared secret, and the ciphertext from which the private key gets it.
+    /// Returns a fresh shared secret and the ciphertext that encapsulates it.
     pub fn encapsulate(&self) -> Result<(SecretBytes, Vec<u8>), CryptoError> {
         if self.algorithm.family() != Family::Kem {
             return Err(self.unsupported("encapsulate"));

@@ -42,7 +42,7 @@ const SIZES: [(Algorithm, KeySize); 3] = [
 pub(super) struct Private {
     algorithm: Algorithm,
     signing: rsa::KeyPair,
-    /// The library has a second type for decrypting, and no conversion.
+    /// The key parsed again for decryption, because AWS-LC uses a separate type with no conversion.
     decrypting: OnceLock<Option<OaepPrivateDecryptingKey>>,
 }
 
@@ -84,9 +84,11 @@ pub(super) fn generate(algorithm: Algorithm) -> Option<SecretBytes> {
     Some(secret(Pkcs8::parse(algorithm, pkcs8.as_ref())?.private))
 }
 
-/// Whether this is a key of two primes and of exactly this size, with all its numbers, that works.
+/// Returns whether `pkcs1` is a complete, working two-prime RSA key of exactly the algorithm's
+/// size.
 pub(super) fn is_sound(algorithm: Algorithm, pkcs1: &[u8]) -> bool {
-    // The library checks how the numbers relate, but not that the factors are prime.
+    // Test a signature, because AWS-LC checks that the components are consistent but not that the
+    // factors are prime.
     let works = || {
         let (scheme, signed) = (Scheme::RsaPkcs1Sha256, Signed::Message(b""));
         let key = Private::new(algorithm, pkcs1)?;
@@ -95,7 +97,8 @@ pub(super) fn is_sound(algorithm: Algorithm, pkcs1: &[u8]) -> bool {
     check_shape(algorithm.material().bytes.into(), pkcs1).and_then(|()| works()).is_some()
 }
 
-/// Comes before any arithmetic, whose time grows with the numbers.
+/// Checks the sizes of the key's components before any arithmetic, so that oversized numbers cannot
+/// waste CPU time.
 fn check_shape(bytes: usize, pkcs1: &[u8]) -> Option<()> {
     let mut numbers = Reader::of_sequence(pkcs1)?;
     numbers.unsigned().filter(|version| version.is_empty())?;
@@ -124,7 +127,7 @@ pub(super) fn verify(
         .ok()
 }
 
-/// `what` names the plaintext if it is too long.
+/// Encrypts with RSA-OAEP. `what` describes the plaintext in the error if it is too long.
 pub(super) fn encrypt(
     public: &PublicKey,
     scheme: Scheme,

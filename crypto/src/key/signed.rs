@@ -1,18 +1,19 @@
-//! What a signature is made over.
+//! The input to a signature: a message or its digest.
 
 use aws_lc_rs::digest::{Digest, digest};
 use model_types::{Algorithm, Scheme};
 
-/// What a signature is made over.
+/// The data to sign or verify: a full message or a precomputed digest.
 #[derive(Clone, Copy, Debug)]
 pub enum Signed<'a> {
     Message(&'a [u8]),
-    /// Of the message, by the hash of the scheme.
+    /// The message's digest, computed with the signature scheme's hash function.
     Digest(&'a [u8]),
 }
 
 impl<'a> Signed<'a> {
-    /// Whether the scheme takes all of this. A context is never silently left out of a signature.
+    /// Returns whether the algorithm and scheme support this input and context. An unsupported
+    /// context is rejected, never silently ignored.
     pub(super) fn fits(self, algorithm: Algorithm, scheme: Scheme, context: &[u8]) -> bool {
         let context_max = if matches!(scheme, Scheme::MlDsa | Scheme::Ed25519Ph) { 255 } else { 0 };
         let input_fits = match self {

@@ -1,4 +1,4 @@
-//! What secret keys do besides encrypting: HMAC, HKDF and AES key wrap with padding (RFC 5649).
+//! Symmetric operations other than encryption: HMAC, HKDF and AES key wrap with padding (RFC 5649).
 
 use aws_lc_rs::key_wrap::{AES_128, AES_256, AesKek, KeyWrapPadded};
 use aws_lc_rs::{hkdf, hmac};
@@ -8,9 +8,10 @@ use zeroize::Zeroizing;
 use super::{DAMAGED, row, secret};
 use crate::{CryptoError, SecretBytes};
 
-/// 255 blocks of SHA-256.
+/// The maximum output length of HKDF-SHA-256: 255 blocks.
 const DERIVED_MAX: usize = 255 * 32;
-/// AES-KWP pads to these blocks, and adds one.
+/// The AES-KWP block size. The input is padded to a multiple of it, and the output is one block
+/// longer.
 const SEMIBLOCK: usize = 8;
 
 pub(super) fn hmac_key(algorithm: Algorithm, key: &[u8]) -> Option<hmac::Key> {

@@ -1,4 +1,4 @@
-//! What the tests of keys share.
+//! Helpers shared by the key tests.
 
 mod forms;
 mod known;
@@ -18,7 +18,7 @@ pub(crate) use self::openssl::{File, known_to_openssl};
 use super::Key;
 use crate::SecretBytes;
 
-/// One key of each algorithm, because RSA takes long to make them.
+/// Returns a cached test key for the algorithm, because RSA key generation is slow.
 pub(crate) fn key(algorithm: Algorithm) -> &'static Key {
     static KEYS: [OnceLock<Key>; Algorithm::ALL.len()] = [const { OnceLock::new() }; _];
     KEYS[algorithm as usize].get_or_init(|| Key::generate(algorithm).unwrap())
@@ -40,7 +40,7 @@ pub(crate) fn unhex(text: &str) -> Vec<u8> {
     hex::decode(text).unwrap()
 }
 
-/// Runs `openssl` with these words, which has to succeed, and gives its output.
+/// Runs `openssl` with space-separated arguments, asserts success and returns its output.
 pub(crate) fn openssl(words: &str, input: &[u8]) -> Vec<u8> {
     let mut child = Command::new("openssl")
         .args(words.split_whitespace())
@@ -59,7 +59,7 @@ pub(crate) fn openssl(words: &str, input: &[u8]) -> Vec<u8> {
     output.stdout
 }
 
-/// Changes to something well-formed, which get further into a parser than noise does.
+/// Random mutations of a valid input, which reach deeper into a parser than random bytes do.
 #[derive(Clone, Debug)]
 pub(crate) struct Damage {
     bytes: Vec<(Index, u8)>,
@@ -76,7 +76,7 @@ impl Damage {
     pub(crate) fn to(&self, whole: &[u8]) -> Vec<u8> {
         let mut damaged = whole.to_vec();
         for (at, byte) in &self.bytes {
-            // Half of them hit the start, where the structure is.
+            // Aim half of the mutations at the first 40 bytes, where the headers are.
             let within = if byte % 2 == 0 { whole.len().min(40) } else { whole.len() };
             damaged[at.index(within)] ^= byte;
         }

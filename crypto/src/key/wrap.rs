@@ -1,4 +1,4 @@
-//! Wrapping foreign key material, in the forms that other systems read.
+//! Wraps and unwraps external key material in interoperable formats.
 
 use model_types::{Algorithm, Scheme};
 
@@ -6,11 +6,11 @@ use super::{Key, PublicKey, rsa, symmetric};
 use crate::{CryptoError, CryptographicFailure, SecretBytes, seal};
 
 const OPERATION: &str = "wrap with this scheme";
-/// Of the fresh AES key of `rsa-aes-kwp`.
+/// The length of the ephemeral AES key in the `rsa-aes-kwp` scheme.
 const AES_BYTES: usize = 32;
 
 impl Key {
-    /// Only HPKE looks at `info`.
+    /// Wraps `material` under this key. `info` is used only by HPKE.
     pub fn wrap(
         &self,
         scheme: Scheme,
@@ -53,7 +53,7 @@ impl Key {
 }
 
 impl PublicKey {
-    /// Wraps for the holder of the private key. Only HPKE looks at `info`.
+    /// Wraps `material` to this public key. `info` is used only by HPKE.
     pub fn wrap(
         &self,
         scheme: Scheme,

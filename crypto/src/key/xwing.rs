@@ -1,7 +1,7 @@
-//! X-Wing (draft-connolly-cfrg-xwing-kem): ML-KEM-768 and X25519, joined by SHA3-256.
+//! X-Wing (draft-connolly-cfrg-xwing-kem): ML-KEM-768 and X25519, combined with SHA3-256.
 //!
-//! An X25519 point of low order is refused, in a public key and in a ciphertext. No honest party
-//! makes one.
+//! Low-order X25519 points are rejected in public keys and ciphertexts. An honest party never
+//! produces one.
 
 use model_types::{Algorithm, HashAlgorithm};
 use shake::{ExtendableOutput, Shake256, Update, XofReader};
@@ -13,7 +13,7 @@ use crate::digest::Hasher;
 
 const SEED: usize = 32;
 const LATTICE_SEED: usize = 64;
-/// Public keys and ciphertexts end with one.
+/// The length of the X25519 point at the end of every X-Wing public key and ciphertext.
 const POINT: usize = 32;
 const LABEL: &[u8] = br"\.//^\";
 
@@ -53,7 +53,7 @@ pub(super) fn encapsulate(public: &[u8]) -> Option<(SecretBytes, Vec<u8>)> {
     Some((shared, [&ciphertext, ephemeral.public()].concat()))
 }
 
-/// The secret of ML-KEM comes first.
+/// The X-Wing combiner. `secrets` holds the ML-KEM secret, then the X25519 secret.
 fn combine(secrets: &[SecretBytes; 2], ephemeral: &[u8], recipient: &[u8]) -> SecretBytes {
     let mut hasher = Hasher::new(HashAlgorithm::Sha3_256);
     for secret in secrets {

@@ -1,16 +1,16 @@
-//! What is not secret of a kit, and why one can not be put together.
+//! A recovery kit's public metadata, and the errors from reconstructing a kit.
 
 use std::fmt;
 
 use crate::CryptoError;
 
-/// Shares of a kit, at most: a crowd that big loses some of them.
+/// The maximum number of shares in a recovery kit.
 pub const SHARES_MAX: u8 = 64;
 
-/// Why a kit can not be put together.
+/// Why a recovery kit cannot be reconstructed or used.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum KitError {
-    #[error("it is no share of a recovery kit: {0}")]
+    #[error("it is not a recovery kit share: {0}")]
     Malformed(String),
     #[error("it is a share of format {found}, this program reads format 1")]
     Format { found: String },
@@ -18,18 +18,19 @@ pub enum KitError {
     Damaged,
     #[error("the shares are of different kits: {expected} and {found}")]
     Mixed { expected: String, found: String },
-    #[error("two different files both are share {0} of the kit")]
+    #[error("two different files both claim to be share {0} of the kit")]
     Contradiction(u8),
     #[error("{found} of the kit's shares were given, {needed} are needed")]
     TooFew { needed: u8, found: usize },
-    #[error("the shares do not open the kit's key, though each is whole by itself")]
+    #[error("the shares do not decrypt the kit's key, although each has a valid checksum")]
     DoesNotOpen,
-    #[error("the kit's key does not open what was wrapped for it")]
+    #[error("the kit's key cannot unwrap the escrowed KEK")]
     Foreign,
     #[error(transparent)]
     Crypto(#[from] CryptoError),
 }
 
+/// The public metadata of a recovery kit, which every share repeats.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct Label {
     pub id: [u8; 16],
@@ -39,7 +40,8 @@ pub struct Label {
 }
 
 impl Label {
-    /// What the sealed key is bound to. The name is for people, and checked by the checksum alone.
+    /// Returns the AAD for the kit's encrypted private key. The name is informational and covered
+    /// only by the share's checksum.
     pub(super) fn aad(&self) -> Vec<u8> {
         [&b"strongroom.kit.v1\0"[..], &self.id, &[self.threshold, self.shares]].concat()
     }

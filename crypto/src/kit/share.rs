@@ -1,4 +1,4 @@
-//! A share is a text file that a person can recognise, print and type again:
+//! A recovery kit share is a text file that a person can identify, print and retype:
 //!
 //! ```text
 //! # lines for people
@@ -26,12 +26,12 @@ use crate::{SecretBytes, digest};
 
 pub(super) const SECRET: usize = 32;
 const CHECKSUM: usize = 16;
-/// Far more than a share has.
+/// The maximum size of a share file, far above that of any valid share.
 const FILE_MAX: usize = 64 * 1024;
 const FIELDS: [&str; 8] =
     ["strongroom-recovery-share", "kit", "name", "share", "threshold", "shares", "secret", "key"];
 
-/// One of the N shares.
+/// One share of a recovery kit.
 pub struct KitShare {
     pub(super) label: Label,
     pub(super) point: Point,
@@ -43,7 +43,7 @@ impl KitShare {
         &self.label
     }
 
-    /// From 1 to the number of shares.
+    /// Returns this share's number, starting at 1.
     pub fn index(&self) -> u8 {
         self.point.x
     }
@@ -57,12 +57,12 @@ impl KitShare {
         let mut fields = BTreeMap::new();
         for line in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
             let (name, value) =
-                line.split_once(':').ok_or_else(|| malformed("a line is no field"))?;
+                line.split_once(':').ok_or_else(|| malformed("each line must have the form `name: value`"))?;
             if fields.insert(name.trim(), value.trim()).is_some() {
-                return Err(malformed("a field is there twice"));
+                return Err(malformed("a field appears twice"));
             }
         }
-        let format = fields.get(FIELDS[0]).ok_or_else(|| malformed("it does not say so"))?;
+        let format = fields.get(FIELDS[0]).ok_or_else(|| malformed("the `strongroom-recovery-share` line is missing"))?;
         if *format != "1" {
             return Err(KitError::Format { found: (*format).to_owned() });
         }
@@ -80,7 +80,7 @@ impl KitShare {
         }
         let number = |name: &str| {
             let number = field(name)?.parse::<u8>();
-            number.map_err(|_| malformed(&format!("{name:?} is no number of shares")))
+            number.map_err(|_| malformed(&format!("{name:?} must be a number from 1 to 64")))
         };
         let bytes = |name: &str| {
             let bytes = STANDARD.decode(field(name)?).map(Zeroizing::new);
@@ -100,12 +100,12 @@ impl KitShare {
             && (1..=label.shares).contains(&point.x)
             && label.shares <= SHARES_MAX;
         if !counts || point.y.len() != SECRET {
-            return Err(malformed("its numbers do not fit together"));
+            return Err(malformed("its share number, threshold, share count or secret length is invalid"));
         }
         Ok(Self { label, point, sealed: bytes("key")?.to_vec() })
     }
 
-    /// The file of this share.
+    /// Formats the share as a text file.
     pub fn to_text(&self) -> Zeroizing<String> {
         let Label { id, name, threshold, shares } = &self.label;
         let index = self.point.x;
@@ -122,7 +122,7 @@ impl KitShare {
             secret.as_str(),
             sealed.as_str(),
         ];
-        // Sized first, so that no growing buffer leaves copies of the secret behind.
+        // Preallocate the buffer, because reallocating would leave copies of the secret in memory.
         let mut text = Zeroizing::new(String::with_capacity(4096 + sealed.len()));
         let mut write = |line: fmt::Arguments<'_>| {
             text.write_fmt(line).expect("a string takes all");

@@ -58,7 +58,7 @@ fn too_few_mixed_and_contradicting_shares_are_told_apart() {
     assert!(matches!(KitPrivate::combine(&[]), Err(KitError::TooFew { .. })));
     let mixed = KitPrivate::combine(&[one(), again(&strangers[1])]).unwrap_err();
     assert!(matches!(mixed, KitError::Mixed { .. }), "{mixed}");
-    // The same kit, split a second time: its shares are of no use to the first.
+    // Shares from two different splits of the same kit cannot be combined.
     let resplit = kit.split("offsite", 2, 3).unwrap();
     let mixed = KitPrivate::combine(&[one(), again(&resplit[1])]).unwrap_err();
     assert!(matches!(mixed, KitError::Mixed { .. }), "{mixed}");
@@ -91,7 +91,7 @@ fn a_damaged_file_is_never_a_share() {
     }
     assert!(KitShare::parse(&format!("{}\nmore: 1", *text)).is_err());
     assert!(KitShare::parse(&text.replace("share: 1\n", "share: 2\n")).is_err());
-    // What an editor or a printer does to a file is no harm.
+    // Changed line endings and indentation must not invalidate a share.
     let indented = text.replace('\n', "\r\n   ");
     assert_eq!(KitShare::parse(&indented).unwrap().index(), 2);
 }
@@ -104,7 +104,7 @@ fn a_share_says_nothing_secret_of_itself() {
     assert!(!shown.contains(&secret) && shown.contains("offsite"), "{shown}");
 }
 
-/// A drill opens the canary of the epoch, made as a slot makes it.
+/// A recovery drill must decrypt a canary ciphertext built the way an HSM builds it.
 #[test]
 fn a_drill_knows_the_right_kek() {
     let (kit, _) = kit();

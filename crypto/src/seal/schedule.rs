@@ -1,7 +1,8 @@
-//! The key schedule of HPKE's base mode (RFC 9180, 5.1) with HKDF-SHA256 and AES-256-GCM, for one
-//! message without additional data.
+//! The HPKE base mode key schedule (RFC 9180, 5.1) with HKDF-SHA256 and AES-256-GCM, for one
+//! message without AAD.
 //!
-//! The crate `hpke` has no ML-KEM-512, and would not use AWS-LC for the other sizes.
+//! It is implemented here because the `hpke` crate lacks ML-KEM-512 and does not use AWS-LC for the
+//! other sizes.
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, Nonce, UnboundKey};
 use hkdf::Hkdf;
@@ -16,7 +17,7 @@ const MODE_BASE: u8 = 0;
 const KDF_ID: [u8; 2] = [0, 1];
 const AEAD_ID: [u8; 2] = [0, 2];
 
-/// Gives `ciphertext | tag 16`.
+/// Encrypts one message under the KEM's shared secret and returns `ciphertext | tag 16`.
 pub(super) fn seal(
     kem: u16,
     shared: &SecretBytes,

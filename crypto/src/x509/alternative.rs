@@ -6,10 +6,11 @@ use super::X509Error;
 use crate::der::{element, primitive};
 
 const NAMES_MAX: usize = 100;
-/// With the largest key and signature, a certificate stays below 20,000 bytes.
+/// The total size limit for alternative names. It keeps a certificate below 20,000 bytes even with
+/// the largest key and signature.
 const BYTES_MAX: usize = 8192;
 
-/// `GeneralName`s in DER, one after another.
+/// Encodes the names as concatenated DER `GeneralName` values.
 pub(super) fn encode(names: &[String]) -> Result<Vec<u8>, X509Error> {
     let bytes = names.iter().map(String::len).sum();
     for (unit, got, max) in [("entries", names.len(), NAMES_MAX), ("bytes", bytes, BYTES_MAX)] {

@@ -1,4 +1,4 @@
-//! Certificates that a caller keeps beside a key.
+//! Certificate chains that callers attach to a key.
 
 use x509_parser::certificate::{X509Certificate, X509CertificateParser};
 use x509_parser::nom::Parser;
@@ -6,26 +6,27 @@ use x509_parser::nom::Parser;
 use super::{CERTIFICATE, X509Error, subject};
 use crate::pem;
 
-/// One certificate or more. The first is the leaf.
+/// A non-empty certificate chain, with the leaf first.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chain {
-    /// All certificates, one after another.
+    /// The concatenated DER encodings of all certificates.
     pub der: Vec<u8>,
     pub leaf_spki: Vec<u8>,
-    /// Of the leaf, as RFC 4514 writes it.
+    /// The leaf certificate's subject, in RFC 4514 format.
     pub subject: String,
-    /// Of the leaf, in seconds since 1970.
+    /// The leaf certificate's expiry, in Unix seconds.
     pub not_after: u64,
 }
 
 impl Chain {
-    /// Refuses every block that is not one certificate, so that a private key in the same file is not
-    /// stored. Text between the blocks is dropped.
+    /// Parses a PEM chain. Any block that is not a certificate is an error, so that a private key
+    /// in the same file is never stored. Text between blocks is ignored.
     pub fn parse_pem(text: &str) -> Result<Self, X509Error> {
         let mut der = Vec::new();
         for (block, place) in pem::blocks(text).zip(1..) {
             if block.label != CERTIFICATE {
-                // A broken first line can run on into the content, which may be secret.
+                // Truncate the label in the error, because a malformed header line could include
+                // secret content.
                 let label = block.label.lines().next().unwrap_or_default();
                 return Err(X509Error::OtherBlock {
                     place,
@@ -63,7 +64,7 @@ impl Chain {
     }
 }
 
-/// The certificates at the start of these bytes.
+/// Splits concatenated DER into certificates, stopping at the first invalid one.
 fn certificates(mut der: &[u8]) -> Vec<&[u8]> {
     let mut certificates = Vec::new();
     while let Some((_, rest)) = first(der) {
@@ -73,7 +74,7 @@ fn certificates(mut der: &[u8]) -> Vec<&[u8]> {
     certificates
 }
 
-/// The first certificate, and what follows it. No extension is needed here, so none is parsed.
+/// Parses the first certificate, without its extensions, and returns it with the remaining bytes.
 fn first(der: &[u8]) -> Option<(X509Certificate<'_>, &[u8])> {
     let mut parser = X509CertificateParser::new().with_deep_parse_extensions(false);
     parser.parse(der).ok().map(|(rest, certificate)| (certificate, rest))

@@ -1,6 +1,7 @@
-//! What is wrong with a name or a chain.
+//! Errors for invalid X.509 names and certificate chains.
 
-/// Callers read it. Places count from 1.
+/// An invalid subject, alternative name or chain. The messages are shown to callers, and positions
+/// start at 1.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum X509Error {
     #[error("{what} has {got} {unit}, at most {max} are allowed")]

@@ -1,5 +1,5 @@
-//! Distinguished names, from and to their text (RFC 4514). The text begins with the last part of the
-//! DER: `CN=a,O=b` is `a` within `b`.
+//! Parses and formats distinguished names (RFC 4514). The text lists components in the reverse of
+//! their DER order, so `CN=a,O=b` is `a` within `b`.
 
 use model_types::limits::SUBJECT_MAX;
 use x509_parser::x509::{AttributeTypeAndValue, X509Name};
@@ -7,14 +7,14 @@ use x509_parser::x509::{AttributeTypeAndValue, X509Name};
 use super::{X509Error, alternative};
 use crate::der::{self, IA5_STRING, PRINTABLE_STRING, UTF8_STRING};
 
-/// These need a backslash wherever they stand.
+/// Characters that must be escaped with a backslash anywhere in a value.
 const SPECIAL: &str = "\"+,;<>\\";
 
 struct Attribute {
     name: &'static str,
     oid: &'static [u8],
     tag: u8,
-    /// RFC 5280, appendix A; for DC, a label of the DNS.
+    /// The maximum length, from RFC 5280, appendix A. For DC it is the limit of a DNS label.
     characters_max: usize,
 }
 
@@ -31,18 +31,18 @@ const ATTRIBUTES: [Attribute; 9] = [
     Attribute { name: "serialNumber", oid: b"\x55\x04\x05", tag: PRINTABLE_STRING, characters_max: 64 },
 ];
 
-/// Whom a request or a certificate is for.
+/// The subject name and alternative names of a certificate or certificate request.
 #[derive(Clone, Debug)]
 pub struct Subject {
-    /// A `Name` in DER.
+    /// The subject as a DER-encoded X.509 `Name`.
     pub(super) name: Vec<u8>,
-    /// `GeneralName`s in DER, one after another.
+    /// The alternative names, as concatenated DER `GeneralName` values.
     pub(super) alternatives: Vec<u8>,
 }
 
 impl Subject {
-    /// Takes a name like `CN=a,O=b`, and alternative names that begin with `dns:`, `ip:`, `uri:` or
-    /// `email:`. Blanks around types and values are dropped unless they are escaped.
+    /// Parses a name such as `CN=a,O=b`, and alternative names that start with `dns:`, `ip:`,
+    /// `uri:` or `email:`. Unescaped spaces around types and values are ignored.
     pub fn parse(name: &str, san: &[String]) -> Result<Self, X509Error> {
         if name.len() > SUBJECT_MAX {
             let (got, max) = (name.len(), SUBJECT_MAX);
@@ -64,7 +64,7 @@ impl Subject {
     }
 }
 
-/// One `RelativeDistinguishedName`.
+/// Encodes one `TYPE=value` component as a `RelativeDistinguishedName`.
 fn encode(part: &str, place: usize) -> Result<Vec<u8>, X509Error> {
     let (name, value) = part.split_once('=').ok_or(X509Error::NoAttribute(place))?;
     let name = name.trim();
@@ -132,7 +132,7 @@ impl Attribute {
     }
 }
 
-/// The text of any name, in one line.
+/// Formats a distinguished name as one line of RFC 4514 text.
 pub(super) fn text(name: &X509Name<'_>) -> String {
     let parts = name.iter().map(|part| part.iter().map(pair_text).collect::<Vec<_>>().join("+"));
     let mut parts: Vec<_> = parts.collect();
@@ -154,7 +154,7 @@ fn pair_text(pair: &AttributeTypeAndValue<'_>) -> String {
 fn escape(value: &str) -> String {
     let mut text = String::new();
     for (at, character) in value.char_indices() {
-        // Marks of direction could make a name read as another.
+        // Escape Unicode bidirectional controls, which could make one name look like another.
         let is_mark = matches!(character, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
         if character.is_control() || is_mark {
             for byte in character.to_string().bytes() {

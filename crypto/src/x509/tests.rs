@@ -6,7 +6,7 @@ use super::*;
 use crate::key::tests::{Damage, File, key, keys, known_to_openssl, openssl};
 
 const NAME: &str = r"CN=Müller\, Söhne,OU=a\+b,O=Example,L=Köln,ST=NRW,C=DE,DC=example,emailAddress=me@example.com,serialNumber=42";
-/// From 2020 to 2060.
+/// A validity period from 2020 to 2060, in Unix seconds.
 const VALID: Range<u64> = 1_577_836_800..2_840_140_800;
 
 fn subject() -> Subject {
@@ -44,7 +44,8 @@ fn openssl_verifies_requests_and_certificates_and_reads_what_was_asked_for() {
         known_to_openssl().filter(|(algorithm, _)| algorithm.family() != Family::Ecdh)
     {
         let request = csr(key, Purpose::SignVerify, &subject()).unwrap();
-        // Version 3.0 of `req -verify` succeeds whatever it finds. `x509 -req` does not.
+        // Verify with `x509 -req`, because in OpenSSL 3.0 `req -verify` exits successfully even for
+        // a bad signature.
         let issuer = File::of(openssl("genpkey -algorithm ED25519", b""));
         shown(&format!("x509 -req -signkey {issuer}"), &request);
         let certificate = self_signed(key, Purpose::SignVerify, &subject(), VALID, true).unwrap();

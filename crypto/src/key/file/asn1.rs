@@ -13,7 +13,8 @@ const DSA: &[u8] = b"\x2a\x86\x48\xce\x38\x04\x01";
 const X448: &[u8] = b"\x2b\x65\x6f";
 const ED448: &[u8] = b"\x2b\x65\x71";
 
-/// `None` if the bytes do not have the structure of a key or a certificate.
+/// Decodes a DER private key. Returns `None` if the bytes look like neither a key nor a
+/// certificate.
 pub fn from_der(bytes: &[u8]) -> Option<Result<DecodedKey, KeyFileError>> {
     let mut reader = Reader::of_sequence(bytes)?;
     if reader.take(SEQUENCE).is_some() {
@@ -31,7 +32,7 @@ pub fn from_der(bytes: &[u8]) -> Option<Result<DecodedKey, KeyFileError>> {
     if reader.take(OCTET_STRING).is_some() {
         return Some(from_sec1(bytes, None));
     }
-    // The remaining formats are lists of integers, and differ in their length.
+    // The remaining formats are sequences of integers, distinguished by how many they contain.
     match 1 + std::iter::from_fn(|| reader.unsigned()).count() {
         2 => Some(Err(KeyFileError::Public("an RSA public key"))),
         6 => Some(Err(KeyFileError::Unsupported("a DSA key"))),
@@ -61,8 +62,8 @@ fn from_pkcs8(whole: &[u8], algorithm: &[u8], private: &[u8]) -> Result<DecodedK
     }
 }
 
-/// Explicit curve parameters are not parsed: the curve is the one on which the scalar yields the
-/// public key of the file.
+/// Decodes a SEC 1 key. Explicit curve parameters are not parsed. The curve is instead found by
+/// testing on which one the scalar yields the file's public key.
 fn from_sec1(bytes: &[u8], outer_curve: Option<&[u8]>) -> Result<DecodedKey, KeyFileError> {
     const DAMAGED: KeyFileError = KeyFileError::Damaged("EC key");
     let mut reader = Reader::of_sequence(bytes).ok_or(DAMAGED)?;

@@ -8,12 +8,12 @@ use crate::key::ecdsa::sec1;
 use crate::key::pkcs8::pkcs8;
 use crate::key::{Key, secret};
 
-/// Key material, and what its file says about it.
+/// Key material read from a file, with the algorithm and usage that the file specifies.
 #[derive(Debug)]
 pub struct DecodedKey {
     /// PKCS#8 DER of a private key, otherwise the raw bytes.
     pub material: SecretBytes,
-    /// Always known for a private key. An EC key has the ECDSA algorithm of its curve.
+    /// The key's algorithm, which is always known for a private key. EC keys are reported as ECDSA.
     pub algorithm: Option<Algorithm>,
     pub usage: KeyUsage,
 }
@@ -27,7 +27,8 @@ pub enum KeyUsage {
     PssSignatures,
 }
 
-/// Never contains key material. `FILE` in a command stands for the file.
+/// Why a key file cannot be imported. Messages never contain key material, and use `FILE` as a
+/// placeholder for the path.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum KeyFileError {
     #[error("its {0} is damaged or inconsistent")]
@@ -61,7 +62,7 @@ pub enum KeyFileError {
 }
 
 impl DecodedKey {
-    /// Bytes about which nothing is known.
+    /// Wraps raw key bytes whose algorithm and usage are unknown.
     pub fn raw(bytes: &[u8]) -> Self {
         Self { material: secret(bytes), algorithm: None, usage: KeyUsage::Unspecified }
     }

@@ -25,7 +25,7 @@ const SYMMETRIC: [(&str, Algorithm); 8] = [
     ("A256KW", Algorithm::Aes256Kwp),
 ];
 
-/// Takes a JWK, or a set with one key. `None` if the text is neither.
+/// Decodes a JWK, or a JWK set with one key. Returns `None` if the text is neither.
 pub fn from_jwk(text: &str) -> Option<Result<DecodedKey, KeyFileError>> {
     let object: Jwk<'_> = match serde_json::from_str(text) {
         Ok(object) => object,
@@ -40,7 +40,7 @@ pub fn from_jwk(text: &str) -> Option<Result<DecodedKey, KeyFileError>> {
     Some(if let [only] = &set[..] { only.decode() } else { Err(KeyFileError::KeyCount(set.len())) })
 }
 
-/// Borrows its values, so that parsing leaves no copy of a secret.
+/// A JWK that borrows its values from the input, so that parsing leaves no copy of a secret.
 #[derive(Deserialize)]
 struct Jwk<'a>(#[serde(borrow)] BTreeMap<String, &'a RawValue>);
 
@@ -74,7 +74,8 @@ impl Jwk<'_> {
         DecodedKey::from_pkcs1(&Zeroizing::new(der::sequence(&numbers)))
     }
 
-    /// The arguments name the members that hold the algorithm and the two halves of the key.
+    /// Decodes a key pair. The arguments are the names of the JWK fields that hold the algorithm,
+    /// the private key and the public key.
     fn pair(
         &self,
         name: &str,

@@ -6,7 +6,8 @@ use super::decoded::{DecodedKey, KeyFileError};
 
 const DAMAGED: KeyFileError = KeyFileError::Damaged("OpenSSH key");
 
-/// Takes the decoded content of the PEM section. `None` if it has another format.
+/// Decodes the binary contents of an OpenSSH private key's PEM block. Returns `None` for any other
+/// format.
 pub fn from_openssh(bytes: &[u8]) -> Option<Result<DecodedKey, KeyFileError>> {
     bytes.strip_prefix(b"openssh-key-v1\0").map(parse)
 }

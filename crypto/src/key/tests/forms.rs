@@ -1,4 +1,4 @@
-//! Import, export, and the forms of public keys.
+//! Tests of key import, key export and public key encodings.
 
 use model_types::{Algorithm, Encoding, Family, KeyFormat, Scheme};
 use proptest::prelude::*;
@@ -30,7 +30,7 @@ fn what_was_exported_is_imported_as_the_same_key() {
             forms += 1;
         }
     }
-    // Ten have no raw form, and twelve no PKCS#8.
+    // Ten algorithms have no raw export format, and twelve have no PKCS#8 format.
     assert_eq!(forms, 2 * Algorithm::ALL.len() - 10 - 12);
 }
 
@@ -118,7 +118,8 @@ fn a_scalar_out_of_range_or_beside_another_point_is_refused() {
 #[test]
 fn an_rsa_key_with_any_wrong_number_is_refused() {
     let pkcs1 = plain(key(Algorithm::Rsa2048).stored());
-    // No number but the exponent is shorter than this step.
+    // A 100-byte step hits every RSA component except the short public exponent, whose offset is
+    // added explicitly.
     let exponent = 4 + 3 + 4 + 257 + 4;
     for at in (20..pkcs1.len()).step_by(100).chain([exponent, pkcs1.len() - 1]) {
         let mut wrong = pkcs1.clone();
@@ -194,7 +195,7 @@ proptest! {
             let signature = key.sign(scheme, signed, context, Encoding::Der).unwrap();
             let damaged = damage.to(&signature);
             prop_assert_eq!(whole.verify(scheme, signed, context, Encoding::Der, &damaged), damaged == signature);
-            // The first byte of a point only says how it is written.
+            // Ignore the first byte, which only selects the encoding of an EC point.
             let is_same = public.raw().get(1..) == whole.raw().get(1..);
             prop_assert!(is_same || !public.verify(scheme, signed, context, Encoding::Der, &signature));
         }

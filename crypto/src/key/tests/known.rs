@@ -1,4 +1,4 @@
-//! Known answers of standards, for what Wycheproof does not cover.
+//! Known-answer tests from the standards, for algorithms that Wycheproof does not cover.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -24,7 +24,8 @@ fn ed25519ph_is_that_of_rfc_8032() {
     assert_eq!(hex::encode(signature.unwrap()), expected);
 }
 
-/// The first vector of the draft. Its ciphertext is long, so it is made again from its randomness.
+/// The first test vector of the X-Wing draft. Its long ciphertext is recomputed from the vector's
+/// randomness.
 #[test]
 fn x_wing_is_that_of_its_draft() {
     let seed = unhex("7f9c2ba4e88f827d616045507605853ed73b8093f6efbc88eb1a6eacfa66ef26");
@@ -43,7 +44,7 @@ fn x_wing_is_that_of_its_draft() {
     assert_eq!(hex::encode(plain(&shared)), expected);
 }
 
-/// Appendix D.
+/// The key encodings from appendix D of the X-Wing draft.
 #[test]
 fn x_wing_keys_are_encoded_as_in_its_draft() {
     let key = import(Algorithm::XWing, &(0..32).collect::<Vec<_>>());

@@ -1,4 +1,4 @@
-//! Both ways with the command `openssl`, for what version 3.0 knows.
+//! Interoperability tests with the `openssl` command, for the algorithms that OpenSSL 3.0 supports.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ pub(crate) fn known_to_openssl() -> impl Iterator<Item = (Algorithm, &'static Ke
     })
 }
 
-/// Shown as its path.
+/// A temporary file that displays as its path, for use in command lines.
 pub(crate) struct File(NamedTempFile);
 
 impl File {

@@ -1,4 +1,4 @@
-//! Every algorithm does what the catalogue says, and nothing else.
+//! Tests that each algorithm supports exactly the operations that `Algorithm` declares for it.
 
 use model_types::{Algorithm, Encoding, Family, Scheme};
 

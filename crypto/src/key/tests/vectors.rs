@@ -1,7 +1,8 @@
-//! Project Wycheproof, through the functions that the service calls.
+//! Runs the Project Wycheproof vectors through the functions that the service calls.
 //!
-//! Vectors with parameters that no scheme has (other nonce lengths, salts, labels) are left out. Each
-//! test says how many it accepted and refused, so that a filter can not quietly leave out all.
+//! Vectors with unsupported parameters (other nonce lengths, salts or labels) are skipped. Each
+//! test asserts how many vectors it accepted and rejected, so that a filter cannot silently skip
+//! them all.
 
 mod agreement;
 mod lattice;
@@ -17,7 +18,8 @@ use wycheproof::TestResult;
 use crate::digest::hash;
 use crate::key::{PublicKey, Signed};
 
-/// What becomes of the vectors that Wycheproof calls acceptable. The first flag that matches decides.
+/// The expected result for vectors that Wycheproof marks as "acceptable". The first matching flag
+/// decides.
 const ACCEPTABLE: [(&str, Verdict, &str); 7] = [
     ("ZeroSharedSecret", Verdict::Refuse, "a peer could force the secret (RFC 7748, 6.1)"),
     ("Twist", Verdict::Accept, "X25519 is defined and safe on the twist (RFC 7748, 7)"),
@@ -39,7 +41,8 @@ enum Verdict {
 struct Tally(usize, usize);
 
 impl Tally {
-    /// `ours` is `None` where we refused. `vector` names it in a failure.
+    /// Checks and counts the result for one vector. `ours` is `None` if the input was rejected.
+    /// `vector` labels a failure.
     fn judge<T: Debug + PartialEq>(
         &mut self,
         (vector, result, flags): (String, TestResult, &[impl Debug]),
@@ -61,7 +64,8 @@ impl Tally {
     }
 }
 
-/// Every file has its own type of test, with these fields.
+/// Extracts a test vector's name, expected result and flags. This is a macro because each
+/// Wycheproof file has its own test type.
 macro_rules! vector {
     ($file:expr, $test:expr) => {
         (format!("{:?} {}", $file, $test.tc_id), $test.result, &$test.flags[..])
@@ -69,7 +73,8 @@ macro_rules! vector {
 }
 use vector;
 
-/// Verifies by the message, and by its digest, which has to give the same answer.
+/// Verifies a signature over the message, and asserts that verifying its digest gives the same
+/// result.
 fn verify(
     public: &PublicKey,
     (scheme, encoding): (Scheme, Encoding),

@@ -29,7 +29,8 @@ fn ml_dsa_verifies_and_both_libraries_give_the_same_answers() {
                 let is_valid =
                     public.verify(Scheme::MlDsa, signed, context, Encoding::Raw, &test.sig);
                 tally.judge(vector!(file, test), is_valid.then_some(()), ());
-                // Few vectors have a context, and only those would reach the second library.
+                // Also run every vector through the `ml-dsa` crate, which would otherwise see only
+                // the few that have a context.
                 let second =
                     (parameters.verify_with_context)(&public, &test.msg, context, &test.sig);
                 assert_eq!(second.is_some(), is_valid, "{file:?} {}", test.tc_id);
@@ -41,7 +42,8 @@ fn ml_dsa_verifies_and_both_libraries_give_the_same_answers() {
     assert_eq!(tallies, [Tally(77, 103), Tally(79, 131), Tally(71, 170)]);
 }
 
-/// Ours are randomized, so they are verified under the vector's public key in place of compared.
+/// Our signatures are randomized, so the test verifies them with the vector's public key instead of
+/// comparing bytes.
 #[test]
 fn ml_dsa_signs_under_the_key_of_a_seed() {
     let files = [
@@ -72,7 +74,7 @@ fn ml_dsa_signs_under_the_key_of_a_seed() {
     assert_eq!(tallies, [Tally(74, 4), Tally(84, 4), Tally(75, 4)]);
 }
 
-/// Runs every test of a file through a function that gives our result and the expected one.
+/// Runs every ML-KEM vector through `run`, which returns the actual and the expected result.
 fn ml_kem<T: std::fmt::Debug + PartialEq>(
     files: [mlkem::TestName; 3],
     run: impl Fn(model_types::Algorithm, &mlkem::Test) -> (Option<T>, T),
@@ -99,7 +101,8 @@ fn ml_kem_decapsulates() {
     assert_eq!(tally, Tally(483, 120));
 }
 
-/// The randomness can not be given, so this shows only which keys are taken.
+/// The encapsulation randomness cannot be injected, so this checks only which public keys are
+/// accepted.
 #[test]
 fn ml_kem_encapsulates_for_valid_keys_only() {
     use mlkem::TestName::{MlKem512Encaps, MlKem768Encaps, MlKem1024Encaps};

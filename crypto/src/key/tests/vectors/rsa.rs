@@ -5,7 +5,8 @@ use super::{Tally, base64url, vector, verify};
 use crate::key::tests::{bytes, plain};
 use crate::key::{Key, PublicKey, row};
 
-/// The algorithm and the scheme of a group, if the catalogue has them.
+/// Maps the parameters of a Wycheproof test group to an algorithm and scheme, if they are
+/// supported.
 fn ours(bits: usize, padding: &str, hash: HashFunction) -> Option<(Algorithm, Scheme)> {
     let hashes = [
         (HashFunction::Sha1, "sha1"),

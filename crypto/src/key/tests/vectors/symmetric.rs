@@ -51,7 +51,7 @@ fn hmac_which_is_never_truncated() {
         let mut tally = Tally::default();
         let groups = mac::TestSet::load(file).unwrap().test_groups;
         for test in groups.iter().flat_map(|group| &group.tests) {
-            // Some of these keys are too short to be imported.
+            // Bypass `Key::import`, which rejects some of these test keys as too short.
             let key = Key::new(algorithm, bytes(&test.key));
             let mac = key.mac(&test.msg).unwrap();
             let is_valid = key.verify_mac(&test.msg, &test.tag);
@@ -68,7 +68,7 @@ fn hkdf_without_a_salt() {
     let (file, mut tally) = (hkdf::TestName::HkdfSha256, Tally::default());
     let groups = hkdf::TestSet::load(file).unwrap().test_groups;
     for test in groups.iter().flat_map(|group| &group.tests) {
-        // HMAC pads its key with zeros, so such a salt is the same as none.
+        // HMAC pads its key with zeros, so an all-zero salt is equivalent to no salt.
         let is_unsalted = test.salt.len() <= 64 && test.salt.iter().all(|byte| *byte == 0);
         if is_unsalted || test.result.must_fail() {
             let key = Key::import(Algorithm::HmacSha256, &bytes(&test.ikm)).unwrap();
