@@ -164,7 +164,7 @@ def test_no_server_and_no_trust_are_told_apart(
         assert time.monotonic() - started < 2
     with running(authority, NO_KEYS) as node:
         elsewhere = node.address.replace("127.0.0.1", "localhost")
-        with pytest.raises(problems.Unreachable, match="the certificate of the node is refused: Hostname mismatch"):
+        with pytest.raises(problems.Unreachable, match="the node's certificate was rejected: Hostname mismatch"):
             connect(elsewhere, cacert=ca).keys.read("a")
     with pytest.raises(problems.Unreachable) as raised:
         connect(nobody(), cacert=ca, deadline=0.3).keys.rotate("a")
@@ -227,7 +227,7 @@ def test_a_label_is_text_or_a_tuple(authority: trustme.CA, ca: str, connect: Con
         assert {seen.path for seen in node.seen} == {"/v1/keys?page_size=1000&label=team%3Aa%3Db%3Ac"}
         wrong: list[Any] = ["team", "=a", ("team",), ("a:b", "c"), ("team", 1), {"team": "a"}]
         for label in wrong:
-            with pytest.raises(TypeError, match="a label is"):
+            with pytest.raises(TypeError, match="a label must be"):
                 client.keys.list(label=label)
         assert len(node.seen) == 3
 
@@ -255,7 +255,7 @@ def test_what_is_not_bytes_is_refused_before_it_is_sent(authority: trustme.CA, c
             (client.random_sealed, {"count": 1, "recipient": "text"}),
         ]
         for call, given in named:
-            with pytest.raises(TypeError, match="is bytes, not"):
+            with pytest.raises(TypeError, match="must be bytes, not"):
                 call(**given)
         assert node.seen == []
 

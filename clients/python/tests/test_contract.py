@@ -101,7 +101,7 @@ def test_the_readme_creates_keys_of_its_own() -> None:
         creation = r"""(?:\bkey create |keys\.create\("|/v1/keys"? -d '\{"name": ")([\w.-]+)"""
         return {name for page in pages for name in re.findall(creation, page.read_text())}
 
-    ours, others = created(ROOT / "clients/python/README.md"), created(ROOT / "README.md", *ROOT.glob("docs/*.md"))
+    ours, others = created(ROOT / "clients/python/README.md"), created(ROOT / "README.md", *ROOT.glob("docs/**/*.md"))
     assert ours
     assert others
     assert not ours & others, ours
@@ -109,7 +109,11 @@ def test_the_readme_creates_keys_of_its_own() -> None:
 
 def test_the_pages_name_what_there_is() -> None:
     """Each `client.…(` in the Python of a page."""
-    pages = [page for page in (ROOT / "clients/python/README.md", ROOT / "docs/getting-started/developers.md") if page.exists()]
+    pages = [
+        page
+        for page in (ROOT / "clients/python/README.md", ROOT / "docs/getting-started/developers.md")
+        if page.exists()
+    ]
     named = {name for page in pages for name in re.findall(r"\bclient\.((?:keys\.|tokens\.)?\w+)\(", page.read_text())}
     assert len(named) > 5
     with Client("127.0.0.1") as client:

@@ -24,14 +24,14 @@ def test_bytes_and_durations_are_text() -> None:
 @pytest.mark.parametrize(
     ("kind", "given", "says"),
     [
-        (Encrypt, {"plaintext": "text"}, "plaintext is bytes, not str"),
-        (Encrypt, {"plaintext": b"", "aad": None}, "aad is bytes, not NoneType"),
+        (Encrypt, {"plaintext": "text"}, "plaintext must be bytes, not str"),
+        (Encrypt, {"plaintext": b"", "aad": None}, "aad must be bytes, not NoneType"),
         (
             Decrypt,
             {"ciphertext": Ciphertext(b"", "a", 1)},
-            "ciphertext is bytes, not Ciphertext: give its `ciphertext`",
+            "ciphertext must be bytes, not Ciphertext: pass its `ciphertext`",
         ),
-        (Reencrypt, {"ciphertext": b"", "to_aad": "text"}, "to_aad is bytes, not str"),
+        (Reencrypt, {"ciphertext": b"", "to_aad": "text"}, "to_aad must be bytes, not str"),
     ],
 )
 def test_what_is_not_bytes_is_refused_at_once(kind: Any, given: dict[str, Any], says: str) -> None:

@@ -192,7 +192,7 @@ def test_the_pages_about_keys_work(
     page: str, environment: dict[str, str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:
     """Their commands are typed and their Python is run, with new names for their keys."""
-    text = (Path(__file__).parents[3] / f"docs/{page}.md").read_text()
+    text = (Path(__file__).parents[3] / f"docs/using/{page}.md").read_text()
     for name in set(re.findall(r"\bkey create ([\w-]+)", text)):
         text = re.sub(rf"(?<![\w-]){name}(?![\w-])", f"{name}-{uuid.uuid4().hex}", text)
     shell, python = (

@@ -40,7 +40,7 @@ def test_an_update_clears_only_what_it_names() -> None:
     [
         ({"max_use": 1}, TypeError, "'max_use'"),
         ({"export": "plaintext"}, TypeError, "'export'"),
-        ({"clear": "max_uses"}, ValueError, "is a list"),
+        ({"clear": "max_uses"}, ValueError, "must be a list"),
         ({"clear": ["expires_at"], "expires_at": datetime.now(UTC)}, ValueError, "both"),
         ({"expires_at": datetime(2030, 1, 1)}, ValueError, "time zone"),
     ],

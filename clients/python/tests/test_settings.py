@@ -43,7 +43,7 @@ def test_addresses_are_completed(text: str, expected: str) -> None:
     ],
 )
 def test_addresses_are_refused(text: str) -> None:
-    with pytest.raises(ConfigurationError, match="is not the address of a node"):
+    with pytest.raises(ConfigurationError, match="is not a valid node address"):
         address(text)
 
 
@@ -83,7 +83,7 @@ def test_a_bundle_may_have_more_than_certificates(ca: str, tmp_path: Path) -> No
 
 
 def test_a_refusal_names_the_reason_and_no_secret(connect: Connect, tmp_path: Path) -> None:
-    with pytest.raises(ConfigurationError, match="no address of a node is given"):
+    with pytest.raises(ConfigurationError, match="at least one node address must be given"):
         connect([])
     with pytest.raises(ConfigurationError, match="/no/such"):
         connect("h", cacert="/no/such")

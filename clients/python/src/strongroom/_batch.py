@@ -30,7 +30,7 @@ def items_of(kind: type[Item], given: Iterable[Item | bytes]) -> list[Item]:
         elif isinstance(item, kind):
             items.append(item)
         else:
-            raise TypeError(f"item {at} of the batch is {kind.__name__} or bytes, not {type(item).__name__}")
+            raise TypeError(f"item {at} of the batch must be {kind.__name__} or bytes, not {type(item).__name__}")
     return items
 
 
@@ -52,7 +52,7 @@ def results_of(kind: type[T], document: object, count: int, first: int) -> list[
     """The results of a part, in its order. `first` is the place of its first item in the whole batch."""
     results = decode(dict[str, Any], document).get("results")
     if not isinstance(results, list) or len(results) != count:
-        raise UnexpectedAnswer(f"the answer to a batch of {count} has not {count} results")
+        raise UnexpectedAnswer(f"the response to a batch of {count} items does not contain {count} results")
     found = decode(list[dict[str, Any]], results)
     return [
         problem_of(decode(dict[str, Any], it["problem"]), first) if "problem" in it else decode(kind, it)

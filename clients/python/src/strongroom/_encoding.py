@@ -45,8 +45,8 @@ def only_bytes(**values: object) -> dict[str, object]:
     """These arguments, if all are bytes. Text that happens to be base64 would be taken for other bytes."""
     for name, value in values.items():
         if not isinstance(value, bytes | bytearray | memoryview):
-            advice = f": give its `{name}`" if isinstance(getattr(value, name, None), bytes) else ""
-            raise TypeError(f"{name} is bytes, not {type(value).__name__}{advice}")
+            advice = f": pass its `{name}`" if isinstance(getattr(value, name, None), bytes) else ""
+            raise TypeError(f"{name} must be bytes, not {type(value).__name__}{advice}")
     return values
 
 
@@ -90,7 +90,7 @@ def _time(value: timedelta | datetime) -> str:
     if isinstance(value, timedelta):
         return f"{value // MILLISECOND}ms"
     if value.utcoffset() is None:
-        raise ValueError("a time needs a time zone, as datetime.now(UTC) has")
+        raise ValueError("a datetime must have a time zone, as in datetime.now(UTC)")
     return value.astimezone(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 

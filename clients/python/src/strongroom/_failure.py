@@ -35,7 +35,7 @@ def judge(error: httpx.HTTPError | OSError, distrust: str) -> Failure:
     if isinstance(error, httpx.ConnectError) and (refusal := tls_refusal(error)):
         if isinstance(refusal, ssl.SSLCertVerificationError):
             is_unknown = refusal.verify_code in AUTHORITY_UNKNOWN
-            why = distrust if is_unknown else f"the certificate of the node is refused: {refusal.verify_message}"
+            why = distrust if is_unknown else f"the node's certificate was rejected: {refusal.verify_message}"
         return Failure(Happened.HOPELESS, why)
     if isinstance(error, httpx.ConnectError | httpx.ConnectTimeout | httpx.PoolTimeout | httpx.LocalProtocolError):
         return Failure(Happened.NOTHING, why)

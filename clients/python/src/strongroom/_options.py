@@ -108,9 +108,9 @@ def update(name: str, options: Update, dry_run: bool) -> Request:
     stops_rotation = values.pop("stop_rotation", False)
     for option in values.pop("clear", ()):
         if option not in get_args(Clearable):
-            raise ValueError(f"clear is a list of some of {', '.join(get_args(Clearable))}, not with {option!r}")
+            raise ValueError(f"clear must be a list of names from {', '.join(get_args(Clearable))}; got {option!r}")
         if values.setdefault(option, None) is not None:
-            raise ValueError(f"{option} is both given and cleared")
+            raise ValueError(f"{option} must not be both set and listed in `clear`")
     body = _body(values) | ({"rotation": None} if stops_rotation else {})
     return Request.change("PATCH", key_path(name), body, dry_run=dry_run, **conditions)
 

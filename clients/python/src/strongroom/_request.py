@@ -41,7 +41,7 @@ class Request:
     def __post_init__(self) -> None:
         # It follows the port of the address, and must not change it.
         if not self.path.startswith("/"):
-            raise ConfigurationError(f"a path begins with a slash, as /v1/keys does, not {self.path!r}")
+            raise ConfigurationError(f"the path must begin with a slash, as in /v1/keys; got {self.path!r}")
 
     @classmethod
     def read(cls, path: str, query: Mapping[str, str] | None = None) -> Self:
@@ -78,7 +78,7 @@ class Request:
         """A change, with the `Idempotency-Key` of the caller or a new one."""
         key = secrets.token_hex(16) if idempotency_key is None else idempotency_key
         if not 1 <= len(key) <= IDEMPOTENCY_KEY_MAX or not all("!" <= letter <= "~" for letter in key):
-            raise ConfigurationError(f"an idempotency key has 1 to {IDEMPOTENCY_KEY_MAX} visible ASCII characters")
+            raise ConfigurationError(f"idempotency_key must be 1 to {IDEMPOTENCY_KEY_MAX} visible ASCII characters")
         headers = {"Idempotency-Key": key}
         if revision is not None:
             headers["If-Match"] = f'"{revision}"'
@@ -198,14 +198,14 @@ class Answer:
     def raise_for_no_token(self) -> None:
         """Say what helps if the node refused a request that had no token."""
         if self.status == UNAUTHENTICATED and (problem := self.problem()):
-            raise Problem.of({**problem, "detail": "there is no token: set STRONGROOM_TOKEN or `token`"})
+            raise Problem.of({**problem, "detail": "no token was given: set STRONGROOM_TOKEN or `token`"})
 
     def document(self) -> Any:
         """The JSON of a success. Raises the problem otherwise."""
         if problem := self.problem():
             raise with_receipt(Problem.of(problem), self.receipt)
         if not self.is_success():
-            raise UnexpectedAnswer(f"status {self.status} without a problem")
+            raise UnexpectedAnswer(f"the response has status {self.status} but is not a Strongroom error")
         return self.json()
 
     def json(self) -> Any:
@@ -215,7 +215,7 @@ class Answer:
         except ValueError:
             pass
         # Raised here, so that the error does not refer to the text, which may contain a plaintext.
-        raise UnexpectedAnswer("the answer is not JSON")
+        raise UnexpectedAnswer("the response is not JSON")
 
 
 def with_receipt(result: T, receipt: int | None) -> T:
@@ -249,13 +249,13 @@ def label_query(label: str | tuple[str, str]) -> str:
     match re.split("[=:]", label, maxsplit=1) if isinstance(label, str) else label:
         case [str() as name, str() as value] if name and ":" not in name:
             return f"{name}:{value}"
-    raise TypeError(f'a label is "name=value" or ("name", "value"), without a colon in the name, not {label!r}')
+    raise TypeError(f'a label must be "name=value" or ("name", "value"), with no colon in the name; got {label!r}')
 
 
 def segment(name: str) -> str:
     """A name as one part of a path: it cannot add to the path or the query."""
     if name in ("", ".", ".."):
-        raise ConfigurationError(f"{name!r} is not a name")
+        raise ConfigurationError(f"{name!r} is not a valid name")
     return quote(name, safe="")
 
 

@@ -36,7 +36,7 @@ class Limits:
 
     def __post_init__(self) -> None:
         if not (self.deadline > 0 and self.attempt > 0):
-            raise ConfigurationError("a time limit is more than 0 seconds")
+            raise ConfigurationError("deadline and attempt_timeout must be greater than 0 seconds")
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,7 +92,7 @@ def search(
                 break
             outcome = yield Attempt(node, min(limits.attempt, left))
             if outcome is None:
-                raise TypeError("an attempt has an outcome")
+                raise TypeError("internal error: a request attempt ended without an outcome")
             this_round[node] = outcome
             if not is_repeated and may_have_happened(outcome):
                 if isinstance(outcome, Answer):
@@ -151,6 +151,6 @@ def unknown(last: Answer) -> OutcomeUnknown:
     if problem.get("code") == OutcomeUnknown.code:
         return OutcomeUnknown(problem)
     said = problem.get("code", f"status {last.status}")
-    detail = f"an earlier attempt may have succeeded; the last one: {said}"
+    detail = f"an earlier attempt may have succeeded; the last attempt failed with {said}"
     request_id = problem.get("request_id")
     return OutcomeUnknown({"code": OutcomeUnknown.code, "status": 504, "detail": detail, "request_id": request_id})

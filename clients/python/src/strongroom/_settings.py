@@ -61,7 +61,7 @@ class Settings:
             addresses = addresses.split(",")
         nodes = [address(text) for text in addresses if text.strip()]
         if not nodes:
-            raise ConfigurationError("no address of a node is given")
+            raise ConfigurationError("at least one node address must be given")
         if token is None:
             token = environment.get("STRONGROOM_TOKEN", "")
         source = "`cacert`"
@@ -70,7 +70,7 @@ class Settings:
         # A context of the caller's is not changed, and may have a certificate.
         is_foreign = isinstance(cacert, ssl.SSLContext)
         if is_foreign and (client_cert or client_key):
-            raise ConfigurationError("with a context of your own, load the client certificate into it")
+            raise ConfigurationError("when `cacert` is an SSLContext, you must load the client certificate into it")
         identity = [] if is_foreign else certificate_files(client_cert, client_key, environment)
         advice = distrust(None if cacert is None else source)
         return Settings(nodes, checked(token.strip()), tls(cacert, identity), is_foreign or bool(identity), advice)
@@ -80,7 +80,7 @@ def checked_namespace(name: str | None, environment: Mapping[str, str] = os.envi
     """The namespace that is given, or that of the variable. `None` where both are absent or empty."""
     name = environment.get("STRONGROOM_NAMESPACE", "") if name is None else name
     if name and not NAMESPACE.fullmatch(name):
-        raise ConfigurationError(f"a namespace has 1 to 63 small letters, digits and hyphens, not {name!r}")
+        raise ConfigurationError(f"a namespace must be 1 to 63 lowercase letters, digits or hyphens, not {name!r}")
     return name or None
 
 
@@ -119,8 +119,8 @@ def load_certificate(context: ssl.SSLContext, chain: Path, key: Path | None = No
         # Without a password OpenSSL would ask for one on the terminal.
         context.load_cert_chain(chain, key, password="")
     except (OSError, ValueError) as error:
-        needs = "two files in PEM, with a key that is not encrypted"
-        raise ConfigurationError(f"the client certificate cannot be used; it takes {needs}: {error}") from None
+        needs = "the certificate and key must be PEM files, and the key must not be encrypted"
+        raise ConfigurationError(f"the client certificate cannot be used ({needs}): {error}") from None
 
 
 def credential_file(file: File) -> Reloading[str]:
@@ -144,7 +144,7 @@ def credential_file(file: File) -> Reloading[str]:
 def checked(token: str) -> str | None:
     """The token, if it can be sent. An error does not contain it."""
     if not all("!" <= letter <= "~" for letter in token):
-        raise ConfigurationError("the token contains a space or a character that is not ASCII")
+        raise ConfigurationError("the token must contain only visible ASCII characters, without spaces")
     return token or None
 
 
@@ -176,7 +176,7 @@ def certificates(cacert: str) -> str:
     content = os.fsencode(cacert) if "-----BEGIN " in cacert else Path(cacert).read_bytes()
     found = CERTIFICATE.findall(content)
     if not found:
-        raise ValueError("it contains no certificate in PEM")
+        raise ValueError("no PEM certificate was found")
     return b"\n".join(found).decode("ascii")
 
 
@@ -184,7 +184,7 @@ def address(text: str) -> str:
     """`https://host:port`, of `host`, `host:port` or `https://host:port`."""
 
     def wrong(why: str) -> ConfigurationError:
-        return ConfigurationError(f"{text!r} is not the address of a node: {why}")
+        return ConfigurationError(f"{text!r} is not a valid node address: {why}")
 
     text = text.strip().removesuffix("/")
     scheme, separator, rest = text.rpartition("://")

@@ -80,13 +80,13 @@ class Sealed:
         try:
             return suite.decrypt(self.sealed, private_key, self.info)
         except InvalidTag:
-            raise UnexpectedAnswer("the answer is not sealed to this key and this request") from None
+            raise UnexpectedAnswer("the response is not sealed to this key and this request") from None
 
 
 def seal(parameters: ImportParameters, material: bytes) -> bytes:
     """Key material for `keys.import_sealed`, by the scheme `hpke-x25519`. Needs `cryptography`, and no cluster."""
     if parameters.scheme != "hpke-x25519":
-        raise ValueError(f"this seals by hpke-x25519, not by {parameters.scheme}")
+        raise ValueError(f"the import scheme must be hpke-x25519, not {parameters.scheme}")
     suite = _suite("X25519")
     from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PublicKey  # noqa: PLC0415
 
@@ -97,5 +97,5 @@ def _suite(kem: str) -> "Suite":
     try:
         from cryptography.hazmat.primitives.hpke import AEAD, KDF, KEM, Suite  # noqa: PLC0415
     except ImportError:
-        raise ConfigurationError("to seal, and to open sealed answers, install cryptography 47 or later") from None
+        raise ConfigurationError("key import and sealed responses need `cryptography` 47 or later") from None
     return Suite(getattr(KEM, kem), KDF.HKDF_SHA256, AEAD.AES_256_GCM)

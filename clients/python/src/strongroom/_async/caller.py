@@ -94,7 +94,7 @@ class AsyncCaller:
     def in_namespace(self, name: str) -> Self:
         """The same client for the keys and tokens of a namespace. Both share their connections."""
         if not name:
-            raise ConfigurationError("the name of a namespace is not empty")
+            raise ConfigurationError("the namespace name must not be empty")
         other = copy.copy(self)
         other._namespace = checked_namespace(name)
         return other
@@ -183,7 +183,7 @@ class AsyncCaller:
     async def _once(self, address: str | None, request: Request) -> Answer:
         """Ask one node, once: this one, or the one that answered last."""
         if address is not None and address not in self._addresses:
-            raise ConfigurationError(f"{address!r} is not in {self._addresses}")
+            raise ConfigurationError(f"{address!r} must be one of the client's addresses: {self._addresses}")
         node = self._answered_last[0] if address is None else self._addresses.index(address)
         # Without a login, which needs a quorum.
         token = self._credential if isinstance(self._credential, str) else None
@@ -238,7 +238,7 @@ class AsyncCaller:
                 async for piece in response.aiter_raw():
                     content += piece
                     if len(content) > ANSWER_BYTES_MAX or time.monotonic() > until:
-                        return Failure(Happened.UNKNOWN, "the answer is too long or too slow")
+                        return Failure(Happened.UNKNOWN, "the response is too large or too slow")
             answer = Answer.of(response.status_code, response.headers, bytes(content))
             # Only a new connection can present a renewed certificate, or reach another node behind the same address.
             is_certificate_rejected = self._may_have_certificate and answer.is_unauthenticated()

@@ -63,7 +63,7 @@ class AsyncSigning(AsyncUses):
         """
         headers = headers or {}
         if reserved := sorted(headers.keys() & {"alg", "kid", "b64"}):
-            raise ValueError(f"headers must not contain {', '.join(reserved)}: the key and the JWT format decide that")
+            raise ValueError(f"headers must not contain {', '.join(reserved)}: these fields are reserved")
         payload = _jwt.payload(claims, ttl)
         while True:
             public = await AsyncKeys(self).public_key(key, version=version)
@@ -73,7 +73,9 @@ class AsyncSigning(AsyncUses):
             if signed.version == public.version:
                 return (message + b"." + signed.signature).decode()
             if version is not None:
-                raise UnexpectedAnswer(f"version {signed.version} signed, not version {public.version}")
+                raise UnexpectedAnswer(
+                    f"the server signed with key version {signed.version} instead of {public.version}"
+                )
             # The key rotated. Naming the version only now keeps the usual case working on older clusters.
             version = signed.version
 
