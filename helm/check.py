@@ -28,9 +28,9 @@ from render import CHART, Object, Release, render
 FIRST_CHART = pathlib.Path(__file__).resolve().parent / "released" / "strongroom-0.1.0.tgz"
 
 
-CONFIGURATION = CHART.parent.parent / "docs" / "configuration.md"
+CONFIGURATION = CHART.parent.parent / "docs" / "reference" / "configuration.md"
 # The pages that say how to build the chart's default image.
-INSTALL_PAGES = [CHART / "README.md", CHART.parent.parent / "docs" / "deploy.md"]
+INSTALL_PAGES = [CHART / "README.md", CHART.parent.parent / "docs" / "operating" / "deploy.md"]
 # In the notes, when the hosts must already have the image.
 LOAD_HINT = "names no registry"
 # `strongroom init` hands out the first token; pods log to stderr, and keep their names when they move.

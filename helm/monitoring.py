@@ -22,7 +22,7 @@ ROOT = CHART.parent.parent
 ALERTS = CHART / "alerts.yaml"
 TESTS = CHART.parent / "alerts-test.yaml"
 DASHBOARD = CHART.parent / "dashboard.json"
-MANUAL = ROOT / "docs" / "metrics.md"
+MANUAL = ROOT / "docs" / "reference" / "metrics.md"
 # The base URL in the manual's example.
 RUNBOOK_BASE = "https://git.example/strongroom/blob/main"
 
