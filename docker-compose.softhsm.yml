@@ -2,7 +2,7 @@
 #
 #   docker compose -f docker-compose.yml -f docker-compose.softhsm.yml up
 #
-# It is another cluster, with volumes of its own, and its files are in docker/softhsm.
+# This creates a separate cluster with its own volumes, and generates its files in docker/softhsm.
 
 services:
   setup:

@@ -1,18 +1,18 @@
-# Three nodes in three zones on one machine, for trying: one machine is one failure.
+# Runs a three-node cluster on one machine, for evaluation. The machine is a single point of failure.
 #
 #   docker compose up
 #
-# founds a cluster and says how to call it; `docker compose logs ready` says it again. The APIs are on
-# loopback only: 8443, 8453 and 8463.
+# This command creates the cluster and prints connection instructions, which you can see again with
+# `docker compose logs ready`. The APIs listen on loopback only, on ports 8443, 8453 and 8463.
 #
-# What was made for it is in the folder docker, and outlives `docker compose down`, as the volumes do:
+# These files are generated in docker/. Like the volumes, they survive `docker compose down`:
 #
-#   pin                       seals the nodes' tokens, which are files in the volumes
-#   secret, operators, grant  let the three nodes into the cluster, and so to all keys
-#   operator.pem              signs for other members, and for `restore` and `recover`: keep it elsewhere
-#   env, token, ca.pem        for callers; the token has every duty
+#   pin                       encrypts the software HSM file in each node's volume
+#   secret, operators, grant  admit the three nodes to the cluster, which gives access to every key
+#   operator.pem              authorizes new members, `restore` and `recover`; move it to a safe place
+#   env, token, ca.pem        client credentials; the token has every role
 #
-# docker-compose.softhsm.yml has the nodes use PKCS#11.
+# Add docker-compose.softhsm.yml to use SoftHSM through PKCS#11.
 
 x-node: &node
   image: strongroom:0.2.0
@@ -26,7 +26,7 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
   tmpfs: ["/tmp:size=16m"]
 
-# Runs as root once and ends: it makes files of the host.
+# Settings for one-shot containers, which run as root to create files on the host.
 x-once: &once
   image: strongroom:0.2.0
   pull_policy: never
@@ -84,7 +84,7 @@ services:
       - ./docker/operators:/run/secrets/operators:ro
       - ./docker/grant:/run/secrets/grant:ro
 
-  # Speaks to n1 through the socket in its volume.
+  # Fetches the client credentials through the admin socket in n1's volume.
   ready:
     <<: *once
     depends_on:
@@ -98,7 +98,7 @@ services:
       - ./docker/n1.toml:/etc/strongroom/node.toml:ro
       - ./docker:/docker
 
-  # The command line, where none is installed: `docker compose run --rm client status`.
+  # Runs the command-line tool without installing it: `docker compose run --rm client status`.
   client:
     image: strongroom:0.2.0
     pull_policy: never

@@ -1,12 +1,12 @@
-# Alerts for Prometheus. The chart installs them with `metrics.prometheusRule.enabled`; elsewhere name this
-# file in `rule_files`. Metrics of one cluster need a `job` or `namespace` of their own.
-# docs/reference/metrics.md describes the metrics and how to change a threshold.
-# The annotation `manual` is a page in the Strongroom repository. docs/reference/metrics.md says how to make it a link.
+# Prometheus alerts for Strongroom. Install them with the chart value `metrics.prometheusRule.enabled`, or
+# list this file in `rule_files`. Each cluster needs its own `job` or `namespace` label. The `manual`
+# annotation names a page in the Strongroom repository. docs/reference/metrics.md explains the metrics, how
+# to change thresholds and how to add runbook links.
 groups:
   - name: strongroom
     rules:
-      # A cluster of which no node answers has no metrics. Its pods may be gone or have new addresses, so it is
-      # known by the metrics that its job had in the last day.
+      # A cluster whose nodes are all down exports no metrics, and its scrape targets may be gone. The rule
+      # therefore also looks for jobs that had metrics during the last day.
       - alert: StrongroomNoLeader
         expr: |
           (
@@ -16,8 +16,8 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No node leads. Keys can neither be used nor changed.
-          description: Start the nodes that are down. `strongroom status` shows which nodes answer.
+          summary: The cluster has no leader. Keys cannot be used or changed.
+          description: Start the nodes that are down. `strongroom status` shows which nodes respond.
           manual: docs/operating/troubleshooting.md#the-cluster-has-no-leader
 
       - alert: StrongroomNoUsableHsm
@@ -25,7 +25,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: No HSM slot works. Keys cannot be used.
+          summary: Every HSM slot has failed. Keys cannot be used.
           description: "`strongroom cluster status` shows the fault of each slot."
           manual: docs/operating/troubleshooting.md#a-failing-hsm-slot
 
@@ -36,7 +36,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value | humanizePercentage }} of all requests fail."
+          summary: "{{ $value | humanizePercentage }} of requests are failing."
           description: The label `code` of strongroom_http_problems_total names the problem.
           manual: docs/reference/problems.md
 
@@ -47,7 +47,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: The cluster stops when it loses one more node.
+          summary: One more node failure will make the cluster unavailable.
           description: "`strongroom status` shows which nodes are down, behind, or without a working HSM slot."
           manual: docs/operating/operations.md#check-the-cluster
 
@@ -57,7 +57,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "`{{ $labels.setting }}` does not work on {{ $labels.instance }}."
-          description: "`strongroom status` shows the cause. The node serves without it."
+          description: "`strongroom status` shows the cause. The node is still serving requests."
           manual: docs/reference/configuration.md
 
       - alert: StrongroomSurvivesFewerLosses
@@ -68,7 +68,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The cluster survives the loss of {{ $value }} more nodes, which is fewer than it should.
+          summary: Fault tolerance is reduced. The cluster can tolerate {{ $value }} more node failures.
           description: "`strongroom status` shows which nodes are down, behind, or without a working HSM slot."
           manual: docs/operating/operations.md#check-the-cluster
 
@@ -77,8 +77,8 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: Node {{ $labels.node }} does not answer the leader.
-          description: Start it. If it does not come back, remove it with `strongroom cluster remove`.
+          summary: Node {{ $labels.node }} is not responding to the leader.
+          description: Start the node. If it is permanently lost, remove it with `strongroom cluster remove`.
           manual: docs/operating/troubleshooting.md#a-node-refuses-to-start
 
       - alert: StrongroomNodeBehind
@@ -86,8 +86,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Node {{ $labels.node }} lacks {{ $value }} log entries and does not catch up.
-          description: Its disk is full or slow, or its network is.
+          summary: Node {{ $labels.node }} is {{ $value }} log entries behind and is not catching up.
+          description: Check the node for a full disk, a slow disk or a slow network.
           manual: docs/operating/troubleshooting.md#a-failing-disk
 
       - alert: StrongroomLeaderChanges
@@ -95,7 +95,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The cluster held {{ $value | humanize }} elections in 15 minutes.
-          description: Look for slow disks, a busy machine or a slow network. For distant nodes raise `raft.heartbeat` and the times of elections.
+          description: Look for slow disks, an overloaded machine or a slow network. For distant nodes, raise `raft.heartbeat` and the election timeouts.
           manual: docs/reference/configuration.md
 
       - alert: StrongroomHsmUnhealthy
@@ -103,8 +103,8 @@ groups:
         for: 2m
         labels: {severity: warning}
         annotations:
-          summary: The HSM slot of {{ $labels.instance }} fails.
-          description: "`strongroom cluster status` shows why."
+          summary: The HSM slot of {{ $labels.instance }} is unhealthy.
+          description: "`strongroom cluster status` shows the HSM error."
           manual: docs/operating/troubleshooting.md#a-failing-hsm-slot
 
       - alert: StrongroomHsmSessionsRefused
@@ -112,8 +112,8 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The HSM of {{ $labels.instance }} refuses sessions.
-          description: Lower `hsm.workers`, or end other programs that use the device.
+          summary: The HSM of {{ $labels.instance }} is rejecting new sessions.
+          description: Lower `hsm.workers`, or stop other programs that use the device.
           manual: docs/operating/hsm.md
 
       - alert: StrongroomDiskFull
@@ -122,7 +122,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The disk of {{ $labels.instance }} is nearly full.
-          description: Free space, or enlarge the disk of `data_dir`. If the disks of a majority are full, changes are refused.
+          description: Free space, or enlarge the disk of `data_dir`. Writes fail once a majority of the nodes have full disks.
           manual: docs/operating/troubleshooting.md#a-full-disk
 
       - alert: StrongroomDiskSlow
@@ -132,8 +132,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: One in a hundred syncs on {{ $labels.instance }} takes {{ $value | humanizeDuration }} or longer.
-          description: Every change waits for a sync. If this node leads, let another one lead with `strongroom cluster transfer-leader`.
+          summary: The 99th percentile of fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}.
+          description: Every write waits for an fsync. If this node is the leader, run `strongroom cluster transfer-leader`.
           manual: docs/operating/troubleshooting.md#a-failing-disk
 
       - alert: StrongroomDamagedData
@@ -144,7 +144,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} found damaged or lost data. Strongroom repairs it from other nodes."
-          description: Check the disk, and the memory of the machine.
+          description: Check the machine's disk and memory.
           manual: docs/operating/troubleshooting.md#damage-on-a-running-node
 
       - alert: StrongroomScrubOverdue
@@ -152,8 +152,8 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not checked all its data for {{ $value | humanizeDuration }}."
-          description: The check should finish once in `storage.scrub_interval`, which is a day unless configured.
+          summary: "{{ $labels.instance }} has not completed an integrity scan for {{ $value | humanizeDuration }}."
+          description: A scan should finish every `storage.scrub_interval`, which is one day by default.
           manual: docs/operating/troubleshooting.md#damage-on-a-running-node
 
       - alert: StrongroomBackupOverdue
@@ -164,7 +164,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The last two scheduled backups are missing.
-          description: The log of the nodes and `strongroom status` say why.
+          description: The server logs and `strongroom status` show why the backups failed.
           manual: docs/operating/recovery.md#scheduled-backups
 
       # Issuers renew when half or a third of the lifetime is left.
@@ -176,7 +176,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}.
-          description: Replace the files of `[tls]`. Certificates of the cluster's own CA are renewed ten days before they expire; the log says why this failed.
+          description: Replace the certificate files in `[tls]`. If you use the built-in CA, which renews ten days before expiry, check the server log for renewal errors.
           manual: docs/operating/operations.md#rotate-the-ca-of-the-nodes-certificates
 
       - alert: StrongroomExposedKeys
@@ -184,8 +184,8 @@ groups:
         for: 1h
         labels: {severity: warning}
         annotations:
-          summary: A lost HSM can open {{ $value }} key versions.
-          description: Rotate these keys and encrypt their data again.
+          summary: A lost HSM can unwrap {{ $value }} key versions.
+          description: Rotate the exposed keys and re-encrypt their data.
           manual: docs/operating/operations.md#a-lost-or-stolen-hsm
 
       - alert: StrongroomExposedKeysUndecided
@@ -194,15 +194,15 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A lost HSM exposes {{ $value }} keys that the cluster does not rotate.
-          description: "`strongroom status` lists them. Run `strongroom key compromise` or `strongroom key accept-exposure` for each."
+          description: "`strongroom status` lists the keys. Run `strongroom key compromise` or `strongroom key accept-exposure` for each."
           manual: docs/operating/operations.md#a-lost-or-stolen-hsm
 
       - alert: StrongroomDamagedKeys
         expr: max by (namespace, job) (strongroom_kek_damaged_versions) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} key versions do not open."
-          description: The log of the leader names them. Earlier epochs of the KEK stay until these versions are destroyed.
+          summary: "{{ $value }} key versions cannot be unwrapped."
+          description: The leader's log lists the damaged versions. Old KEKs cannot be retired until you destroy those versions.
           manual: docs/operating/operations.md#rotate-the-kek
 
       - alert: StrongroomFileDescriptors
@@ -219,7 +219,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: The audit log cannot be written on {{ $labels.instance }}. Uses of keys are refused.
+          summary: The audit log cannot be written on {{ $labels.instance }}. Cryptographic operations are being rejected.
           description: Free space, or enlarge the disks. `strongroom audit status` shows the cause.
           manual: docs/operating/troubleshooting.md#the-audit-log-is-degraded-or-failing
 
@@ -229,7 +229,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The audit log is degraded on {{ $labels.instance }}.
-          description: It lacks room, a recent checkpoint or witnesses. `strongroom audit status` shows the cause.
+          description: The audit log lacks disk space, a recent checkpoint or enough witnesses. `strongroom audit status` shows the cause.
           manual: docs/operating/troubleshooting.md#the-audit-log-is-degraded-or-failing
 
       - alert: StrongroomAuditLeavesMissing
@@ -237,8 +237,8 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} lacks {{ $value }} leaves of the audit log."
-          description: It fetches them from other nodes. Start those that are down, and keep their data.
+          summary: "{{ $labels.instance }} is missing {{ $value }} audit records."
+          description: The node fetches missing records from its peers. Start any nodes that are down, and keep their data.
           manual: docs/operating/troubleshooting.md#the-audit-log-is-degraded-or-failing
 
       - alert: StrongroomAuditSinkFailing
@@ -246,8 +246,8 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Deliveries to {{ $value }} audit sinks fail.
-          description: "`strongroom audit sinks list` shows which."
+          summary: Deliveries to {{ $value }} audit sinks are failing.
+          description: "`strongroom audit sinks list` shows the failing sinks."
           manual: docs/operating/troubleshooting.md#an-audit-sink-or-witness-fails
 
       - alert: StrongroomAuditSinkBehind
@@ -255,16 +255,16 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: The audit sink {{ $labels.sink }} is {{ $value | humanize }} leaves behind.
-          description: Its receiver is down or too slow. See `strongroom audit sinks list`.
+          summary: The audit sink {{ $labels.sink }} is {{ $value | humanize }} records behind.
+          description: The sink's receiver is down or too slow. See `strongroom audit sinks list`.
           manual: docs/operating/troubleshooting.md#an-audit-sink-or-witness-fails
 
       - alert: StrongroomAuditSinkMissedLeaves
         expr: sum by (namespace, job) (increase(strongroom_audit_sink_missed_leaves_total[1h])) > 0
         labels: {severity: critical}
         annotations:
-          summary: An audit sink will never get some leaves.
-          description: Its receiver has a gap. See `strongroom audit sinks list`, and keep the exports and backups of that time.
+          summary: An audit sink has permanently missed records.
+          description: Find the sink with `strongroom audit sinks list`, and keep the audit exports and backups that cover the gap.
           manual: docs/operating/troubleshooting.md#an-audit-sink-or-witness-fails
 
       - alert: StrongroomAuditWitnessFailing
@@ -272,8 +272,8 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} witnesses do not cosign the audit log."
-          description: "`strongroom audit witnesses list` shows which."
+          summary: "{{ $value }} witnesses are not cosigning the audit log."
+          description: "`strongroom audit witnesses list` shows the failing witnesses."
           manual: docs/operating/troubleshooting.md#an-audit-sink-or-witness-fails
 
       # A failed fetch is repeated every minute.
@@ -291,6 +291,6 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: A Kubernetes API server does not review tokens. Its pods cannot log in.
+          summary: Kubernetes TokenReview requests are failing, so pods cannot log in.
           description: The leader's log has the cause. Check the API server and the binding of `system:auth-delegator`.
           manual: docs/using/access.md

@@ -1,16 +1,17 @@
-# Values of the chart. values.schema.json says what each may be; the words are those of the
-# configuration file (docs/reference/configuration.md) and of the API. README.md says what to set for real use.
+# Default values of the Strongroom chart, validated by values.schema.json. Many correspond to keys in
+# docs/reference/configuration.md. See "Production settings" in README.md before production use.
 
-# Voting nodes: an odd number. 3 survive the loss of one, 5 of two. May be changed at any time.
+# Number of voting nodes: 1, 3, 5 or 7. Three tolerate one failure, and five tolerate two. You can change
+# this at any time.
 replicas: 3
 
 image:
   # No image is published. This is the name that the `docker build` in README.md ("The image") produces:
   # load that image onto every host, or push it to your registry and set its name here.
   repository: strongroom
-  # The chart's appVersion when empty.
+  # Defaults to the chart's appVersion.
   tag: ""
-  # sha256:...; the tag is then only for people.
+  # Image digest (sha256:...), which takes precedence over the tag.
   digest: ""
   # A loaded image needs IfNotPresent or Never. Always works only with a registry.
   pullPolicy: IfNotPresent
@@ -20,85 +21,83 @@ nameOverride: ""
 fullnameOverride: ""
 clusterDomain: cluster.local
 
-# The zone of each node, by its ordinal, for clusters before Kubernetes 1.35. Empty: the zone of the
-# host, where Kubernetes tells it. This names zones and places nothing. A changed zone is seen at the
-# node's next start.
+# Zone name of each pod, in ordinal order. If empty, Kubernetes 1.35 and later supply the host's zone. Zones
+# do not affect scheduling. A change takes effect when the pod restarts.
 zones: []
 
-# How the nodes found their cluster by themselves, and how a node that lost its volume comes back.
+# Settings with which the nodes form a cluster automatically, and rejoin after losing a volume.
 bootstrap:
-  # A Secret of yours whose key `secret` holds at least 32 characters. WHO HAS IT IS ADMITTED TO THE KEK,
-  # and so opens every key: keep it like a PIN. Empty: `helm install` makes the Secret <name>-bootstrap
-  # once, and `helm uninstall` leaves it. Whoever renders without a cluster (helm template, Argo CD) gets
-  # none, since each rendering would make another one: make it before, or the pods wait for it:
+  # An existing Secret whose key `secret` holds at least 32 characters. ANYONE WITH THIS SECRET CAN JOIN THE
+  # CLUSTER AND DECRYPT EVERY KEY. If empty, `helm install` generates the Secret <name>-bootstrap, and `helm
+  # uninstall` keeps it. With `helm template` or Argo CD, which would generate a new value on every
+  # rendering, the pods wait until you create the Secret yourself:
   #   kubectl create secret generic <name>-bootstrap --from-literal=secret=$(openssl rand -hex 32)
   secretName: ""
-  # true: secretName also holds `operators` and `grant`: your operators' public keys, and the admission
-  # that they signed. `strongroom operator grant` writes all three. Without them the founder makes an
-  # operator key on the spot, IN THE CLUSTER: fit for trying, until `strongroom init` puts yours in force.
+  # Set to true if the Secret also holds the `operators` and `grant` files from `strongroom operator grant`.
+  # Without these files, the first node generates an operator key INSIDE THE CLUSTER, which is suitable only
+  # for evaluation until you replace it with `strongroom init`.
   signed: false
-  # The same two as text (--set-file); neither is secret. secretName holds the secret that belongs to them.
+  # Contents of the `operators` and `grant` files (--set-file), as an alternative to `signed`. Neither is
+  # confidential. secretName must hold the secret that was generated with them.
   operators: ""
   grant: ""
-  # within: nobody can give himself a role that he lacks. open: admins and operators can. It counts only
-  # when the cluster is founded. Empty: within.
+  # With `within` (the default), callers cannot grant themselves roles that they lack. With `open`, admins
+  # and operators can. Applies only when the cluster is first created.
   minting: ""
 
 hsm:
-  # embedded: a sealed file beside the data, for trying out. pkcs11: a real device.
+  # `embedded` is a file-based software HSM for evaluation. `pkcs11` uses a real device.
   kind: embedded
   pinSecret:
-    # An existing Secret with the PIN; the chart never makes one. Without it a node with the embedded
-    # token makes a PIN IN ITS VOLUME: whoever copies that volume, or a snapshot of it, opens every key.
-    # When the Secret appears, the token is sealed anew at the next start. A device waits for its PIN, and
-    # so does every node where another name is set.
+    # An existing Secret with the HSM PIN; the chart never creates it. If the Secret is missing, a node with
+    # the embedded token stores a generated PIN ON ITS VOLUME, so a copy of the volume reveals every key.
+    # The node switches to the Secret's PIN at the first restart after you create it. With pkcs11, or with a
+    # non-default name here, the pods wait for the Secret.
     name: strongroom-pin
     key: pin
-  # pkcs11: the library (README.md shows ways to bring it in) and the token of each node; `{pod}` is the
-  # pod's name. No two nodes may share a token.
+  # For pkcs11: the path of the library (see README.md) and the label of each node's token. `{pod}` expands
+  # to the pod's name. Nodes that share a token fail together.
   module: ""
   tokenLabel: "{pod}"
-  # Serial numbers by ordinal, where labels repeat. A changed one is seen at the node's next start.
+  # Token serial numbers in pod order, needed if labels are not unique. Changes apply at the next restart.
   serials: []
   # Weaknesses of the device that you accept: unenforced-templates, kek-in-memory (docs/operating/hsm.md).
   accept: []
-  # The PIN is typed at the device; there is no pinSecret.
+  # Set to true if the PIN is entered on the device. pinSecret is then unused.
   protectedAuthentication: false
-  # Sessions, and the time for one call.
+  # Number of HSM worker sessions, and the timeout for one HSM call.
   workers: 4
   deadline: 5s
-  # Variables that the library reads.
+  # Environment variables for the PKCS#11 library.
   environment: {}
 
 api:
-  # Names and addresses under which callers reach the Service besides, from outside for example: they
-  # go into the certificates that the cluster issues. One that is added after the founding must also be
-  # allowed: `strongroom cluster settings --allow-name HOST`.
+  # Additional DNS names and IP addresses for the API certificates, such as an external load balancer's. If
+  # you add a name after installation, also run `strongroom cluster settings --allow-name HOST`.
   names: []
-  # How long a connection of a known caller may idle: longer than a balancer before it keeps its own.
-  # Empty: 620s.
+  # Idle timeout of authenticated connections (default 620s). Set it above your load balancer's.
   idle_timeout: ""
-  # For how long a node that hears from no leader answers reads with `?consistency=stale`. Empty: 10s.
+  # How long a node without a leader still serves `?consistency=stale` reads (default 10s).
   stale_max: ""
-  # Balancers that are believed when they say from which address a caller comes, such as 10.0.8.0/24.
-  # WHOEVER HAS SUCH AN ADDRESS CAN NAME ANY OTHER: do not list the network of all pods.
+  # Proxies that are trusted to report the client's address, such as 10.0.8.0/24. A TRUSTED HOST CAN CLAIM
+  # ANY CLIENT ADDRESS, so do not list the whole pod network.
   trusted_proxies: []
-  # true: they say it in a header of the PROXY protocol, version 2. false: in X-Forwarded-For.
+  # Read the client's address from a PROXY protocol version 2 header instead of X-Forwarded-For.
   proxy_protocol: false
 
-# Who calls (docs/using/access.md). Issuers, bindings and policies are added to the running cluster.
+# Authentication settings. Add issuers, bindings and policies to the running cluster (docs/using/access.md).
 access:
-  # Where nodes may connect for the keys of issuers, each as `host` or `host:port`. Empty: anywhere.
+  # Identity provider hosts that nodes may contact, as `host` or `host:port`. If empty, all are allowed.
   hosts: []
-  # Failed authentications of one address before it is answered 429; 0: no limit. Empty: 20.
+  # Failed authentications per client address before it gets status 429 (default 20). 0 disables the limit.
   failures_max: ""
-  # Lets the nodes ask this Kubernetes for its keys, and whether the token of a pod is still good. They
-  # get a token of their own account and the cluster's CA for it.
+  # Lets the nodes fetch this Kubernetes cluster's token signing keys and call its TokenReview API. Mounts a
+  # service account token and the Kubernetes CA into the pods.
   tokenReview:
     enabled: false
-    # Of the API server. Empty: https://kubernetes.default.svc.
+    # URL of the Kubernetes API server (default https://kubernetes.default.svc).
     url: ""
-    # false: you bind the ClusterRole system:auth-delegator to the nodes' account yourself.
+    # Set to false to bind the ClusterRole system:auth-delegator to the service account yourself.
     bind: true
   # Credentials for TokenReviews at other Kubernetes clusters. Each entry has the `url` of an API server, and
   # the `secretName` of a Secret whose key `token` holds a token with system:auth-delegator there.
@@ -106,7 +105,7 @@ access:
 
 # An HTTP CONNECT proxy for connections to issuers, audit sinks and witnesses.
 outbound:
-  # http://host:port. Empty: nodes connect directly.
+  # Proxy URL, as http://host:port. If empty, nodes connect directly.
   proxy: ""
   # A Secret whose key `credentials` holds user:password.
   proxySecretName: ""
@@ -114,39 +113,39 @@ outbound:
   noProxy: []
 
 tls:
-  # A Secret of type kubernetes.io/tls for the API; without it the cluster's own CA issues and
-  # renews the certificates. Peers never use it: they authenticate by keys in their slots.
+  # A kubernetes.io/tls Secret for the API. If empty, Strongroom's built-in CA issues and renews the
+  # certificates. Connections between nodes always authenticate with keys in the HSMs instead.
   secretName: ""
-  # Or a certificate by cert-manager: `issuerRef` as in its Certificate, and `dnsNames` for an issuer
-  # that signs no internal names.
+  # Requests the API certificate from cert-manager. Set `issuerRef` as in a Certificate, and `dnsNames` if
+  # the issuer does not sign cluster-internal names.
   certManager: {}
 
-# Empty ones are left to the node: its own fit members up to 150 ms apart, there and back.
+# Raft timing. The defaults suit round-trip times of up to 150 ms between nodes.
 raft:
   heartbeat: ""
   election_min: ""
   election_max: ""
 
-# Sections of the configuration file, as they are there. `format_max` keeps the way back open after an
-# upgrade; `keys` and `age`; `reserve` and `scrub_interval`.
+# Passed through to the configuration file: node.format_max (see docs/operating/upgrade.md), cache.keys,
+# cache.age, storage.reserve and storage.scrub_interval.
 node: {}
 cache: {}
 storage: {}
 
-# Scheduled backups: `interval`, `recipients` (public keys), `keep`, and `volume`, where they go: a volume
-# source that every pod can write to, such as `nfs` or `persistentVolumeClaim`. They also archive
-# the audit log there, and no node ever deletes that archive; `audit: false` leaves it out.
+# Scheduled backups. Set `interval`, `recipients` (public keys), `keep` and `volume`, a volume source that
+# every pod can write to, such as `nfs` or `persistentVolumeClaim`. The audit log is also archived there and
+# never deleted, unless you set `audit: false`.
 backup: {}
 
-# The audit log. Empty ones are left to the node.
+# Audit log settings. Empty values use the server's defaults.
 audit:
-  # The first part of the log's origin. It counts only when the log begins.
+  # Prefix of the audit log's name (origin) in checkpoints. Applies only when the log is first created.
   name: ""
-  # A limit for the log in each volume, such as 2GiB. It takes half of the volume at most.
+  # Maximum size of the audit log per node, such as 2GiB. The log never exceeds half of the volume.
   sizeMax: ""
-  # The folder for file sinks: a path of extraVolumeMounts. Empty: in the node's own volume.
+  # Directory for file sinks, mounted with extraVolumeMounts. Defaults to the node's data volume.
   files: ""
-  # Where nodes may connect for sinks and witnesses, each as `host` or `host:port`. Empty: anywhere.
+  # Sink and witness hosts that nodes may contact, as `host` or `host:port`. If empty, all are allowed.
   hosts: []
   # `host:port` of an HTTP CONNECT proxy, through which witnesses are reached.
   witnessProxy: ""
@@ -158,28 +157,26 @@ log:
   level: info
 
 metrics:
-  # The admin listener (metrics, in the clear) stays on loopback unless this is set; then those whom
-  # networkPolicy.scrapers names may scrape it.
+  # Serves metrics over plain HTTP to networkPolicy.scrapers. If false, metrics listen on loopback only.
   expose: false
   serviceMonitor:
     enabled: false
     interval: 30s
     labels: {}
-  # The alerts of alerts.yaml, for the Prometheus Operator. It may look for rules by their labels.
+  # Installs alerts.yaml as a PrometheusRule. Set `labels` if your Prometheus selects rules by label.
   prometheusRule:
     enabled: false
     labels: {}
-    # The URL at which a browser shows your copy of the repository, such as
-    # https://git.example/strongroom/blob/main. Each alert then has a `runbook_url`. Empty: alerts have
-    # no link, and only name their page in the annotation `manual`.
+    # Web URL of your copy of the repository, such as https://git.example/strongroom/blob/main. If set, each
+    # alert gets a `runbook_url`. The `manual` annotation always names the relevant page.
     runbookBaseUrl: ""
 
 service:
   type: ClusterIP
   annotations: {}
-  # Empty: the cluster's default family. PreferDualStack: IPv4 and IPv6 where the cluster has both.
+  # Set to PreferDualStack for both IPv4 and IPv6. Defaults to the Kubernetes cluster's primary family.
   ipFamilyPolicy: ""
-  # Local: callers of a LoadBalancer or NodePort keep their addresses. Empty: Cluster, which hides them.
+  # Set to Local to preserve client addresses behind a LoadBalancer or NodePort. The default hides them.
   externalTrafficPolicy: ""
 
 networkPolicy:
@@ -189,7 +186,8 @@ networkPolicy:
   callers: []
   scrapers: []
 
-# Kubernetes lets nobody change the class later, nor the size in here: README.md says how volumes grow.
+# The storage class cannot change after installation. To change the size, see "A larger volume" in
+# README.md.
 persistence:
   storageClassName: ""
   size: 10Gi
@@ -206,23 +204,24 @@ serviceAccount:
 
 podAnnotations: {}
 podLabels: {}
-# Over the chart's own contexts; `null` takes a key out (OpenShift chooses runAsUser and fsGroup itself).
+# Merged over the chart's security contexts. Use `null` to remove a key, such as runAsUser and fsGroup on
+# OpenShift.
 podSecurityContext: {}
 securityContext: {}
 priorityClassName: ""
 nodeSelector: {}
 tolerations: []
-# Two nodes on one host fail together, so no two are placed on one; `preferred` for small clusters.
+# `required` puts each pod on a different host. Use `preferred` if you have fewer hosts than replicas.
 antiAffinity: required
-# Empty: spread over zones as evenly as it goes.
+# If empty, pods are spread across zones as evenly as possible.
 topologySpreadConstraints: []
 
-# How many nodes a drain of hosts may take at once: as many as the quorum can spare.
+# Limits simultaneous pod evictions so that a quorum remains.
 podDisruptionBudget:
   enabled: true
 
-# A PKCS#11 library, its configuration and its daemon come in this way. A daemon that the library needs
-# is an init container with `restartPolicy: Always`: it then ends after the node, not before.
+# Use these values to add a PKCS#11 library, its configuration and its daemon. Run the daemon as an init
+# container with `restartPolicy: Always`, so that it stops after Strongroom does.
 extraInitContainers: []
 extraContainers: []
 extraVolumes: []
@@ -230,23 +229,22 @@ extraVolumeMounts: []
 extraEnv: []
 
 drain:
-  # A pod that is told to end goes on voting until the cluster can spare it, for this long at most
-  # (a number with s, m or h). With one node down an update therefore waits instead of taking the quorum.
+  # How long a terminating pod keeps running while the quorum depends on it (a number with s, m or h). This
+  # pauses a rolling update while another node is down.
   timeout: 24h
 
-# After that, or when a probe failed: time to hand leadership over and to finish what was begun.
+# Time to transfer leadership and finish requests, after the drain or after a failed probe.
 terminationGracePeriodSeconds: 60
-# How long a start may take; a large state that has to be built anew needs more.
+# Startup timeout. Increase it if a node may have to rebuild a large state.
 startupSeconds: 300
 
-# The pods run nothing, and hold their volumes: for `strongroom recover` and `restore` (README.md).
+# Mounts the volumes without starting the server, for `strongroom recover` and `restore` (see README.md).
 maintenance: false
 
 upgrade:
-  # An upgrade from chart 0.1 is refused while a pod is not ready: it would take the quorum away.
-  # true: upgrade anyway.
+  # Set to true to upgrade from chart 0.1 even though a pod is not ready, which can break the quorum.
   anyway: false
 
 test:
-  # What `helm test` asks with: any image that has curl.
+  # Image used by `helm test`. Any image that contains curl works.
   image: docker.io/curlimages/curl:8.11.1

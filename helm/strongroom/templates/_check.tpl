@@ -8,31 +8,31 @@ reasons at once.
 {{- $replicas := int .Values.replicas -}}
 {{- $name := include "strongroom.fullname" . -}}
 {{- if not (regexMatch "^[a-z]([-a-z0-9]*[a-z0-9])?$" $name) -}}
-{{- $reasons = append $reasons (printf "the name %q can not be a Service's: small letters, digits and `-`, a letter first. Choose another release name, or fullnameOverride" $name) -}}
+{{- $reasons = append $reasons (printf "the name %q can not be a Service's name: it must start with a letter and contain only lowercase letters, digits and `-`. Choose another release name, or set fullnameOverride" $name) -}}
 {{- end -}}
 
 {{- if regexMatch "^v?0\\.1\\." .Values.image.tag -}}
-{{- $reasons = append $reasons (printf "image.tag is %s, which does not know the configuration of this chart: 0.2.0 or later" .Values.image.tag) -}}
+{{- $reasons = append $reasons (printf "image.tag is %s, but must be 0.2.0 or later to read this chart's configuration" .Values.image.tag) -}}
 {{- end -}}
 {{- if hasKey ((.Values.backup).volume | default dict) "emptyDir" -}}
-{{- $reasons = append $reasons "backup.volume is an emptyDir: the backups would go with the pod" -}}
+{{- $reasons = append $reasons "backup.volume must not be an emptyDir, because the backups would be deleted with the pod" -}}
 {{- end -}}
 {{- if and .Values.zones (lt (len .Values.zones) $replicas) -}}
-{{- $reasons = append $reasons (printf "zones names %d nodes, replicas is %d" (len .Values.zones) $replicas) -}}
+{{- $reasons = append $reasons (printf "zones names %d nodes, replicas is %d: you must list a zone for every replica" (len .Values.zones) $replicas) -}}
 {{- end -}}
 {{- if and .Values.hsm.serials (lt (len .Values.hsm.serials) $replicas) -}}
-{{- $reasons = append $reasons (printf "hsm.serials names %d tokens, replicas is %d" (len .Values.hsm.serials) $replicas) -}}
+{{- $reasons = append $reasons (printf "hsm.serials names %d tokens, replicas is %d: you must list a serial number for every replica" (len .Values.hsm.serials) $replicas) -}}
 {{- end -}}
 
 {{- if and (eq .Values.hsm.kind "pkcs11") (not .Values.hsm.module) -}}
-{{- $reasons = append $reasons "hsm.module is missing: the path of the device's PKCS#11 library" -}}
+{{- $reasons = append $reasons "hsm.module must be set to the path of the device's PKCS#11 library" -}}
 {{- end -}}
 {{- if and .Release.IsInstall .Values.hsm.module (eq .Values.hsm.kind "embedded") -}}
-{{- $reasons = append $reasons "hsm.module is for hsm.kind=pkcs11: with `embedded` a file guards the keys" -}}
+{{- $reasons = append $reasons "hsm.module requires hsm.kind=pkcs11: the embedded token does not load a library" -}}
 {{- end -}}
 {{- range $label := list "app.kubernetes.io/name" "app.kubernetes.io/instance" -}}
 {{- if hasKey ($values.podLabels | default dict) $label -}}
-{{- $reasons = append $reasons (printf "podLabels can not set %s: by it the pods are found" $label) -}}
+{{- $reasons = append $reasons (printf "podLabels must not set %s, which the chart uses to select its pods" $label) -}}
 {{- end -}}
 {{- end -}}
 
@@ -49,46 +49,46 @@ reasons at once.
 {{- end -}}
 {{- with (.Values.cache).age -}}
 {{- if gt (include "strongroom.milliseconds" . | atoi) 86400000 -}}
-{{- $reasons = append $reasons (printf "cache.age is %s, at most 24h" .) -}}
+{{- $reasons = append $reasons (printf "cache.age is %s, but must be at most 24h" .) -}}
 {{- end -}}
 {{- end -}}
 {{- with (.Values.storage).scrub_interval -}}
 {{- if lt (include "strongroom.milliseconds" . | atoi) 60000 -}}
-{{- $reasons = append $reasons (printf "storage.scrub_interval is %s, at least 1m" .) -}}
+{{- $reasons = append $reasons (printf "storage.scrub_interval is %s, but must be at least 1m" .) -}}
 {{- end -}}
 {{- end -}}
 {{- with (.Values.storage).reserve -}}
 {{- $unit := regexFind "[A-Za-z]+$" . -}}
 {{- if lt (mul (trimSuffix $unit . | atoi) (get (dict "MiB" 1 "GiB" 1024 "TiB" 1048576) $unit)) 256 -}}
-{{- $reasons = append $reasons (printf "storage.reserve is %s, at least 256MiB" .) -}}
+{{- $reasons = append $reasons (printf "storage.reserve is %s, but must be at least 256MiB" .) -}}
 {{- end -}}
 {{- end -}}
 
 {{- if and (.Values.metrics.serviceMonitor).enabled (not .Values.metrics.expose) -}}
-{{- $reasons = append $reasons "metrics.serviceMonitor needs metrics.expose: nothing can scrape loopback" -}}
+{{- $reasons = append $reasons "metrics.serviceMonitor needs metrics.expose=true, because metrics otherwise listen on loopback only" -}}
 {{- end -}}
 {{- if and (.Values.api).proxy_protocol (not (.Values.api).trusted_proxies) -}}
-{{- $reasons = append $reasons "api.proxy_protocol needs api.trusted_proxies: the addresses of the balancers" -}}
+{{- $reasons = append $reasons "api.proxy_protocol needs api.trusted_proxies to list the addresses of your load balancers" -}}
 {{- end -}}
 {{- if and (or (.Values.outbound).proxySecretName (.Values.outbound).noProxy) (not (.Values.outbound).proxy) -}}
 {{- $reasons = append $reasons "outbound.proxySecretName and outbound.noProxy need outbound.proxy" -}}
 {{- end -}}
 {{- if and .Values.service.externalTrafficPolicy (eq .Values.service.type "ClusterIP") -}}
-{{- $reasons = append $reasons "service.externalTrafficPolicy is for the types LoadBalancer and NodePort" -}}
+{{- $reasons = append $reasons "service.externalTrafficPolicy requires service.type to be LoadBalancer or NodePort" -}}
 {{- end -}}
 {{- if and .Values.tls.secretName (.Values.tls.certManager).issuerRef -}}
-{{- $reasons = append $reasons "tls.secretName and tls.certManager exclude each other" -}}
+{{- $reasons = append $reasons "tls.secretName and tls.certManager exclude each other: set only one" -}}
 {{- end -}}
 
 {{- with .Values.bootstrap -}}
 {{- if ne (empty .operators) (empty .grant) -}}
-{{- $reasons = append $reasons "bootstrap.operators and bootstrap.grant are needed together: `strongroom operator grant` writes both" -}}
+{{- $reasons = append $reasons "bootstrap.operators and bootstrap.grant must be set together: `strongroom operator grant` writes both" -}}
 {{- end -}}
 {{- if and .signed .operators -}}
-{{- $reasons = append $reasons "bootstrap.signed and bootstrap.operators exclude each other: the one takes them from the Secret, the other is their text" -}}
+{{- $reasons = append $reasons "bootstrap.signed and bootstrap.operators exclude each other: supply the operators' public keys either in the Secret or as a value" -}}
 {{- end -}}
 {{- if and (or .signed .operators) (not .secretName) -}}
-{{- $reasons = append $reasons "bootstrap.secretName is missing: the operators signed for a secret, which `strongroom operator grant` wrote as well" -}}
+{{- $reasons = append $reasons "bootstrap.secretName must name a Secret that holds the `secret` file from `strongroom operator grant`" -}}
 {{- end -}}
 {{- end -}}
 
@@ -104,13 +104,13 @@ reasons at once.
 {{- /* Another unit may be the same size: Kubernetes writes it as it likes. */ -}}
 {{- $wanted := $values.persistence.size -}}
 {{- if and (eq $unit (regexFind "[A-Za-z]+$" $wanted)) (ne (trimSuffix $unit $size | float64) (trimSuffix $unit $wanted | float64)) -}}
-{{- $reasons = append $reasons (printf "persistence.size is %s, and the volumes were made with %s: README.md, \"A larger volume\"" $wanted $size) -}}
+{{- $reasons = append $reasons (printf "persistence.size is %s, but the volumes were created with %s. To resize them, see README.md, \"A larger volume\"" $wanted $size) -}}
 {{- end -}}
 {{- end -}}
 {{- $files := (lookup "v1" "ConfigMap" .Release.Namespace (printf "%s-config" $name)).data | default dict -}}
 {{- with index $files (printf "%s-0.toml" $name) -}}
 {{- if and (eq $replicas 1) (not (contains (printf "kind = %q" $values.hsm.kind) .)) -}}
-{{- $reasons = append $reasons "hsm.kind: one node alone can not change its slot, the keys would be lost with the old one. Set replicas=3 first" -}}
+{{- $reasons = append $reasons "hsm.kind cannot change in a single-node cluster, because the keys would be lost with the old HSM slot. Set replicas=3 first" -}}
 {{- end -}}
 {{- end -}}
 {{- with include "strongroom.upgrade.refusal" (dict "running" $running "image" (include "strongroom.image" .)) -}}
@@ -144,9 +144,9 @@ Kubernetes replaces them from the last one on, whoever else is down: of three, o
 {{- $ready := int ((.status).readyReplicas) -}}
 {{- if $held -}}
 {{- else if $same -}}
-{{- printf "the pods of %s run %s already, which does not know the configuration of this chart. Set image.tag to a later one" .metadata.name $image -}}
+{{- printf "the pods of %s run %s already, which cannot read this chart's configuration. Set image.tag to a later version" .metadata.name $image -}}
 {{- else if and (gt $ready 0) (lt $ready (int .spec.replicas)) -}}
-{{- printf "%d of %d pods of %s are ready. This upgrade would take another one away and with it the quorum. Bring all back first (kubectl -n %s get pods)" $ready (int .spec.replicas) .metadata.name .metadata.namespace -}}
+{{- printf "%d of %d pods of %s are ready. Upgrading would stop another pod and could break the quorum. Make all pods ready first (kubectl -n %s get pods)" $ready (int .spec.replicas) .metadata.name .metadata.namespace -}}
 {{- end -}}
 {{- end -}}
 {{- end -}}
