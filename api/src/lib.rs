@@ -1,63 +1,27 @@
-//! The HTTP API: routes, and the edge that takes a request to the node that leads.
+//! The native REST API: translates HTTP and JSON to the gateway's typed requests, and back.
 //!
-//! One straight line a request: `serve` (TLS, connections), the axum router, `edge` (parse what came
-//! with the request, find the leader, repeat safely), a handler (one resource a file), the service of
-//! its noun.
-//! What fails becomes HTTP in `problem` and nowhere else.
+//! The router (`routes`) passes a request to `frontend`, which runs one of the `handlers` inside
+//! the gateway's admission checks. `problem` maps every error to HTTP.
 //!
-//! Deliberately absent: authentication and authorization (`decision` decides them on the view that a
-//! verb reads), the log, the slot. This crate can not name them.
+//! This crate makes no access decisions, and must not depend on the services, storage or the HSM.
 
 #![forbid(unsafe_code)]
 
-mod agreement;
-mod answer;
-mod audit_log;
-mod auth;
-mod backup;
-mod batch;
-mod bindings;
-mod call;
-mod cluster;
-mod conditional;
-mod door;
-mod headers;
-mod issuers;
-mod jwk;
-mod keys;
-mod kits;
-mod lifecycle;
-mod machines;
-mod members;
+mod convert;
+mod frontend;
+mod handlers;
+mod legacy;
 mod metrics;
-mod namespaces;
-mod older;
 mod openapi;
-mod page;
 mod pages;
-mod policies;
+mod parse;
 mod problem;
-mod public;
-mod render;
-mod reply;
-mod route;
+mod protocol;
+mod response;
 mod routes;
-mod serve;
-mod settings;
-mod signing;
-mod single;
-mod sinks;
-mod status;
-mod sys;
-mod table;
-mod tokens;
-mod transfer;
-mod uses;
-mod versions;
-mod witnesses;
 
-pub use door::Options;
+pub use gateway::listener::ServeOptions;
+pub use legacy::serve_forwarded;
 pub use metrics::METRICS;
-pub use older::serve_forwarded;
+pub use protocol::RestProtocol;
 pub use routes::router;
-pub use serve::{AllStrangers, Callers, ServeOptions, serve};

@@ -15,7 +15,7 @@ mod schemas;
 use serde_json::{Map, Value, json};
 
 use self::schemas::Schemas;
-use crate::route::Route;
+use crate::routes::route::Route;
 
 const ABOUT: &str = "\
 Strongroom keeps keys, and encrypts and decrypts with them. Any node of the cluster serves every request.

@@ -1,16 +1,17 @@
 //! The only place where an error becomes HTTP (RFC 9457).
 
-use axum::http::HeaderValue;
-use gateway::Whole;
+use axum::http::{HeaderValue, StatusCode};
+use gateway::listener::Overload;
+use gateway::{AuditTarget, BodyError, GatewayError, LegacyResponse, RequestError};
 use model_types::{Action, NodeId};
 use pipeline::Error;
 use tracing::{error, warn};
 use wire::Code;
 use wire::body::Malformed;
 
+use crate::legacy;
 use crate::metrics::{PROBLEMS, ProblemCode};
-use crate::older;
-use crate::reply::{Reply, Wanted};
+use crate::response::reply::{HeaderHint, Reply};
 
 /// Seconds after which a caller may try again what a node could not serve.
 const RETRY_AFTER_SECONDS: u32 = 1;
@@ -18,11 +19,15 @@ const RETRY_AFTER_SECONDS: u32 = 1;
 /// The same for every cause: which one it was would help to forge a ciphertext.
 const NOT_OPENED: &str = "the key, the `aad` or the bytes are not those of the encryption";
 
+/// Mentions redirects, because most clients drop the header when they follow one to another host.
+const NO_CREDENTIAL: &str =
+    "there is no `Authorization`: clients leave it out when they follow a redirect";
+
 /// Why a handler gives no answer of its own.
 #[derive(Debug)]
-pub(crate) enum Refusal {
+pub(crate) enum ApiError {
     /// The request can not be read, or not as it stands. Only callers who are known are told what is wrong.
-    Unread(Box<Problem>),
+    BadRequest(Box<Problem>),
     /// The caller is told.
     Problem(Box<Problem>),
     /// Everything was checked and nothing was done, as `dry_run` asks.
@@ -34,12 +39,12 @@ pub(crate) enum Refusal {
     /// It may have happened, or may yet.
     Unknown,
     /// The caller wants to ask the leader itself, which answers at this address.
-    Elsewhere {
+    LeaderAddress {
         address: String,
     },
     Redirect(HeaderValue),
     /// What a leader answered whose program is older than format 4.
-    Whole(Whole),
+    LegacyResponse(LegacyResponse),
 }
 
 /// What a caller is told; the cause goes to the log and not to the caller.
@@ -47,7 +52,7 @@ pub(crate) enum Refusal {
 pub(crate) struct Problem {
     pub(crate) told: wire::Problem,
     cause: Option<String>,
-    wanted: Option<Wanted>,
+    wanted: Option<HeaderHint>,
     /// What is not found will be there soon.
     is_early: bool,
 }
@@ -64,7 +69,10 @@ impl Problem {
     /// A body in a content coding, of which none is supported.
     pub(crate) fn coded() -> Self {
         let detail = "a body has no `Content-Encoding`";
-        Self { wanted: Some(Wanted::NoCoding), ..Self::because(Code::UnsupportedMediaType, detail) }
+        Self {
+            wanted: Some(HeaderHint::NoCoding),
+            ..Self::because(Code::UnsupportedMediaType, detail)
+        }
     }
 
     pub(crate) fn not_yet(detail: &str) -> Self {
@@ -105,13 +113,13 @@ impl Problem {
     }
 }
 
-impl From<Malformed> for Refusal {
+impl From<Malformed> for ApiError {
     fn from(Malformed(detail): Malformed) -> Self {
         Self::malformed(detail)
     }
 }
 
-impl Refusal {
+impl ApiError {
     pub(crate) fn malformed(detail: impl Into<String>) -> Self {
         Self::unread(Code::Malformed, detail)
     }
@@ -119,7 +127,7 @@ impl Refusal {
     /// A request that did not arrive in time (RFC 9110, 15.5.9). Its code is one that every client knows.
     pub(crate) fn late(detail: impl Into<String>) -> Self {
         let told = wire::Problem { status: 408, ..wire::Problem::new(Code::Malformed) };
-        Self::Unread(Box::new(Problem::of(told.detail(detail))))
+        Self::BadRequest(Box::new(Problem::of(told.detail(detail))))
     }
 
     pub(crate) fn invalid(detail: impl Into<String>) -> Self {
@@ -131,28 +139,58 @@ impl Refusal {
     }
 
     fn unread(code: Code, detail: impl Into<String>) -> Self {
-        Self::Unread(Box::new(Problem::because(code, detail)))
+        Self::BadRequest(Box::new(Problem::because(code, detail)))
     }
 
     pub(crate) fn internal(cause: impl Into<String>) -> Self {
         Problem::internal(cause.into()).into()
     }
 
-    /// Whether a credential was shown, and refused.
-    pub(crate) fn refuses_credential(&self) -> bool {
-        matches!(self, Self::Problem(it) if it.told.code == Code::Unauthenticated && it.told.detail.is_none())
+    /// Classifies this error for the gateway. `target` is called only if the rejection is audited.
+    pub(crate) fn classify(self, target: impl FnOnce() -> AuditTarget) -> RequestError<Self> {
+        match &self {
+            Self::BadRequest(problem) if problem.told.code == Code::InvalidArgument => {
+                RequestError::Invalid(self, Box::new(target()))
+            }
+            Self::BadRequest(problem) if problem.told.code == Code::NotFound => {
+                RequestError::NotFound(self, Box::new(target()))
+            }
+            Self::BadRequest(_) => RequestError::Malformed(self),
+            // A rejected credential never has a detail; a missing or malformed one always does.
+            Self::Problem(problem) if problem.told.code == Code::Unauthenticated => {
+                match problem.told.detail {
+                    None => GatewayError::Service(Error::Unauthenticated).into(),
+                    Some(_) => RequestError::Unauthenticated(self),
+                }
+            }
+            Self::Problem(problem) if problem.wanted == Some(HeaderHint::Credential) => {
+                GatewayError::TooManyFailures.into()
+            }
+            Self::LegacyResponse(whole)
+                if legacy::reply(whole).is_some_and(|it| it.status == StatusCode::UNAUTHORIZED) =>
+            {
+                RequestError::Unauthenticated(self)
+            }
+            Self::Problem(_)
+            | Self::DryRun
+            | Self::NotLeader { .. }
+            | Self::Unknown
+            | Self::LeaderAddress { .. }
+            | Self::Redirect(_)
+            | Self::LegacyResponse(_) => RequestError::Other(self),
+        }
     }
 
     /// The problem, where it is one that stands by itself.
     pub(crate) fn into_problem(self) -> Result<Problem, Self> {
         match self {
-            Self::Unread(problem) | Self::Problem(problem) => Ok(*problem),
+            Self::BadRequest(problem) | Self::Problem(problem) => Ok(*problem),
             Self::DryRun
             | Self::NotLeader { .. }
             | Self::Unknown
-            | Self::Elsewhere { .. }
+            | Self::LeaderAddress { .. }
             | Self::Redirect(_)
-            | Self::Whole(_) => Err(self),
+            | Self::LegacyResponse(_) => Err(self),
         }
     }
 
@@ -169,27 +207,27 @@ impl Refusal {
                 Problem::because(Code::CryptographicFailure, not_opened(action)).into()
             }
             Self::Problem(_)
-            | Self::Unread(_)
+            | Self::BadRequest(_)
             | Self::DryRun
             | Self::NotLeader { .. }
             | Self::Unknown
-            | Self::Elsewhere { .. }
+            | Self::LeaderAddress { .. }
             | Self::Redirect(_)
-            | Self::Whole(_) => self,
+            | Self::LegacyResponse(_) => self,
         }
     }
 
     /// What the caller is told.
     pub(crate) fn reply(self, request_id: &str) -> Reply {
         match self {
-            Self::Unread(problem) | Self::Problem(problem) => problem.reply(request_id),
+            Self::BadRequest(problem) | Self::Problem(problem) => problem.reply(request_id),
             Self::DryRun => Reply::dry_run(),
-            Self::NotLeader { .. } | Self::Elsewhere { .. } => {
+            Self::NotLeader { .. } | Self::LeaderAddress { .. } => {
                 Problem::new(Code::NoLeader).reply(request_id)
             }
             Self::Unknown => Problem::new(Code::OutcomeUnknown).reply(request_id),
             Self::Redirect(location) => Reply::redirect(location),
-            Self::Whole(whole) => older::reply(&whole)
+            Self::LegacyResponse(whole) => legacy::reply(&whole)
                 .unwrap_or_else(|| Problem::new(Code::OutcomeUnknown).reply(request_id)),
         }
     }
@@ -226,36 +264,74 @@ fn not_opened(action: Action) -> &'static str {
     }
 }
 
-impl From<Problem> for Refusal {
+impl From<Problem> for ApiError {
     fn from(problem: Problem) -> Self {
         Self::Problem(Box::new(problem))
     }
 }
 
-impl From<gateway::Refusal> for Refusal {
-    fn from(refusal: gateway::Refusal) -> Self {
-        match refusal {
-            gateway::Refusal::Failed(error) => error.into(),
-            gateway::Refusal::Elsewhere { address } => Self::Elsewhere { address },
-            gateway::Refusal::NotServed => Problem::because(
+impl From<GatewayError> for ApiError {
+    fn from(error: GatewayError) -> Self {
+        match error {
+            GatewayError::Service(error) => error.into(),
+            GatewayError::Redirect { address } => Self::LeaderAddress { address },
+            GatewayError::NotServed => Problem::because(
                 Code::NotFound,
                 "the leader runs an older version that does not serve this",
             )
             .into(),
-            gateway::Refusal::TooManyFailures => {
+            GatewayError::TooManyFailures => {
                 let detail = "the credential was refused, and too many from this address were";
                 Problem {
-                    wanted: Some(Wanted::Credential),
+                    wanted: Some(HeaderHint::Credential),
                     ..Problem::because(Code::RateLimited, detail)
                 }
                 .into()
             }
-            gateway::Refusal::Whole(whole) => Self::Whole(whole),
+            GatewayError::LegacyResponse(whole) => Self::LegacyResponse(whole),
+            GatewayError::MissingCredential => {
+                Problem::because(Code::Unauthenticated, NO_CREDENTIAL).into()
+            }
+            GatewayError::Body(error) => error.into(),
         }
     }
 }
 
-impl From<Error> for Refusal {
+impl From<BodyError> for ApiError {
+    fn from(error: BodyError) -> Self {
+        match error {
+            BodyError::TooLarge { max_bytes } => {
+                let detail = format!(
+                    "the body must have at most {max_bytes} bytes: split a batch, and encrypt large \
+                     data with a data key"
+                );
+                Problem::because(Code::TooLarge, detail).into()
+            }
+            BodyError::BudgetExhausted => {
+                Problem::because(Code::RateLimited, "too many unknown callers send bodies").into()
+            }
+            BodyError::Incomplete => Self::malformed("the body did not arrive whole"),
+            BodyError::TimedOut => Self::late("the body did not arrive in time"),
+        }
+    }
+}
+
+/// The problem for a request that exceeds the listener's limits for unauthenticated clients.
+pub(crate) fn overloaded(overload: Overload) -> wire::Problem {
+    match overload {
+        Overload::HeadTooLarge { max_bytes } => {
+            let detail = format!(
+                "the node is busy, so the headers of an unauthenticated request must have at most \
+                 {max_bytes} bytes"
+            );
+            wire::Problem { status: 431, ..wire::Problem::new(Code::TooLarge) }.detail(detail)
+        }
+        Overload::TooManyRequests => wire::Problem::new(Code::RateLimited)
+            .detail("too many unauthenticated requests are in progress: retry later"),
+    }
+}
+
+impl From<Error> for ApiError {
     #[expect(clippy::wildcard_enum_match_arm, reason = "the problem of an error names them all")]
     fn from(error: Error) -> Self {
         match error {
@@ -287,7 +363,7 @@ impl From<Error> for Problem {
             Error::AlreadyExists(what) => Self::because(Code::AlreadyExists, format!("{what} exists already")),
             Error::WrongState(why) => Self::because(Code::WrongState, why),
             Error::InUse { last_used_at } => {
-                let at = crate::render::time(last_used_at);
+                let at = crate::response::render::time(last_used_at);
                 let told = wire::Problem::new(Code::WrongState).detail(format!("{error} (last used at {at})"));
                 Self::of(wire::Problem { last_used_at: Some(at), ..told })
             }
@@ -318,9 +394,9 @@ impl From<Error> for Problem {
 
 /// The status and the detail of a refusal.
 #[cfg(test)]
-pub(crate) fn told(refusal: Refusal) -> (u16, String) {
-    let (Refusal::Unread(problem) | Refusal::Problem(problem)) = refusal else {
-        panic!("no problem: {refusal:?}")
+pub(crate) fn told(error: ApiError) -> (u16, String) {
+    let (ApiError::BadRequest(problem) | ApiError::Problem(problem)) = error else {
+        panic!("no problem: {error:?}")
     };
     (problem.told.status, problem.told.detail.unwrap_or_default())
 }

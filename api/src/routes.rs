@@ -1,36 +1,42 @@
 //! The table of routes: what the router serves and what the OpenAPI document says.
 
 mod access;
+pub(crate) mod route;
+pub(crate) mod table;
 
 use axum::Router;
 use bytes::Bytes;
-use gateway::asks::Authenticate;
-use gateway::{Ask, Edge, Node, Services};
+use gateway::requests::Authenticate;
+use gateway::{Gateway, Node, Services, TypedRequest};
 use model_types::Action;
 use wire::recipient::{DataKey, DataKeyRequest, Decrypt, Plaintext, Random, RandomRequest};
 
 use self::access::of_access;
-use crate::door::{Door, Options};
-use crate::reply::Reply;
-use crate::route::{delete, get, patch, post};
-use crate::table::Table;
-use crate::{
-    agreement, audit_log, backup, cluster, keys, kits, lifecycle, members, openapi, page, pages,
-    public, settings, signing, sinks, status, sys, transfer, uses, versions, witnesses,
+use crate::frontend::RestFrontend;
+use crate::handlers::audit::{audit_log, sinks, witnesses};
+use crate::handlers::cluster::{backup, kits, maintenance, members, settings, status};
+use crate::handlers::keys::{
+    agreement, encryption, lifecycle, manage, public, signing, transfer, versions,
 };
+use crate::handlers::sys;
+use crate::parse::pagination;
+use crate::response::reply::Reply;
+use crate::routes::route::{delete, get, patch, post};
+use crate::routes::table::RouteTable;
+use crate::{openapi, pages};
 
 /// The API of one node: what it does itself, and what it takes to the leader.
-pub fn router(edge: Edge<Services>, options: Options) -> Router {
-    documented(table()).router(Door::new(edge, options.request_timeout))
+pub fn router(gateway: Gateway<Services>) -> Router {
+    documented(table()).router(RestFrontend::new(gateway))
 }
 
-pub(crate) fn table() -> Table<Services> {
+pub(crate) fn table() -> RouteTable<Services> {
     of_access(of_keys(of_the_cluster()))
 }
 
 #[rustfmt::skip]
-fn of_the_cluster() -> Table<Services> {
-    Table::default()
+fn of_the_cluster() -> RouteTable<Services> {
+    RouteTable::default()
         // System
         .on(get("/v1/sys/live", Action::Live, "Whether the process answers")
             .answers::<wire::Live>(), sys::live)
@@ -58,7 +64,7 @@ fn of_the_cluster() -> Table<Services> {
         .on(delete("/v1/cluster/nodes/{id}", Action::RemoveNode, "Remove a node permanently")
             .query(&[members::FORCE, members::HSM_LOST]), members::remove_node)
         .on(get("/v1/cluster/exposures/{id}", Action::ListExposedVersions, "List the versions that the lost HSM of a node can open")
-            .query(&[page::SIZE, page::TOKEN]).answers::<wire::ExposedVersions>(), members::exposed)
+            .query(&[pagination::SIZE, pagination::TOKEN]).answers::<wire::ExposedVersions>(), members::exposed)
         .on(post("/v1/cluster/nodes/{id}/cordon", Action::CordonNode, "Prevent a node from becoming leader")
             .answers::<wire::NodeStatus>(), members::cordon)
         .on(post("/v1/cluster/nodes/{id}/uncordon", Action::UncordonNode, "Allow a node to become leader again")
@@ -66,22 +72,22 @@ fn of_the_cluster() -> Table<Services> {
         .on(post("/v1/cluster/transfer-leader", Action::TransferLeader, "Transfer the leadership to another node")
             .may_take::<wire::TransferLeader>().answers::<wire::TransferLeader>(), members::transfer_leader)
         .on(post("/v1/cluster/rotate-kek", Action::RotateKek, "Replace the key-encryption key (KEK) with a new epoch")
-            .answers::<wire::Kek>(), cluster::rotate_kek)
+            .answers::<wire::Kek>(), maintenance::rotate_kek)
         .on(get("/v1/cluster/ca", Action::ShowCa, "Show the CA certificates that callers must trust")
-            .answers::<wire::ClusterCa>(), cluster::show_ca)
+            .answers::<wire::ClusterCa>(), maintenance::show_ca)
         .on(post("/v1/cluster/rotate-ca", Action::RotateCa, "Replace the CA that issues the nodes' certificates")
-            .may_take::<wire::RotateCa>(), cluster::rotate_ca)
-        .on(delete("/v1/cluster/former-ca", Action::DropFormerCa, "Stop trusting the former CA"), cluster::drop_former_ca)
+            .may_take::<wire::RotateCa>(), maintenance::rotate_ca)
+        .on(delete("/v1/cluster/former-ca", Action::DropFormerCa, "Stop trusting the former CA"), maintenance::drop_former_ca)
         .on(get("/v1/cluster/operators", Action::ShowOperators, "Show the operators, who sign for new members")
-            .answers::<wire::ClusterOperators>(), cluster::show_operators)
+            .answers::<wire::ClusterOperators>(), maintenance::show_operators)
         .on(post("/v1/cluster/operators", Action::RotateOperators, "Replace the operators")
-            .takes::<wire::RotateOperators>(), cluster::rotate_operators)
+            .takes::<wire::RotateOperators>(), maintenance::rotate_operators)
         .on(post("/v1/cluster/snapshot", Action::MakeSnapshot, "Write a snapshot of the state now")
-            .answers::<wire::Snapshot>(), cluster::snapshot)
+            .answers::<wire::Snapshot>(), maintenance::snapshot)
         .stream(post("/v1/cluster/backup", Action::MakeBackup, "Download a backup of the whole state, encrypted for its recipients (age v1)")
             .takes::<wire::MakeBackup>().streams(wire::OCTETS), backup::make)
         .on(get("/v1/cluster/tombstones", Action::ListTombstones, "List the keys and versions that a restore must not bring back")
-            .query(&[page::SIZE, page::TOKEN]).answers::<wire::Tombstones>(), backup::tombstones)
+            .query(&[pagination::SIZE, pagination::TOKEN]).answers::<wire::Tombstones>(), backup::tombstones)
         .on(get("/v1/cluster/settings", Action::ShowSettings, "Show the settings of the cluster")
             .answers::<wire::Settings>(), settings::show)
         .on(patch("/v1/cluster/settings", Action::UpdateSettings, "Change the settings of the cluster")
@@ -117,7 +123,7 @@ fn of_the_cluster() -> Table<Services> {
         .on(post("/v1/audit/sinks", Action::CreateSink, "Send the audit log to a file, syslog, a webhook or an OTLP collector")
             .takes::<wire::Extended<wire::CreateSink, wire::SinkTransport>>().creates::<wire::Sink>(), sinks::create)
         .on(get("/v1/audit/sinks", Action::ListSinks, "List the sinks")
-            .query(&[page::SIZE, page::TOKEN]).answers::<wire::Sinks>(), sinks::list)
+            .query(&[pagination::SIZE, pagination::TOKEN]).answers::<wire::Sinks>(), sinks::list)
         .on(get("/v1/audit/sinks/{id}", Action::ShowSink, "Show a sink")
             .answers::<wire::Sink>(), sinks::show)
         .on(patch("/v1/audit/sinks/{id}", Action::UpdateSink, "Change a sink, or its position")
@@ -130,19 +136,19 @@ fn of_the_cluster() -> Table<Services> {
 }
 
 #[rustfmt::skip]
-fn of_keys(table: Table<Services>) -> Table<Services> {
+fn of_keys(table: RouteTable<Services>) -> RouteTable<Services> {
     table
         // Keys
         .on(post("/v1/keys", Action::CreateKey, "Create a key")
-            .takes::<wire::CreateKey>().creates::<wire::Key>(), keys::create)
+            .takes::<wire::CreateKey>().creates::<wire::Key>(), manage::create)
         .on(get("/v1/keys", Action::ListKeys, "List the keys")
-            .query(keys::LIST)
-            .answers::<wire::Keys>(), keys::list)
-        .on(get("/v1/keys/{name}", Action::ShowKey, "Show a key").answers::<wire::Key>(), keys::show)
+            .query(manage::LIST)
+            .answers::<wire::Keys>(), manage::list)
+        .on(get("/v1/keys/{name}", Action::ShowKey, "Show a key").answers::<wire::Key>(), manage::show)
         .on(patch("/v1/keys/{name}", Action::UpdateKey, "Change the description, labels, rotation, dates or limits of a key")
-            .takes::<wire::UpdateKey>().answers::<wire::Key>(), keys::update)
+            .takes::<wire::UpdateKey>().answers::<wire::Key>(), manage::update)
         .on(post("/v1/keys/{name}/rotate", Action::RotateKey, "Create a new primary version of a key")
-            .may_take::<wire::RotateKey>().answers::<wire::Key>(), keys::rotate)
+            .may_take::<wire::RotateKey>().answers::<wire::Key>(), manage::rotate)
         .on(post("/v1/keys/{name}/disable", Action::DisableKey, "Disable a key: it can not be used until it is enabled")
             .answers::<wire::Key>(), lifecycle::disable_key)
         .on(post("/v1/keys/{name}/enable", Action::EnableKey, "Enable a key")
@@ -162,10 +168,10 @@ fn of_keys(table: Table<Services>) -> Table<Services> {
         .on(post("/v1/keys/{name}/accept-exposure", Action::UpdateKey, "Keep a key as it is after a lost HSM, a restore or a recovery")
             .named("accept_key_exposure").takes::<wire::AcceptExposure>().answers::<wire::Key>(), lifecycle::accept_exposure)
         .on(post("/v1/keys/{name}/primary", Action::SetPrimary, "Choose the version that protects")
-            .takes::<wire::SetPrimary>().answers::<wire::Key>(), keys::set_primary)
+            .takes::<wire::SetPrimary>().answers::<wire::Key>(), manage::set_primary)
         // Versions
         .on(get("/v1/keys/{name}/versions", Action::ListVersions, "List the versions of a key")
-            .query(&[page::SIZE, page::TOKEN]).answers::<wire::Versions>(), versions::list)
+            .query(&[pagination::SIZE, pagination::TOKEN]).answers::<wire::Versions>(), versions::list)
         .on(post("/v1/keys/{name}/versions/{version}/disable", Action::DisableVersion, "Disable a version of a key")
             .answers::<wire::Version>(), lifecycle::disable_version)
         .on(post("/v1/keys/{name}/versions/{version}/enable", Action::EnableVersion, "Enable a version of a key")
@@ -184,19 +190,19 @@ fn of_keys(table: Table<Services>) -> Table<Services> {
             .takes::<wire::CompromiseRequest>().answers::<wire::Version>(), lifecycle::compromise_version)
         // Uses
         .on(post("/v1/keys/{name}/encrypt", Action::Encrypt, "Encrypt a small value, or a batch of them")
-            .takes_batch::<wire::Encrypt>().answers_batch::<wire::Ciphertext>(), uses::encrypt)
+            .takes_batch::<wire::Encrypt>().answers_batch::<wire::Ciphertext>(), encryption::encrypt)
         .on(post("/v1/keys/{name}/decrypt", Action::Decrypt, "Decrypt what this key encrypted")
-            .takes_ciphertexts::<Decrypt>().answers_batch::<Plaintext>(), uses::decrypt)
+            .takes_ciphertexts::<Decrypt>().answers_batch::<Plaintext>(), encryption::decrypt)
         .on(post("/v1/decrypt", Action::DecryptAny, "Decrypt with the key that the ciphertext names")
-            .takes_ciphertexts::<Decrypt>().answers_batch::<Plaintext>(), uses::decrypt_any)
+            .takes_ciphertexts::<Decrypt>().answers_batch::<Plaintext>(), encryption::decrypt_any)
         .on(post("/v1/keys/{name}/reencrypt", Action::Reencrypt, "Encrypt a ciphertext anew; the plaintext never leaves the cluster")
-            .takes_ciphertexts::<wire::Reencrypt>().answers_batch::<wire::Ciphertext>(), uses::reencrypt)
+            .takes_ciphertexts::<wire::Reencrypt>().answers_batch::<wire::Ciphertext>(), encryption::reencrypt)
         .on(post("/v1/keys/{name}/data-key", Action::MakeDataKey, "Create a data key")
-            .takes::<DataKeyRequest>().answers::<DataKey>(), uses::data_key)
+            .takes::<DataKeyRequest>().answers::<DataKey>(), encryption::data_key)
         .on(post("/v1/random", Action::DrawRandom, "Draw random bytes")
-            .takes::<RandomRequest>().answers::<Random>(), uses::random)
+            .takes::<RandomRequest>().answers::<Random>(), encryption::random)
         .on(post("/v1/keys/{name}/data-key-pair", Action::MakeDataKeyPair, "Create a key pair whose private key is encrypted under this key")
-            .takes::<wire::DataKeyPairRequest>().answers::<wire::DataKeyPair>(), uses::data_key_pair)
+            .takes::<wire::DataKeyPairRequest>().answers::<wire::DataKeyPair>(), encryption::data_key_pair)
         .on(post("/v1/keys/{name}/sign", Action::Sign, "Sign a message or a digest")
             .takes_batch::<wire::SignRequest>().answers_batch::<wire::Signature>(), signing::sign)
         .on(post("/v1/keys/{name}/verify", Action::Verify, "Verify a signature")
@@ -225,7 +231,7 @@ fn of_keys(table: Table<Services>) -> Table<Services> {
         .on(post("/v1/keys/{name}/certificates", Action::StoreCertificate, "Store certificates with a key, or have it sign one for itself")
             .takes::<wire::CertificateRequest>().answers::<wire::Certificate>(), public::certificate)
         .on(get("/v1/keys/{name}/certificates", Action::ListCertificates, "List the certificates that are stored with a key")
-            .query(&[page::SIZE, page::TOKEN]).answers::<wire::Certificates>(), public::certificates)
+            .query(&[pagination::SIZE, pagination::TOKEN]).answers::<wire::Certificates>(), public::certificates)
         // Material on its way in and out
         .on(post("/v1/keys/{name}/wrap", Action::Wrap, "Wrap key material, or another key")
             .takes::<wire::Wrap>().answers::<wire::Wrapped>(), transfer::wrap)
@@ -246,14 +252,14 @@ fn of_keys(table: Table<Services>) -> Table<Services> {
 }
 
 /// The document stands in the table that it is made of, and so do the pages that are made of it.
-fn documented<N: Node>(table: Table<N>) -> Table<N>
+fn documented<N: Node>(table: RouteTable<N>) -> RouteTable<N>
 where
-    Authenticate: Ask<N, Answer = ()>,
+    Authenticate: TypedRequest<N, Response = ()>,
 {
     let route =
         get("/v1/openapi.json", Action::Openapi, "This document").streams("application/json");
     let document = openapi::document(table.routes.iter().chain([&route]));
-    let table = pages::all(&document).fold(table, Table::page);
+    let table = pages::all(&document).fold(table, RouteTable::page);
     let document = Bytes::from(document.to_string());
     table.on(route, move |_, _| {
         let document = document.clone();

@@ -1,30 +1,28 @@
-//! What every protocol goes through: a typed request is taken to the node that leads, and repeated where
-//! that is safe.
+//! Everything that the protocols share, from the TLS listener to the leader.
 //!
-//! A door translates one protocol (`api` is the one for HTTP): it parses what came into a [`Request`] and
-//! one of the [`asks`], gives both to [`Edge::ask`], and renders the typed answer. What can be asked is one
-//! table. Where another node leads, the same typed request is forwarded to it ([`Edge::answer`]).
+//! A protocol crate only parses requests and renders responses. A request passes through:
 //!
-//! Deliberately absent: every protocol. This crate can not name HTTP or JSON.
+//! 1. [`listener`], and [`http`] for HTTP protocols: TLS, proxies, connection limits and draining.
+//! 2. [`Gateway::serve`]: the security checks before and after the protocol's handler.
+//! 3. [`ScreenedRequest::admit`]: reads the body within its limits and returns an
+//!    [`AdmittedRequest`].
+//! 4. [`Dispatcher::dispatch`]: demands that proof, and serves one of the typed [`requests`] on the
+//!    leader.
+//!
+//! This crate must not depend on the types of any protocol.
 #![forbid(unsafe_code)]
 
-mod asked;
-pub mod asks;
-mod edge;
-mod encoding;
-mod failures;
-mod forwarded;
-mod forwarder;
+mod admission;
+mod dispatch;
+mod error;
+mod forwarding;
+pub mod http;
+pub mod listener;
+mod metadata;
 mod metrics;
 mod node;
-mod older;
-mod recipient;
-mod refusal;
-mod request;
-mod screen;
-mod search;
+pub mod requests;
 mod services;
-mod serving;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 #[cfg(test)]
@@ -43,18 +41,26 @@ pub use key_service::{
     VerifyItem, VerifyMacItem, WrapItem,
 };
 
+pub use access_service::messages as access;
 pub use access_service::{Recovery, Shown};
-pub use asks::kind;
+pub use admission::{
+    AdmittedRequest, AuditTarget, BodySource, CompletedRequest, Gateway, IncomingRequest,
+    LegacyMetadata, RequestError, RequestIds, RequestOptions, ScreenedRequest,
+    TYPED_FORWARDING_FORMAT, UNAUTHENTICATED_BODY_BUDGET,
+};
+pub use audit_service::messages as audit;
 pub use audit_service::{Found, Prune, Reader, Search};
-pub use edge::{Edge, Options};
-pub use encoding::Encoded;
-pub use forwarded::{ASK_PREFIX, serve};
-pub use forwarder::{Form, ForwardError, Forwarder};
+pub use dispatch::{Dispatcher, Options};
+pub use error::{BodyError, GatewayError};
+pub use forwarding::encoding::{Decoder, Encoded};
+pub use forwarding::envelope::{REQUEST_PREFIX, serve_forwarded};
+pub use forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
+pub use forwarding::legacy::{AttemptError, LegacyResponse};
+pub use metadata::{Credential, LegacyEncoder, RequestMetadata, Routing, idempotency_fingerprint};
 pub use metrics::METRICS;
-pub use node::{Answering, Ask, Kind, Node, Record, Serving};
-pub use older::{Failed, Whole};
+pub use node::{EncodedFuture, Node, Record, RequestKind, ResponseFuture, TypedRequest};
 pub use pipeline::Consent;
-pub use recipient::{Recipient, Secret, Used};
-pub use refusal::Refusal;
-pub use request::{Credential, OlderForm, Reach, Request};
+pub use requests::defaults::default_key;
+pub use requests::registry::kind;
+pub use requests::sealing::{Recipient, Secret, Used};
 pub use services::Services;

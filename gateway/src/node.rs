@@ -12,15 +12,16 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::encoding::Encoded;
+use crate::forwarding::encoding::{Decoder, Encoded};
+use crate::metadata::Credential;
 
 /// What may be done with a request whose first attempt failed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
-pub enum Kind {
+pub enum RequestKind {
     /// Answered by the node that received it, to anyone.
-    Node,
+    Public,
     /// Answered by the node that received it, after it has caught up with the leader.
-    Here,
+    Local,
     /// A read: repeated freely.
     Read,
     /// A use of a key: repeated freely. The record of a repeat names that of the attempt before.
@@ -31,12 +32,12 @@ pub enum Kind {
     Once,
 }
 
-impl Kind {
+impl RequestKind {
     pub(crate) fn nature(self, action: Action) -> Nature {
         match self {
             // A copy of the whole state does not leave before its record is committed.
-            Self::Here if action == Action::MakeBackup => Nature::Change,
-            Self::Node | Self::Here | Self::Read => Nature::Read,
+            Self::Local if action == Action::MakeBackup => Nature::Change,
+            Self::Public | Self::Local | Self::Read => Nature::Read,
             Self::Use => Nature::Use,
             Self::Change | Self::Once => Nature::Change,
         }
@@ -53,13 +54,13 @@ pub struct Record {
     pub ending: Ending,
 }
 
-impl<N: Node> Ask<N> for Record {
+impl<N: Node> TypedRequest<N> for Record {
     const ACTION: Action = Action::Record;
-    const KIND: Kind = Kind::Read;
-    type Answer = u64;
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = u64;
 
-    fn serve<'a>(&'a self, node: &'a N, invocation: &'a Invocation) -> Serving<'a, u64> {
-        node.record(self, invocation)
+    fn serve<'a>(&'a self, node: &'a N, context: &'a mut Invocation) -> ResponseFuture<'a, u64> {
+        node.record(self, context)
     }
 }
 
@@ -68,35 +69,49 @@ impl<N: Node> Ask<N> for Record {
 #[serde(deny_unknown_fields)]
 pub(crate) struct CatchUp {}
 
-impl<N: Node> Ask<N> for CatchUp {
+impl<N: Node> TypedRequest<N> for CatchUp {
     const ACTION: Action = Action::CatchUp;
-    const KIND: Kind = Kind::Read;
-    type Answer = u64;
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = u64;
 
-    fn serve<'a>(&'a self, node: &'a N, _: &'a Invocation) -> Serving<'a, u64> {
+    fn serve<'a>(&'a self, node: &'a N, _: &'a mut Invocation) -> ResponseFuture<'a, u64> {
         node.barrier()
     }
 }
 
 /// One thing that can be asked of a node that leads. It is served by reference, as it may be repeated.
-pub trait Ask<N>: DeserializeOwned + Serialize + Send + Sync {
+pub trait TypedRequest<N>: DeserializeOwned + Serialize + Send + Sync {
     const ACTION: Action;
-    const KIND: Kind;
-    type Answer: DeserializeOwned + Serialize + Send;
+    const KIND: RequestKind;
+    type Response: DeserializeOwned + Serialize + Send;
 
     /// Its resource, and what else policies have to know of it.
     fn about(&self) -> About {
         About::default()
     }
 
-    fn serve<'a>(&'a self, node: &'a N, invocation: &'a Invocation) -> Serving<'a, Self::Answer>;
+    /// For a login, the credential to screen against guessing. It is usually in the request body.
+    fn login_credential(&self, _connection: &Credential) -> Option<pipeline::Credential> {
+        None
+    }
+
+    /// The errors of the failed items in a batch response, in order.
+    fn item_errors(_response: &mut Self::Response) -> Vec<&mut Error> {
+        Vec::new()
+    }
+
+    fn serve<'a>(
+        &'a self,
+        node: &'a N,
+        context: &'a mut Invocation,
+    ) -> ResponseFuture<'a, Self::Response>;
 }
 
 /// An answer on its way. It has no type of its own: that would be compiled again by every crate that asks.
-pub type Serving<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
+pub type ResponseFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
 /// The answer to a request that another node forwarded; `None` where this program does not know it.
-pub type Answering<'a> = Pin<Box<dyn Future<Output = Option<Encoded>> + Send + 'a>>;
+pub type EncodedFuture<'a> = Pin<Box<dyn Future<Output = Option<Encoded>> + Send + 'a>>;
 
 pub trait Node: Clone + Send + Sync + 'static {
     fn id(&self) -> NodeId;
@@ -116,10 +131,10 @@ pub trait Node: Clone + Send + Sync + 'static {
     fn knows_from(&self, credential: &pipeline::Credential, source: Option<IpAddr>) -> bool;
 
     /// On the leader: an index that holds everything acknowledged before.
-    fn barrier(&self) -> Serving<'_, u64>;
+    fn barrier(&self) -> ResponseFuture<'_, u64>;
 
     /// Returns when its own state has this index.
-    fn applied(&self, index: u64, until: Instant) -> Serving<'_, ()>;
+    fn applied(&self, index: u64, until: Instant) -> ResponseFuture<'_, ()>;
 
     /// The format in force in this node's state.
     fn state_format(&self) -> Result<u16, Error>;
@@ -127,10 +142,14 @@ pub trait Node: Clone + Send + Sync + 'static {
     /// Whether its cluster has an audit log.
     fn is_audited(&self) -> bool;
 
-    fn record<'a>(&'a self, record: &'a Record, invocation: &'a Invocation) -> Serving<'a, u64>;
+    fn record<'a>(
+        &'a self,
+        record: &'a Record,
+        context: &'a mut Invocation,
+    ) -> ResponseFuture<'a, u64>;
 
     /// Somebody who is not known was turned away.
-    fn count_stranger(&self, source: Option<IpAddr>);
+    fn count_unauthenticated(&self, source: Option<IpAddr>);
 
     /// Whether it is a member no more: what it knows may be revoked long since.
     fn was_removed(&self) -> bool;
@@ -138,5 +157,5 @@ pub trait Node: Clone + Send + Sync + 'static {
     /// How long ago this node last knew a leader; `None` if it never did.
     fn led_ago(&self) -> Option<Duration>;
 
-    fn serve<'a>(&'a self, body: &'a [u8], invocation: Invocation) -> Answering<'a>;
+    fn serve<'a>(&'a self, body: Decoder<'a>, context: Invocation) -> EncodedFuture<'a>;
 }

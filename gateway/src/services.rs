@@ -1,38 +1,138 @@
 //! What a node serves: one service a noun, put together by whoever starts the node.
 
+use std::net::IpAddr;
+use std::time::Duration;
+
 use access_service::Access;
 use audit_service::Ledger;
 use cluster_service::ClusterServices;
 use key_service::Keys;
-use pipeline::{Invocation, Lane};
+use model_types::NodeId;
+use pipeline::{
+    AuditRecorder, CallerRequests, Credential, Error, Invocation, LocalState, Pipeline, Seams,
+};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::forwarding::encoding::Decoder;
+use crate::node::{EncodedFuture, Node, Record, ResponseFuture};
+use crate::requests::registry;
 
 /// Clones are the same services.
 #[derive(Clone, Debug)]
 pub struct Services {
-    pub(crate) lane: Lane,
+    pub(crate) local: LocalState,
+    pub(crate) requests: CallerRequests,
+    pub(crate) recorder: AuditRecorder,
     pub(crate) keys: Keys,
     pub(crate) access: Access,
     pub(crate) cluster: ClusterServices,
-    pub(crate) ledger: Ledger,
+    pub(crate) audit: Ledger,
 }
 
 impl Services {
     /// They are out of reach afterwards: a protocol can only ask the edge.
     pub fn new(
-        lane: Lane,
+        pipeline: &Pipeline,
         keys: Keys,
         access: Access,
         cluster: ClusterServices,
-        ledger: Ledger,
+        audit: Ledger,
     ) -> Self {
-        Self { lane, keys, access, cluster, ledger }
+        Self {
+            local: pipeline.local.clone(),
+            requests: pipeline.requests.clone(),
+            recorder: pipeline.recorder.clone(),
+            keys,
+            access,
+            cluster,
+            audit,
+        }
     }
 
     /// After a caller was refused: whether an issuer turns out to have keys that the state did not know.
-    pub(crate) async fn look_for_key(&self, invocation: &Invocation) -> bool {
-        match invocation.trace.take_lacking_issuer() {
+    pub(crate) async fn refresh_issuer_keys(&self, context: &mut Invocation) -> bool {
+        match context.progress.take_issuer_to_refresh() {
             Some(issuer) => self.access.look_for_key(&issuer).await,
             None => false,
         }
+    }
+}
+
+impl Node for Services {
+    fn id(&self) -> NodeId {
+        self.local.node_id()
+    }
+
+    fn watch_leader(&self) -> watch::Receiver<Option<(u64, NodeId)>> {
+        self.local.watch_leader()
+    }
+
+    fn api_address(&self, node: NodeId) -> Option<String> {
+        self.local.api_address(node)
+    }
+
+    fn seams(&self) -> &Seams {
+        self.local.seams()
+    }
+
+    fn knows(&self, credential: &Credential) -> bool {
+        self.requests.recognizes(credential)
+    }
+
+    fn state_format(&self) -> Result<u16, Error> {
+        self.local.state_format()
+    }
+
+    fn is_audited(&self) -> bool {
+        self.local.is_audited()
+    }
+
+    fn record<'a>(
+        &'a self,
+        record: &'a Record,
+        context: &'a mut Invocation,
+    ) -> ResponseFuture<'a, u64> {
+        let Record { action, about, ending } = record;
+        // The audit record describes the caller's original request.
+        context.action = *action;
+        context.about = about.clone();
+        let kind = registry::kind(*action).nature(*action);
+        Box::pin(async move {
+            match self.recorder.record_remote(context, kind, ending).await {
+                Err(Error::Unauthenticated) if self.refresh_issuer_keys(context).await => {
+                    self.recorder.record_remote(context, kind, ending).await
+                }
+                recorded => recorded,
+            }
+        })
+    }
+
+    fn knows_from(&self, credential: &Credential, source: Option<IpAddr>) -> bool {
+        self.requests.recognizes_from(credential, source)
+    }
+
+    fn barrier(&self) -> ResponseFuture<'_, u64> {
+        Box::pin(self.local.barrier())
+    }
+
+    fn applied(&self, index: u64, until: Instant) -> ResponseFuture<'_, ()> {
+        Box::pin(self.local.applied(index, until))
+    }
+
+    fn count_unauthenticated(&self, source: Option<IpAddr>) {
+        self.recorder.counts().stranger(source);
+    }
+
+    fn was_removed(&self) -> bool {
+        self.cluster.condition.outside().is_some()
+    }
+
+    fn led_ago(&self) -> Option<Duration> {
+        self.local.led_ago()
+    }
+
+    fn serve<'a>(&'a self, body: Decoder<'a>, context: Invocation) -> EncodedFuture<'a> {
+        registry::serve(self, body, context)
     }
 }

@@ -10,40 +10,51 @@ use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use model_types::{Action, NodeId, OperationId};
+use model_types::{Action, NodeId, OperationId, Version};
 use pipeline::{Error, Invocation, Seams};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::asks::Authenticate;
-use crate::forwarded::serve;
-use crate::forwarder::{Form, ForwardError, Forwarder};
-use crate::node::{Answering, Ask, CatchUp, Kind, Node, Serving};
-use crate::{Edge, Options};
+use crate::forwarding::encoding::Decoder;
+use crate::forwarding::envelope::{serve, serve_forwarded};
+use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
+use crate::node::{
+    CatchUp, EncodedFuture, Node, Record, RequestKind, ResponseFuture, TypedRequest,
+};
+use crate::requests::sealing::{BatchResults, Used};
+use crate::requests::{Authenticate, Encrypt};
+use crate::{AdmittedRequest, Credential, Dispatcher, Gateway, Options, RequestMetadata};
 
 /// Who shows it is known to the nodes.
 pub const TOKEN: &str = "t0ken";
 /// How long the nodes wait for a leader.
-pub const PATIENCE: Duration = Duration::from_millis(300);
+pub const LEADER_WAIT: Duration = Duration::from_millis(300);
 
-type Sent<'a> = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send + 'a>>;
+type ForwardFuture<'a> = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send + 'a>>;
 /// What a node answers whose program is older than format 4.
-type OlderProgram = Box<dyn Fn(NodeId, Bytes) -> Sent<'static> + Send + Sync>;
+type LegacyHandler = Box<dyn Fn(NodeId, Bytes) -> ForwardFuture<'static> + Send + Sync>;
+
+/// Returns an admitted request without a credential, for unit tests of handlers.
+pub fn admitted_request(action: Action) -> AdmittedRequest {
+    let request =
+        RequestMetadata::new(Credential::None, "r-1".into(), OperationId([1; 16]), Instant::now());
+    AdmittedRequest::for_tests(action, request)
+}
 
 /// One of three nodes.
 #[derive(Clone, Debug)]
-pub struct Member {
+pub struct MockNode {
     id: NodeId,
     seams: Seams,
-    cluster: Arc<Cluster>,
+    cluster: Arc<MockCluster>,
 }
 
-pub struct Cluster {
+pub struct MockCluster {
     leader: watch::Sender<Option<(u64, NodeId)>>,
-    edges: OnceLock<BTreeMap<NodeId, Edge<Member>>>,
+    dispatchers: OnceLock<BTreeMap<NodeId, Dispatcher<MockNode>>>,
     faults: Mutex<BTreeMap<NodeId, Fault>>,
-    older: OnceLock<OlderProgram>,
+    legacy: OnceLock<LegacyHandler>,
     /// Who carried what out, in order.
     done: Mutex<Vec<(NodeId, Invocation)>>,
     /// How long ago each node knew a leader.
@@ -51,10 +62,11 @@ pub struct Cluster {
     /// Those whose state does not know [`TOKEN`] yet.
     lagging: Mutex<BTreeSet<NodeId>>,
     barriers: AtomicUsize,
-    strangers: Mutex<Vec<Option<IpAddr>>>,
+    audit_log: Mutex<Option<Vec<(NodeId, Action)>>>,
+    unauthenticated: Mutex<Vec<Option<IpAddr>>>,
 }
 
-impl std::fmt::Debug for Cluster {
+impl std::fmt::Debug for MockCluster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Cluster").field("done", &self.done()).finish_non_exhaustive()
     }
@@ -65,38 +77,59 @@ pub enum Fault {
     /// Can not be reached.
     Dead,
     /// Does what it is asked, and its answer is lost.
-    Mute,
+    DropsResponses,
     /// Is reached, and nothing happens.
     Paused,
     /// Its program is older than format 4.
-    Older,
+    Legacy,
 }
 
-impl Cluster {
+impl MockCluster {
     pub fn new(leader: Option<u64>) -> Arc<Self> {
         let cluster = Arc::new(Self {
             leader: watch::Sender::new(leader.map(|leader| (1, NodeId(leader)))),
-            edges: OnceLock::new(),
+            dispatchers: OnceLock::new(),
             faults: Mutex::default(),
-            older: OnceLock::new(),
+            legacy: OnceLock::new(),
             done: Mutex::default(),
             led_ago: Mutex::new(Some(Duration::ZERO)),
             lagging: Mutex::default(),
             barriers: AtomicUsize::new(0),
-            strangers: Mutex::default(),
+            audit_log: Mutex::default(),
+            unauthenticated: Mutex::default(),
         });
-        let options = Options { leader_wait: PATIENCE, ..Options::default() };
-        let edges = (1..=3).map(|id| {
+        let options = Options { leader_wait: LEADER_WAIT, ..Options::default() };
+        let dispatchers = (1..=3).map(|id| {
             let member =
-                Member { id: NodeId(id), seams: Seams::system(), cluster: Arc::clone(&cluster) };
-            (NodeId(id), Edge::new(member.clone(), Arc::new(member), options))
+                MockNode { id: NodeId(id), seams: Seams::system(), cluster: Arc::clone(&cluster) };
+            (NodeId(id), Dispatcher::new(member.clone(), Arc::new(member), options))
         });
-        assert!(cluster.edges.set(edges.collect()).is_ok(), "they are made once");
+        assert!(cluster.dispatchers.set(dispatchers.collect()).is_ok(), "they are made once");
         cluster
     }
 
-    pub fn edge(&self, node: u64) -> &Edge<Member> {
-        &self.edges.get().expect("they are made with it")[&NodeId(node)]
+    pub fn dispatcher(&self, node: u64) -> &Dispatcher<MockNode> {
+        &self.dispatchers.get().expect("they are made with it")[&NodeId(node)]
+    }
+
+    /// Creates a gateway in front of a node's dispatcher.
+    pub fn gateway(&self, node: u64) -> Gateway<MockNode> {
+        Gateway::new(self.dispatcher(node).clone())
+    }
+
+    /// Counts failed logins from `source` at a node until the address is throttled.
+    pub fn throttle(&self, node: u64, source: IpAddr) {
+        while self.dispatcher(node).count_failed_login(Some(source)).is_ok() {}
+    }
+
+    /// Enables auditing, so that the gateway asks the leader to record rejected requests.
+    pub fn enable_audit(&self) {
+        *self.audit_log.lock().unwrap() = Some(Vec::new());
+    }
+
+    /// The audit records so far, each with the node that wrote it.
+    pub fn audit_log(&self) -> Vec<(NodeId, Action)> {
+        self.audit_log.lock().unwrap().clone().unwrap_or_default()
     }
 
     /// Has a node lead from now on.
@@ -109,7 +142,7 @@ impl Cluster {
     }
 
     /// The last word of a leader came so long ago.
-    pub fn fall_silent(&self, ago: Option<Duration>) {
+    pub fn set_leader_contact_age(&self, ago: Option<Duration>) {
         *self.led_ago.lock().unwrap() = ago;
     }
 
@@ -124,11 +157,11 @@ impl Cluster {
     }
 
     /// From where those came who were turned away, in order.
-    pub fn strangers(&self) -> Vec<Option<IpAddr>> {
-        self.strangers.lock().unwrap().clone()
+    pub fn unauthenticated(&self) -> Vec<Option<IpAddr>> {
+        self.unauthenticated.lock().unwrap().clone()
     }
 
-    pub fn strike(&self, node: u64, fault: Fault) {
+    pub fn inject_fault(&self, node: u64, fault: Fault) {
         self.faults.lock().unwrap().insert(NodeId(node), fault);
     }
 
@@ -137,11 +170,11 @@ impl Cluster {
     }
 
     /// What nodes answer that are struck by [`Fault::Older`].
-    pub fn answer_older(
+    pub fn set_legacy_handler(
         &self,
-        program: impl Fn(NodeId, Bytes) -> Sent<'static> + Send + Sync + 'static,
+        program: impl Fn(NodeId, Bytes) -> ForwardFuture<'static> + Send + Sync + 'static,
     ) {
-        assert!(self.older.set(Box::new(program)).is_ok(), "there is one older program");
+        assert!(self.legacy.set(Box::new(program)).is_ok(), "there is one older program");
     }
 
     /// Who carried what out, in order.
@@ -151,11 +184,20 @@ impl Cluster {
 
     /// What came with the last request that was carried out.
     pub fn last(&self) -> Option<Invocation> {
-        self.done.lock().unwrap().last().map(|(_, invocation)| invocation.clone())
+        self.done.lock().unwrap().last().map(|(_, context)| context.clone())
     }
 }
 
-impl Node for Member {
+impl MockNode {
+    fn audit(&self, action: Action, context: &mut Invocation) {
+        if let Some(log) = &mut *self.cluster.audit_log.lock().unwrap() {
+            context.progress.leaf = Some(log.len() as u64);
+            log.push((self.id, action));
+        }
+    }
+}
+
+impl Node for MockNode {
     fn id(&self) -> NodeId {
         self.id
     }
@@ -176,7 +218,7 @@ impl Node for Member {
         self.knows(credential)
     }
 
-    fn barrier(&self) -> Serving<'_, u64> {
+    fn barrier(&self) -> ResponseFuture<'_, u64> {
         self.cluster.barriers.fetch_add(1, Ordering::Relaxed);
         Box::pin(async {
             // Others come meanwhile.
@@ -185,25 +227,34 @@ impl Node for Member {
         })
     }
 
-    fn applied(&self, _: u64, _: Instant) -> Serving<'_, ()> {
+    fn applied(&self, _: u64, _: Instant) -> ResponseFuture<'_, ()> {
         self.cluster.lagging.lock().unwrap().remove(&self.id);
         Box::pin(ready(Ok(())))
     }
 
     fn state_format(&self) -> Result<u16, Error> {
-        Ok(model::FORMAT)
+        let fault = self.cluster.faults.lock().unwrap().get(&self.id).copied();
+        Ok(if fault == Some(Fault::Legacy) { 3 } else { model::FORMAT })
     }
 
     fn is_audited(&self) -> bool {
-        false
+        self.cluster.audit_log.lock().unwrap().is_some()
     }
 
-    fn record<'a>(&'a self, _: &'a crate::Record, _: &'a Invocation) -> Serving<'a, u64> {
+    fn record<'a>(
+        &'a self,
+        record: &'a Record,
+        context: &'a mut Invocation,
+    ) -> ResponseFuture<'a, u64> {
+        if !self.knows(&context.credential) {
+            return Box::pin(ready(Err(Error::Unauthenticated)));
+        }
+        self.audit(record.action, context);
         Box::pin(ready(Ok(0)))
     }
 
-    fn count_stranger(&self, source: Option<IpAddr>) {
-        self.cluster.strangers.lock().unwrap().push(source);
+    fn count_unauthenticated(&self, source: Option<IpAddr>) {
+        self.cluster.unauthenticated.lock().unwrap().push(source);
     }
 
     fn was_removed(&self) -> bool {
@@ -221,133 +272,176 @@ impl Node for Member {
     }
 
     #[expect(clippy::wildcard_enum_match_arm, reason = "nothing else is asked here")]
-    fn serve<'a>(&'a self, body: &'a [u8], invocation: Invocation) -> Answering<'a> {
-        let action = invocation.action;
+    fn serve<'a>(&'a self, body: Decoder<'a>, context: Invocation) -> EncodedFuture<'a> {
+        let action = context.action;
         match action {
-            Action::RotateKey => Box::pin(serve::<_, Change>(self, body, invocation)),
-            Action::Encrypt => Box::pin(serve::<_, Use>(self, body, invocation)),
-            Action::ListKeys => Box::pin(serve::<_, Read>(self, body, invocation)),
-            Action::TransferLeader => Box::pin(serve::<_, Once>(self, body, invocation)),
-            Action::RevokeToken => Box::pin(serve::<_, Spend>(self, body, invocation)),
-            Action::CreateToken => Box::pin(serve::<_, MakeSecret>(self, body, invocation)),
-            Action::ShowKey => Box::pin(serve::<_, CutOff>(self, body, invocation)),
-            Action::DisableKey => Box::pin(serve::<_, Panics>(self, body, invocation)),
-            Action::Authenticate => Box::pin(serve::<_, Authenticate>(self, body, invocation)),
-            Action::CatchUp => Box::pin(serve::<_, CatchUp>(self, body, invocation)),
+            Action::RotateKey => Box::pin(serve::<_, Change>(self, body, context)),
+            Action::Encrypt => Box::pin(serve::<_, Encrypt>(self, body, context)),
+            Action::Sign => Box::pin(serve::<_, Use>(self, body, context)),
+            Action::ListKeys => Box::pin(serve::<_, Read>(self, body, context)),
+            Action::TransferLeader => Box::pin(serve::<_, Once>(self, body, context)),
+            Action::RevokeToken => Box::pin(serve::<_, RevokeOwnToken>(self, body, context)),
+            Action::CreateToken => Box::pin(serve::<_, MakeSecret>(self, body, context)),
+            Action::ShowKey => Box::pin(serve::<_, CutOff>(self, body, context)),
+            Action::DisableKey => Box::pin(serve::<_, Panics>(self, body, context)),
+            Action::Authenticate => Box::pin(serve::<_, Authenticate>(self, body, context)),
+            Action::Record => Box::pin(serve::<_, Record>(self, body, context)),
+            Action::CatchUp => Box::pin(serve::<_, CatchUp>(self, body, context)),
             _ => Box::pin(async { None }),
         }
     }
 }
 
-impl Forwarder for Member {
-    fn forward(&self, to: NodeId, form: Form, request: Bytes, _: Instant) -> Sent<'_> {
+impl Forwarder for MockNode {
+    fn forward(
+        &self,
+        to: NodeId,
+        form: ForwardFormat,
+        request: Bytes,
+        _: Instant,
+    ) -> ForwardFuture<'_> {
         Box::pin(async move {
             let fault = self.cluster.faults.lock().unwrap().get(&to).copied();
-            let edge = self.cluster.edge(to.0);
+            let dispatcher = self.cluster.dispatcher(to.0);
             match (fault, form) {
-                (None, Form::Typed) => Ok(edge.answer(self.id, request).await),
+                (None, ForwardFormat::Typed) => {
+                    Ok(serve_forwarded(dispatcher.node(), self.id, request).await)
+                }
                 (Some(Fault::Dead), _) => Err(ForwardError::NotSent),
-                (Some(Fault::Mute), _) => {
-                    edge.answer(self.id, request).await;
+                (Some(Fault::DropsResponses), _) => {
+                    serve_forwarded(dispatcher.node(), self.id, request).await;
                     Err(ForwardError::Unknown)
                 }
                 (Some(Fault::Paused), _) => std::future::pending().await,
-                (Some(Fault::Older), Form::Older) => match self.cluster.older.get() {
+                (Some(Fault::Legacy), ForwardFormat::Legacy) => match self.cluster.legacy.get() {
                     Some(program) => program(to, request).await,
                     None => Err(ForwardError::NotSent),
                 },
-                (Some(Fault::Older), Form::Typed) | (None, Form::Older) => {
-                    Err(ForwardError::UnknownForm)
+                (Some(Fault::Legacy), ForwardFormat::Typed) | (None, ForwardFormat::Legacy) => {
+                    Err(ForwardError::UnknownFormat)
                 }
             }
         })
     }
 }
 
-macro_rules! asks {
-    ($($name:ident: $action:ident $kind:ident = |$node:ident, $invocation:ident| $serve:expr;)*) => {$(
+macro_rules! mock_requests {
+    ($($name:ident: $action:ident $kind:ident = |$node:ident, $context:ident| $serve:expr;)*) => {$(
         #[derive(Debug, Deserialize, Serialize)]
         #[serde(deny_unknown_fields)]
         pub struct $name {}
 
-        impl Ask<Member> for $name {
+        impl TypedRequest<MockNode> for $name {
             const ACTION: Action = Action::$action;
-            const KIND: Kind = Kind::$kind;
+            const KIND: RequestKind = RequestKind::$kind;
             /// Who did it.
-            type Answer = NodeId;
+            type Response = NodeId;
 
             fn serve<'a>(
                 &'a self,
-                $node: &'a Member,
-                $invocation: &'a Invocation,
-            ) -> Serving<'a, NodeId> {
+                $node: &'a MockNode,
+                $context: &'a mut Invocation,
+            ) -> ResponseFuture<'a, NodeId> {
                 Box::pin(async move { $serve.await })
             }
         }
     )*};
 }
 
-asks! {
-    Change: RotateKey Change = |node, invocation| ready(act(node, invocation));
-    Use: Encrypt Use = |node, invocation| ready(act(node, invocation));
-    Read: ListKeys Read = |node, invocation| ready(act(node, invocation));
-    Status: ShowCluster Read = |node, invocation| ready(act(node, invocation));
-    Once: TransferLeader Once = |node, invocation| ready(act(node, invocation));
-    Spend: RevokeToken Change = |node, invocation| ready(spend(node, invocation));
-    MakeSecret: CreateToken Change = |node, invocation| ready(make_secret(node, invocation));
+mock_requests! {
+    Change: RotateKey Change = |node, context| ready(act(node, context));
+    Use: Sign Use = |node, context| ready(act(node, context));
+    Read: ListKeys Read = |node, context| ready(act(node, context));
+    Status: ShowCluster Read = |node, context| ready(act(node, context));
+    Once: TransferLeader Once = |node, context| ready(act(node, context));
+    RevokeOwnToken: RevokeToken Change = |node, context| ready(revoke_own_token(node, context));
+    MakeSecret: CreateToken Change = |node, context| ready(make_secret(node, context));
     CutOff: ShowKey Read = |_node, _invocation| cut_off();
-    Panics: DisableKey Change = |node, invocation| async { panicked(node, invocation) };
-    Unheard: MakeSnapshot Read = |node, invocation| ready(act(node, invocation));
+    Panics: DisableKey Change = |node, context| async { panicked(node, context) };
+    UnknownToLeader: MakeSnapshot Read = |node, context| ready(act(node, context));
 }
 
-impl Ask<Member> for Authenticate {
+impl TypedRequest<MockNode> for Authenticate {
     const ACTION: Action = Action::Authenticate;
-    const KIND: Kind = Kind::Read;
-    type Answer = ();
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = ();
 
-    fn serve<'a>(&'a self, node: &'a Member, invocation: &'a Invocation) -> Serving<'a, ()> {
-        let known = node.knows(&invocation.credential);
+    fn serve<'a>(
+        &'a self,
+        node: &'a MockNode,
+        context: &'a mut Invocation,
+    ) -> ResponseFuture<'a, ()> {
+        let known = node.knows(&context.credential);
         Box::pin(ready(if known { Ok(()) } else { Err(Error::Unauthenticated) }))
     }
 }
 
+/// The mock's encryption returns the bytes `ciphertext` for every item.
+impl TypedRequest<MockNode> for Encrypt {
+    const ACTION: Action = Action::Encrypt;
+    const KIND: RequestKind = RequestKind::Use;
+    type Response = BatchResults;
+
+    fn serve<'a>(
+        &'a self,
+        node: &'a MockNode,
+        context: &'a mut Invocation,
+    ) -> ResponseFuture<'a, BatchResults> {
+        Box::pin(async move {
+            act(node, context)?;
+            node.audit(Action::Encrypt, context);
+            let result = || Used {
+                secret: None,
+                bytes: b"ciphertext".to_vec(),
+                public_key: Vec::new(),
+                scheme: None,
+                is_invalid: false,
+                is_compromised: false,
+                key: self.name.to_string(),
+                version: Version(1),
+            };
+            Ok(self.items.iter().map(|_| Ok(result())).collect())
+        })
+    }
+}
+
 /// Does it if it leads, as a service would.
-fn act(member: &Member, invocation: &Invocation) -> Result<NodeId, Error> {
+fn act(member: &MockNode, context: &Invocation) -> Result<NodeId, Error> {
     if member.cluster.leader.borrow().is_none_or(|(_, leader)| leader != member.id) {
         return Err(Error::NotLeader { leader: None });
     }
-    if !member.knows(&invocation.credential) {
+    if !member.knows(&context.credential) {
         return Err(Error::Unauthenticated);
     }
-    if invocation.dry_run {
+    if context.dry_run {
         return Err(Error::DryRun);
     }
-    member.cluster.done.lock().unwrap().push((member.id, invocation.clone()));
+    member.cluster.done.lock().unwrap().push((member.id, context.clone()));
     Ok(member.id)
 }
 
 /// A revocation of the caller's own token: repeated, it meets a caller who is unknown by now.
-fn spend(member: &Member, invocation: &Invocation) -> Result<NodeId, Error> {
-    repeated(member, invocation, Error::Unauthenticated)
+fn revoke_own_token(member: &MockNode, context: &Invocation) -> Result<NodeId, Error> {
+    repeated(member, context, Error::Unauthenticated)
 }
 
-fn make_secret(member: &Member, invocation: &Invocation) -> Result<NodeId, Error> {
-    repeated(member, invocation, Error::AlreadyDone { id: "7f".into() })
+fn make_secret(member: &MockNode, context: &Invocation) -> Result<NodeId, Error> {
+    repeated(member, context, Error::AlreadyDone { id: "7f".into() })
 }
 
-fn repeated(member: &Member, invocation: &Invocation, refusal: Error) -> Result<NodeId, Error> {
+fn repeated(member: &MockNode, context: &Invocation, error: Error) -> Result<NodeId, Error> {
     let mut done = member.cluster.done.lock().unwrap();
-    done.push((member.id, invocation.clone()));
-    if done.len() == 1 { Ok(member.id) } else { Err(refusal) }
+    done.push((member.id, context.clone()));
+    if done.len() == 1 { Ok(member.id) } else { Err(error) }
 }
 
 /// As a leader that reaches no quorum does: it takes its time, and finds out that it does not lead.
 async fn cut_off() -> Result<NodeId, Error> {
-    tokio::time::sleep(PATIENCE).await;
+    tokio::time::sleep(LEADER_WAIT).await;
     Err(Error::NotLeader { leader: None })
 }
 
-fn panicked(member: &Member, invocation: &Invocation) -> Result<NodeId, Error> {
-    act(member, invocation)?;
+fn panicked(member: &MockNode, context: &Invocation) -> Result<NodeId, Error> {
+    act(member, context)?;
     panic!("in the middle of a request")
 }

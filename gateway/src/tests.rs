@@ -1,8 +1,10 @@
 //! The edge among three nodes in one process.
 
-mod older;
-mod screen;
-mod search;
+mod admission;
+mod legacy;
+mod retries;
+pub(crate) mod rng;
+mod screening;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,20 +14,20 @@ use model_types::{Namespace, NodeId, OperationId};
 use pipeline::{Error, Origin, Precondition};
 use tokio::time::Instant;
 
-use crate::node::Ask;
+use crate::forwarding::envelope;
+use crate::node::TypedRequest;
 use crate::testing::{
-    Change, Cluster, CutOff, Fault, MakeSecret, Member, Once, PATIENCE, Panics, Read, Spend,
-    Status, TOKEN, Unheard, Use,
+    Change, CutOff, Fault, LEADER_WAIT, MakeSecret, MockCluster, MockNode, Once, Panics, Read,
+    RevokeOwnToken, Status, TOKEN, UnknownToLeader, Use,
 };
-use crate::{ASK_PREFIX, Credential, Reach, Refusal, Request, forwarded};
+use crate::{Credential, GatewayError, REQUEST_PREFIX, RequestMetadata, Routing};
 
-pub(crate) fn request() -> Request {
-    Request {
-        trace: pipeline::Trace::default(),
+pub(crate) fn request() -> RequestMetadata {
+    RequestMetadata {
         credential: Credential::Bearer(TOKEN.as_bytes().to_vec().into()),
         source: Some([192, 0, 2, 1].into()),
         is_forwarded: true,
-        signed: Some(vec![200; 3]),
+
         id: "r-1".into(),
         operation: OperationId([1; 16]),
         namespace: Namespace::new("payments").unwrap(),
@@ -34,18 +36,22 @@ pub(crate) fn request() -> Request {
         precondition: Precondition::default(),
         idempotency: None,
         stale: false,
-        reach: Reach::Leader,
-        older: None,
+        routing: Routing::Leader,
+        legacy: None,
     }
 }
 
-type Told = Result<NodeId, Refusal>;
+type SendResult = Result<NodeId, GatewayError>;
 
-async fn ask(cluster: &Cluster, node: u64, ask: &impl Ask<Member, Answer = NodeId>) -> Told {
-    cluster.edge(node).ask(&request(), ask).await
+async fn send(
+    cluster: &MockCluster,
+    node: u64,
+    typed: &impl TypedRequest<MockNode, Response = NodeId>,
+) -> SendResult {
+    cluster.dispatcher(node).send(&request(), typed).await
 }
 
-async fn done_once(cluster: &Cluster) {
+async fn wait_for_first_request(cluster: &MockCluster) {
     while cluster.done().is_empty() {
         tokio::task::yield_now().await;
     }
@@ -54,27 +60,23 @@ async fn done_once(cluster: &Cluster) {
 #[test]
 fn the_first_byte_is_no_older_one() {
     assert!(
-        ![1, cluster_service::LANE_PREFIX, cluster_service::ERRAND_PREFIX].contains(&ASK_PREFIX)
+        ![1, cluster_service::LANE_PREFIX, cluster_service::ERRAND_PREFIX]
+            .contains(&REQUEST_PREFIX)
     );
 }
 
 #[tokio::test]
 async fn what_a_caller_showed_travels_with_the_request() {
-    let cluster = Cluster::new(Some(2));
+    let cluster = MockCluster::new(Some(2));
     for node in [1, 2] {
-        assert_eq!(ask(&cluster, node, &Change {}).await, Ok(NodeId(2)));
-        let (sent, came) = (request(), cluster.last().unwrap());
+        assert_eq!(send(&cluster, node, &Change {}).await, Ok(NodeId(2)));
+        let (sent, received) = (request(), cluster.last().unwrap());
         let digest = crypto::sha256(TOKEN.as_bytes());
-        assert_eq!(came.credential, pipeline::Credential::Bearer { digest });
+        assert_eq!(received.credential, pipeline::Credential::Bearer { digest });
         assert_eq!(
-            came.origin,
-            Origin {
-                edge: NodeId(node),
-                source: sent.source,
-                is_forwarded: true,
-                signed: sent.signed
-            }
+            received.origin,
+            Origin { edge: NodeId(node), source: sent.source, is_forwarded: true }
         );
-        assert_eq!((came.request_id, came.namespace), (sent.id, sent.namespace));
+        assert_eq!((received.request_id, received.namespace), (sent.id, sent.namespace));
     }
 }

@@ -5,7 +5,7 @@
 use serde_json::{Value, json};
 
 use super::json::refer;
-use crate::route::{Batch, Route, Shape};
+use crate::routes::route::{Batch, BodySchema, Route};
 
 const PROBLEM: &str = "Problem";
 const DRY_RUN: &str = "DryRun";
@@ -81,7 +81,7 @@ pub(super) fn named(route: &Route) -> Vec<(String, Value)> {
 }
 
 /// The name of what a request has to be.
-pub(super) fn request(shape: &Shape) -> String {
+pub(super) fn request(shape: &BodySchema) -> String {
     let one = (shape.name)();
     match shape.batch {
         Batch::Items => format!("{one}Input"),
@@ -90,7 +90,7 @@ pub(super) fn request(shape: &Shape) -> String {
 }
 
 /// The name of what an answer is.
-pub(super) fn answer(route: &Route, shape: &Shape) -> String {
+pub(super) fn answer(route: &Route, shape: &BodySchema) -> String {
     let one = (shape.name)();
     if shape.batch == Batch::Results || may_be_dry(route) { format!("{one}Answer") } else { one }
 }

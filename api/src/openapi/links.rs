@@ -4,7 +4,7 @@ use model_types::Action;
 use serde_json::{Map, Value, json};
 
 use self::Takes::{Ciphertext, Field, Version};
-use crate::route::Route;
+use crate::routes::route::Route;
 
 /// What the next operation takes from an answer.
 #[derive(Clone, Copy, Debug)]

@@ -1,15 +1,15 @@
 //! One operation of the document, from its line in the table of routes.
 
 use axum::http::Method;
-use gateway::Kind;
+use gateway::RequestKind;
 use model_types::{Action, Right, TokenRole};
 use serde_json::{Map, Value, json};
 
 use super::json::refer;
 use super::schemas::Schemas;
 use super::{bodies, limits, links};
-use crate::headers::MERGE_PATCH;
-use crate::route::{Parameter, Route};
+use crate::parse::headers::MERGE_PATCH;
+use crate::routes::route::{Parameter, Route};
 
 const JSON: &str = "application/json";
 
@@ -121,12 +121,12 @@ fn headers(route: &Route) -> &'static [(&'static str, &'static str)] {
         _ if route.method == Method::PUT => {
             &[ONCE, SAME, ("If-None-Match", "`*` creates the resource, and replaces none.")]
         }
-        Kind::Read if route.has_revision() => &[(
+        RequestKind::Read if route.has_revision() => &[(
             "If-None-Match",
             "The `ETag` of the answer that the caller has. While it is the same, the answer is 304.",
         )],
-        Kind::Change | Kind::Once => &[ONCE, SAME],
-        Kind::Node | Kind::Here | Kind::Read | Kind::Use => &[],
+        RequestKind::Change | RequestKind::Once => &[ONCE, SAME],
+        RequestKind::Public | RequestKind::Local | RequestKind::Read | RequestKind::Use => &[],
     }
 }
 
@@ -200,7 +200,7 @@ fn responses(route: &Route, schemas: &Schemas, has_links: bool) -> Value {
         let dry = json!({"description": "A dry run would succeed", "content": content("DryRun")});
         responses.insert("2XX".into(), dry);
     }
-    if route.kind == Kind::Read && route.has_revision() {
+    if route.kind == RequestKind::Read && route.has_revision() {
         responses.insert("304".into(), json!({"description": "The caller has the answer already"}));
     }
     let problem = refer("Problem");

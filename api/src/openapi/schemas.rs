@@ -6,7 +6,7 @@ use serde_json::{Map, Value, json};
 
 use super::json::text;
 use super::{bodies, examples, limits};
-use crate::route::{Batch, Route, Shape};
+use crate::routes::route::{Batch, BodySchema, Route};
 
 /// By name.
 pub(super) struct Schemas(BTreeMap<String, Value>);
@@ -15,7 +15,9 @@ impl Schemas {
     pub(super) fn of(routes: &[&Route]) -> Self {
         let asked = named(routes.iter().filter_map(|route| route.request.as_ref()));
         let mut answered = named(routes.iter().filter_map(|route| route.answer.as_ref()));
-        for shape in [Shape::of::<wire::Problem>(Batch::No), Shape::of::<wire::DryRun>(Batch::No)] {
+        for shape in
+            [BodySchema::of::<wire::Problem>(Batch::No), BodySchema::of::<wire::DryRun>(Batch::No)]
+        {
             answered.extend(named([&shape].into_iter()));
         }
         let names: BTreeSet<String> = asked.keys().cloned().collect();
@@ -39,7 +41,7 @@ impl Schemas {
 }
 
 /// Every type that these bodies need.
-fn named<'a>(shapes: impl Iterator<Item = &'a Shape>) -> BTreeMap<String, Value> {
+fn named<'a>(shapes: impl Iterator<Item = &'a BodySchema>) -> BTreeMap<String, Value> {
     let mut schemas = Vec::new();
     shapes.for_each(|shape| (shape.collect)(&mut schemas));
     let json = |schema| serde_json::to_value(schema).expect("a schema is plain data");

@@ -1,24 +1,21 @@
 //! What a browser gets, and what it is told not to load.
 
-use std::time::Duration;
-
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use axum::response::Response;
-use gateway::testing::Cluster;
+use gateway::testing::MockCluster;
 use http_body_util::BodyExt;
 use tower::ServiceExt;
 use wire::Code;
 
 use super::*;
-use crate::door::Door;
-use crate::table::Table;
+use crate::frontend::RestFrontend;
+use crate::routes::table::RouteTable;
 
 async fn got(path: &str) -> (Response, String) {
     let document = crate::openapi::document(crate::routes::table().routes.iter());
-    let table = all(&document).fold(Table::default(), Table::page);
-    let router =
-        table.router(Door::new(Cluster::new(Some(1)).edge(1).clone(), Duration::from_secs(5)));
+    let table = all(&document).fold(RouteTable::default(), RouteTable::page);
+    let router = table.router(RestFrontend::new(MockCluster::new(Some(1)).gateway(1)));
     let request = Request::get(path).body(Body::empty()).unwrap();
     let mut response = router.oneshot(request).await.unwrap();
     let body = response.body_mut().collect().await.unwrap().to_bytes();

@@ -9,19 +9,19 @@ fn every_error_has_its_line() {
         (Error::AboveCeiling(text()), 403, Code::Forbidden),
         (Error::Frozen, 403, Code::Frozen),
         (Error::InvalidPolicy(vec![(0, text())]), 422, Code::InvalidPolicy),
-        (Error::QuotaExceeded(text()), 422, Code::QuotaExceeded),
+        (Error::QuotaExceeded(text().into()), 422, Code::QuotaExceeded),
         (Error::Superseded, 503, Code::NoLeader),
-        (Error::NotFound(text()), 404, Code::NotFound),
-        (Error::AlreadyExists(text()), 409, Code::AlreadyExists),
-        (Error::WrongState(text()), 409, Code::WrongState),
+        (Error::NotFound(text().into()), 404, Code::NotFound),
+        (Error::AlreadyExists(text().into()), 409, Code::AlreadyExists),
+        (Error::WrongState(text().into()), 409, Code::WrongState),
         (Error::AlreadyDone { id: text() }, 409, Code::AlreadyDone),
         (Error::RevisionMismatch, 412, Code::RevisionMismatch),
-        (Error::Invalid(text()), 422, Code::InvalidArgument),
+        (Error::Invalid(text().into()), 422, Code::InvalidArgument),
         (Error::UnsupportedForKey(text()), 422, Code::UnsupportedForKey),
         (Error::IdempotencyKeyReused, 422, Code::IdempotencyKeyReused),
         (Error::Cryptographic, 422, Code::CryptographicFailure),
         (Error::TooFewSigners { expected: 2, found: 1 }, 422, Code::CryptographicFailure),
-        (Error::RateLimited(text()), 429, Code::RateLimited),
+        (Error::RateLimited(text().into()), 429, Code::RateLimited),
         (Error::HsmUnavailable, 503, Code::HsmUnavailable),
         (Error::StorageFull, 503, Code::StorageFull),
         (Error::ShuttingDown, 503, Code::ShuttingDown),
@@ -31,7 +31,7 @@ fn every_error_has_its_line() {
     ];
     for (error, status, code) in table {
         let shown = format!("{error:?}");
-        let reply = Refusal::from(error).reply("r-1");
+        let reply = ApiError::from(error).reply("r-1");
         assert_eq!(reply.status.as_u16(), status, "{shown}");
         assert_eq!(reply.retry_after.is_some(), matches!(status, 429 | 503), "{shown}");
         let told: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
@@ -46,11 +46,11 @@ fn every_error_has_its_line() {
 fn older_members_are_told_who_leads() {
     let leader = Some(NodeId(2));
     assert!(matches!(
-        Refusal::from(Error::NotLeader { leader }),
-        Refusal::NotLeader { leader: Some(NodeId(2)) }
+        ApiError::from(Error::NotLeader { leader }),
+        ApiError::NotLeader { leader: Some(NodeId(2)) }
     ));
-    assert!(matches!(Refusal::from(Error::OutcomeUnknown), Refusal::Unknown));
-    assert!(matches!(Refusal::from(Error::DryRun), Refusal::DryRun));
+    assert!(matches!(ApiError::from(Error::OutcomeUnknown), ApiError::Unknown));
+    assert!(matches!(ApiError::from(Error::DryRun), ApiError::DryRun));
 }
 
 #[test]
@@ -67,17 +67,17 @@ fn whoever_may_not_is_told_who_may() {
         ),
         (Action::ExportKey, format!("`export_key` is in no role: {policy}")),
     ] {
-        assert_eq!(told(Refusal::from(Error::Forbidden).of(action)), (403, expected));
+        assert_eq!(told(ApiError::from(Error::Forbidden).of(action)), (403, expected));
     }
-    let other = Refusal::from(Error::NotFound("the key a".into())).of(Action::ShowKey);
+    let other = ApiError::from(Error::NotFound("the key a".into())).of(Action::ShowKey);
     assert_eq!(told(other), (404, "the key a does not exist".to_owned()));
-    let few = Refusal::from(Error::TooFewSigners { expected: 2, found: 1 });
+    let few = ApiError::from(Error::TooFewSigners { expected: 2, found: 1 });
     assert_eq!(told(few), (422, "1 of the operators signed the statement, 2 must".to_owned()));
 }
 
 #[test]
 fn already_done_says_what_was_made() {
-    let Refusal::Problem(problem) = Refusal::from(Error::AlreadyDone { id: "7f".into() }) else {
+    let ApiError::Problem(problem) = ApiError::from(Error::AlreadyDone { id: "7f".into() }) else {
         panic!("a problem")
     };
     let told: serde_json::Value = serde_json::from_slice(&problem.reply("r").body).unwrap();
@@ -86,14 +86,14 @@ fn already_done_says_what_was_made() {
 
 #[test]
 fn a_refusal_that_says_why_keeps_its_words() {
-    let above = Refusal::from(Error::AboveCeiling("you do not hold `user`".into()));
+    let above = ApiError::from(Error::AboveCeiling("you do not hold `user`".into()));
     assert_eq!(told(above.of(Action::CreateToken)), (403, "you do not hold `user`".to_owned()));
 }
 
 #[test]
 fn an_invalid_policy_is_told_with_every_fault_and_its_place() {
     let faults = vec![(7, "first".to_owned()), (30, "second".to_owned())];
-    let reply = Refusal::from(Error::InvalidPolicy(faults)).reply("r");
+    let reply = ApiError::from(Error::InvalidPolicy(faults)).reply("r");
     let told: wire::Problem = serde_json::from_slice(&reply.body).unwrap();
     assert_eq!(told.detail.as_deref(), Some("at byte 7: first"));
     let errors: Vec<_> = told.errors.iter().map(|it| (it.offset, it.message.as_str())).collect();
@@ -103,11 +103,11 @@ fn an_invalid_policy_is_told_with_every_fault_and_its_place() {
 /// Clients wait for a quota, and give up on a credential.
 #[test]
 fn of_all_429_only_that_for_a_refused_credential_challenges() {
-    let challenges = |refusal: Refusal| {
-        let response = refusal.reply("r").into_response(HeaderValue::from_static("r"), NodeId(1));
+    let challenges = |error: ApiError| {
+        let response = error.reply("r").into_response(HeaderValue::from_static("r"), NodeId(1));
         assert_eq!(response.status(), 429);
         response.headers().contains_key("www-authenticate")
     };
-    assert!(challenges(gateway::Refusal::TooManyFailures.into()));
+    assert!(challenges(GatewayError::TooManyFailures.into()));
     assert!(!challenges(Error::RateLimited("a quota".into()).into()));
 }

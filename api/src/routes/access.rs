@@ -3,14 +3,15 @@
 use gateway::Services;
 use model_types::Action;
 
-use crate::route::{Parameter, delete, get, patch, post, put};
-use crate::table::Table;
-use crate::{auth, bindings, issuers, machines, namespaces, page, policies, tokens};
+use crate::handlers::access::{auth, bindings, issuers, machines, namespaces, policies, tokens};
+use crate::parse::pagination;
+use crate::routes::route::{Parameter, delete, get, patch, post, put};
+use crate::routes::table::RouteTable;
 
-const PAGE: &[Parameter] = &[page::SIZE, page::TOKEN];
+const PAGE: &[Parameter] = &[pagination::SIZE, pagination::TOKEN];
 
 #[rustfmt::skip]
-pub(super) fn of_access(table: Table<Services>) -> Table<Services> {
+pub(super) fn of_access(table: RouteTable<Services>) -> RouteTable<Services> {
     table
         // Tokens and sessions
         .on(post("/v1/tokens", Action::CreateToken, "Create a bearer token")

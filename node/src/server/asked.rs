@@ -2,7 +2,7 @@
 //! operators of a cluster are that founded itself, and to let them back in.
 
 use cluster_service::{ClusterServices, Introduction, Signed, Stewardship, Unsigned};
-use gateway::{Edge, Services};
+use gateway::{Dispatcher, Services};
 use hsm::Slot;
 use raft_store::Replica;
 use tokio::sync::{mpsc, oneshot};
@@ -17,7 +17,7 @@ pub(super) async fn answer(
     slot: &Slot,
     replica: &Replica,
     cluster: &ClusterServices,
-    edge: &Edge<Services>,
+    dispatcher: &Dispatcher<Services>,
 ) {
     while let Some(ask) = asked.recv().await {
         match ask {
@@ -45,15 +45,15 @@ pub(super) async fn answer(
                 });
             }
             Ask::NextRecovery(answer) => {
-                let edge = edge.clone();
+                let dispatcher = dispatcher.clone();
                 tokio::spawn(async move {
-                    let _ = answer.send(recovery::next(&edge).await);
+                    let _ = answer.send(recovery::next(&dispatcher).await);
                 });
             }
             Ask::RecoverAccess(signed, answer) => {
-                let edge = edge.clone();
+                let dispatcher = dispatcher.clone();
                 tokio::spawn(async move {
-                    let _ = answer.send(recovery::recover(&edge, signed).await);
+                    let _ = answer.send(recovery::recover(&dispatcher, signed).await);
                 });
             }
             ask @ Ask::Join(..) if ask.replaces() => {

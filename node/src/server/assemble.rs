@@ -8,9 +8,9 @@ use access_service::Access;
 use audit_service::Ledger;
 use axum::Router;
 use cluster_service::{ClusterServices, Founded, Naming, Roster, SlotIdentity};
-use gateway::{Edge, Services};
+use gateway::{Dispatcher, Gateway, Services};
 use key_service::Keys;
-use pipeline::{Lane, NodeInfo};
+use pipeline::{NodeInfo, Pipeline};
 use raft_store::{Recovered, Replica};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -39,7 +39,7 @@ pub(super) struct Member {
     pub(super) access: Access,
     pub(super) ledger: Ledger,
     pub(super) cluster: ClusterServices,
-    pub(super) edge: Edge<Services>,
+    pub(super) gateway: Gateway<Services>,
     pub(super) router: Router,
     pub(super) wire: Serving,
 }
@@ -95,9 +95,17 @@ pub(super) async fn assemble(
         }
     }
 
-    let lane = Lane::new(replica.clone(), info(node, &local), roster.lineage(), node.seams.clone());
+    let pipeline =
+        Pipeline::new(replica.clone(), info(node, &local), roster.lineage(), node.seams.clone());
     let unwrapper = Unwrapper::new(node.slot.clone());
-    let keys = Keys::new(lane.clone(), unwrapper.clone(), node.config.cache);
+    let keys = Keys::new(
+        pipeline.local.clone(),
+        pipeline.requests.clone(),
+        pipeline.operations.clone(),
+        pipeline.system.clone(),
+        unwrapper.clone(),
+        node.config.cache,
+    );
     let pins = Arc::clone(&roster);
     let members = audit_service::Members {
         peers: peers.clone(),
@@ -105,12 +113,30 @@ pub(super) async fn assemble(
         operators: Arc::new(move || pins.pinned()),
     };
     let options = node.config.audit.options(&node.config.data_dir, node.config.reserve);
-    let ledger = Ledger::new(lane.clone(), unwrapper.clone(), members, options);
+    let handles = audit_service::AuditHandles {
+        local: pipeline.local.clone(),
+        requests: pipeline.requests.clone(),
+        system: pipeline.system.clone(),
+        recorder: pipeline.recorder.clone(),
+        replica: replica.clone(),
+    };
+    let ledger = Ledger::new(handles, unwrapper.clone(), members, options);
     let pins = Arc::clone(&roster);
     let operators = Arc::new(move || Pinned::clone(&pins.pinned()));
-    let access = Access::new(lane.clone(), node.config.access.options.clone(), operators);
+    let access = Access::new(
+        pipeline.local.clone(),
+        pipeline.requests.clone(),
+        pipeline.system.clone(),
+        node.config.access.options.clone(),
+        operators,
+    );
     let cluster = ClusterServices::new(
-        lane.clone(),
+        cluster_service::ClusterHandles {
+            local: pipeline.local.clone(),
+            requests: pipeline.requests.clone(),
+            system: pipeline.system.clone(),
+            replica: replica.clone(),
+        },
         unwrapper,
         peers.clone(),
         roster.clone(),
@@ -125,22 +151,22 @@ pub(super) async fn assemble(
     }
     let forwarder = ToLeader { peers, addresses: roster.clone() };
     let services =
-        Services::new(lane.clone(), keys.clone(), access.clone(), cluster.clone(), ledger.clone());
+        Services::new(&pipeline, keys.clone(), access.clone(), cluster.clone(), ledger.clone());
     let options = gateway::Options {
         stale_max: node.config.api_stale_max,
         failures_max: node.config.access.failures_max,
         ..gateway::Options::default()
     };
-    let edge = Edge::new(services, Arc::new(forwarder), options);
-    let router = api::router(edge.clone(), api::Options::default());
+    let gateway = Gateway::new(Dispatcher::new(services.clone(), Arc::new(forwarder), options));
+    let router = api::router(gateway.clone());
     service.serve_all(
-        lane,
+        pipeline.local,
         cluster.answering.clone(),
         ledger.clone(),
-        edge.clone(),
+        services,
         router.clone(),
     );
-    Ok(Member { local, roster, replica, keys, access, ledger, cluster, edge, router, wire })
+    Ok(Member { local, roster, replica, keys, access, ledger, cluster, gateway, router, wire })
 }
 
 /// On raft's own threads: a heartbeat does not wait behind the API.

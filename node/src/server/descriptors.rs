@@ -46,7 +46,8 @@ impl Budget {
             return Err(TooFew { limit, wanted: LEAST });
         }
         let shared = limit - reserve(limit);
-        let (full, api) = (transport::Options::default(), api::ServeOptions::default());
+        let (full, api) =
+            (transport::Options::default(), gateway::listener::ServeOptions::default());
         let handshakes = (shared / 12).min(full.handshakes_max);
         let strangers = (shared / 20).min(full.strangers_max);
         let metrics = (shared / 20).min(64);

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
-use api::ServeOptions;
+use api::RestProtocol;
 use cluster_service::{CertificateOptions, Outcast, Schedule};
+use gateway::http::HttpServer;
+use gateway::listener::ServeOptions;
 use model_types::LongWait;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -48,7 +50,7 @@ pub(super) struct Running {
 }
 
 pub(super) fn serve(node: &Node, member: &Member, api: TcpListener) -> Result<Running, Failure> {
-    let Member { local, roster, keys, cluster, edge, router, .. } = member;
+    let Member { local, roster, keys, cluster, gateway, router, .. } = member;
     let (ending, ended) = watch::channel(false);
     let cluster_loops = cluster.run(&options(node), &ended);
 
@@ -83,7 +85,7 @@ pub(super) fn serve(node: &Node, member: &Member, api: TcpListener) -> Result<Ru
         loops_stop.clone(),
     ));
 
-    let (stop, asked) = (CancellationToken::new(), edge.clone());
+    let (stop, asked) = (CancellationToken::new(), gateway.dispatcher().clone());
     let tls = node.certificate.server_config(move || asked.wants_certificates())?;
     let stopped = stop.clone().cancelled_owned();
     let options = ServeOptions {
@@ -91,7 +93,10 @@ pub(super) fn serve(node: &Node, member: &Member, api: TcpListener) -> Result<Ru
         connections_max: node.budget.api,
         ..node.config.api_proxies.serve_options()
     };
-    let answering = api::serve(api, tls, router.clone(), Arc::new(edge.clone()), stopped, options);
+    let protocol = RestProtocol { gateway: Some(gateway.clone()) };
+    let server = Arc::new(HttpServer::new(router.clone(), protocol, &options));
+    let answering =
+        gateway::listener::serve(api, tls, server, Arc::new(gateway.clone()), stopped, options);
     let api = Serving { stop, task: tokio::spawn(answering) };
     info!(node = %local.node, cluster = %local.cluster, "serving");
     Ok(Running { api, loops, loops_stop, cluster_loops, ending })
@@ -113,14 +118,14 @@ fn options(node: &Node) -> cluster_service::Options {
 /// Waits until there is a reason to end.
 pub(super) async fn until_ended(
     node: &Node,
-    Member { replica, cluster, edge, .. }: &Member,
+    Member { replica, cluster, gateway, .. }: &Member,
     asked: mpsc::Receiver<Ask>,
     Sysexits { sysexits }: Sysexits,
     stop: &CancellationToken,
 ) -> Result<Stopped, Failure> {
     Ok(tokio::select! {
         () = stop.cancelled() => Stopped::Told,
-        () = asked::answer(asked, &node.slot, replica, cluster, edge) => Stopped::Replaced,
+        () = asked::answer(asked, &node.slot, replica, cluster, gateway.dispatcher()) => Stopped::Replaced,
         outcast = cluster.outcasts.wait() => match outcast {
             Outcast::Removed => Stopped::Removed,
             Outcast::Stillborn => Stopped::Stillborn,

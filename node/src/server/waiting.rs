@@ -3,12 +3,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use api::{AllStrangers, ServeOptions};
+use api::RestProtocol;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use axum::{Json, Router};
+use gateway::http::HttpServer;
+use gateway::listener::{NoCallers, ServeOptions};
 use hsm::Slot;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -46,11 +48,11 @@ impl Waiting {
             connections_max: self.connections_max,
             ..proxies.serve_options()
         };
-        let task = tokio::spawn(api::serve(
+        let task = tokio::spawn(gateway::listener::serve(
             listener,
             tls,
-            self.router(),
-            Arc::new(AllStrangers),
+            Arc::new(HttpServer::new(self.router(), RestProtocol { gateway: None }, &options)),
+            Arc::new(NoCallers),
             stopped,
             options,
         ));

@@ -11,8 +11,9 @@ use std::sync::{Arc, OnceLock};
 use audit_service::{LEDGER_PREFIX, Ledger};
 use axum::Router;
 use cluster_service::Answering;
-use gateway::{ASK_PREFIX, Edge, Form, ForwardError, Forwarder, Services};
-use model::view;
+use gateway::{
+    ForwardError, ForwardFormat, Forwarder, REQUEST_PREFIX, Services, TYPED_FORWARDING_FORMAT,
+};
 use model_types::NodeId;
 use raft_store::Handler;
 use tokio::time::Instant;
@@ -20,8 +21,6 @@ use transport::{BoxFuture, Bytes, CallError, Caller, Incoming, Lane, Peers, Refu
 
 /// First byte on the forward lane: a caller's request, from a program that is older than format 4.
 const OLDER_REQUEST: u8 = 1;
-/// From this format on all members know typed requests.
-const TYPED_FORMAT: u16 = 4;
 
 #[derive(Default)]
 pub(super) struct WireService {
@@ -30,10 +29,10 @@ pub(super) struct WireService {
 }
 
 struct Above {
-    lane: pipeline::Lane,
+    local: pipeline::LocalState,
     members: Answering,
     ledger: Ledger,
-    edge: Edge<Services>,
+    services: Services,
     router: Router,
 }
 
@@ -41,9 +40,8 @@ impl Above {
     /// Once format 4 is in force every member sends typed requests. What is older carries a digest that
     /// whoever has a copy of a state knows.
     async fn older_request(&self, request: Bytes) -> Result<Bytes, Refusal> {
-        let cluster = self.lane.replica().read(|view| view::cluster(view));
-        match cluster {
-            Ok(cluster) if cluster.as_ref().is_none_or(|cluster| cluster.format < TYPED_FORMAT) => {
+        match self.local.read(|view| pipeline::state_format(view)) {
+            Ok(format) if format < TYPED_FORWARDING_FORMAT => {
                 Ok(api::serve_forwarded(&self.router, request).await)
             }
             Ok(_) => Err(Refusal::Invalid("requests of this form end with format 4".into())),
@@ -59,13 +57,13 @@ impl WireService {
 
     pub(super) fn serve_all(
         &self,
-        lane: pipeline::Lane,
+        local: pipeline::LocalState,
         members: Answering,
         ledger: Ledger,
-        edge: Edge<Services>,
+        services: Services,
         router: Router,
     ) {
-        let _ = self.above.set(Above { lane, members, ledger, edge, router });
+        let _ = self.above.set(Above { local, members, ledger, services, router });
     }
 
     fn raft(&self) -> Result<&Handler, Refusal> {
@@ -79,9 +77,12 @@ impl WireService {
     async fn answer(&self, from: Caller, lane: Lane, request: Bytes) -> Result<Bytes, Refusal> {
         match (lane, from) {
             (Lane::Forward, Caller::Member(node)) => match request.first() {
-                Some(&ASK_PREFIX) => {
-                    Ok(self.above()?.edge.answer(NodeId(node), request.slice(1..)).await)
-                }
+                Some(&REQUEST_PREFIX) => Ok(gateway::serve_forwarded(
+                    &self.above()?.services,
+                    NodeId(node),
+                    request.slice(1..),
+                )
+                .await),
                 Some(&LEDGER_PREFIX) => {
                     self.above()?.ledger.answer(NodeId(node), &request[1..]).await.map(Bytes::from)
                 }
@@ -147,7 +148,7 @@ impl Forwarder for ToLeader {
     fn forward(
         &self,
         to: NodeId,
-        form: Form,
+        form: ForwardFormat,
         request: Bytes,
         deadline: Instant,
     ) -> BoxFuture<'_, Result<Bytes, ForwardError>> {
@@ -157,13 +158,13 @@ impl Forwarder for ToLeader {
             };
             let mut framed = Vec::with_capacity(request.len() + 1);
             framed.push(match form {
-                Form::Typed => ASK_PREFIX,
-                Form::Older => OLDER_REQUEST,
+                ForwardFormat::Typed => REQUEST_PREFIX,
+                ForwardFormat::Legacy => OLDER_REQUEST,
             });
             framed.extend_from_slice(&request);
             let call = self.peers.call(to.0, &address, Lane::Forward, framed.into(), deadline);
             call.await.map_err(|error| match error {
-                CallError::Refused(Refusal::Invalid(_)) => ForwardError::UnknownForm,
+                CallError::Refused(Refusal::Invalid(_)) => ForwardError::UnknownFormat,
                 CallError::NotSent(_) | CallError::Refused(_) => ForwardError::NotSent,
                 CallError::Unknown(_) => ForwardError::Unknown,
             })

@@ -1,0 +1,282 @@
+//! Connects the REST routes to the gateway: parses each request and renders its result.
+
+use std::pin::Pin;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{FromRequestParts, RawPathParams, Request};
+use axum::http::header::AUTHORIZATION;
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, HeaderValue, StatusCode, Uri};
+use axum::response::Response;
+use bytes::Bytes;
+use gateway::http::{AuthenticatedMarker, HttpBody};
+use gateway::listener::ClientInfo;
+use gateway::requests::Authenticate;
+use gateway::{
+    AuditTarget, BodySource, CompletedRequest, Dispatcher, Gateway, IncomingRequest, Node,
+    RequestIds, RequestKind, ScreenedRequest, TypedRequest,
+};
+use model_types::{Action, KeyName};
+use pipeline::Place;
+use tokio::time::Instant;
+use tracing::debug;
+
+use crate::legacy::{self, LegacyHead, LegacyRequest, target};
+use crate::metrics::RouteMetrics;
+use crate::pages;
+use crate::parse::conditional::Conditions;
+use crate::parse::headers::{self, ChangeHeaders};
+use crate::parse::request::{self, Pairs, RestRequest};
+use crate::parse::unique_header::only;
+use crate::problem::{ApiError, Problem};
+use crate::response::reply::{Reply, StreamedReply};
+use crate::routes::route::Route;
+
+/// One request in, one answer out. It has no type of its own, so that the door is compiled once and not for
+/// each route.
+pub(crate) type Handler<N, T = Reply> =
+    Arc<dyn Fn(Dispatcher<N>, RestRequest) -> HandlerFuture<T> + Send + Sync>;
+pub(crate) type HandlerFuture<T> = Pin<Box<dyn Future<Output = Result<T, ApiError>> + Send>>;
+
+/// A route as it is served.
+pub(crate) struct MeteredRoute {
+    pub(crate) route: Route,
+    metrics: RouteMetrics,
+}
+
+impl From<Route> for MeteredRoute {
+    fn from(route: Route) -> Self {
+        let metrics = RouteMetrics::new(route.path, &route.method, route.status);
+        Self { route, metrics }
+    }
+}
+
+impl MeteredRoute {
+    /// Counts and logs a response, and adds the audit receipt to it.
+    fn finish(
+        &self,
+        mut response: Response,
+        ids: &RequestIds,
+        receipt: Option<u64>,
+        began: Instant,
+    ) -> Response {
+        let (route, status, took) = (&self.route, response.status(), began.elapsed());
+        self.metrics.count(status, took);
+        debug!(request_id = ids.request_id(), route = route.name, status = status.as_u16(), ?took);
+        // Only public routes succeed without authentication.
+        let is_served = status.is_success() || status == StatusCode::NOT_MODIFIED;
+        if is_served && route.kind != RequestKind::Public {
+            response.extensions_mut().insert(AuthenticatedMarker);
+        }
+        if let Some(leaf) = receipt {
+            response.headers_mut().insert(wire::header::AUDIT, leaf.into());
+        }
+        response
+    }
+}
+
+/// The state that the router passes to every route.
+#[derive(Clone)]
+pub(crate) struct RestFrontend<N> {
+    gateway: Gateway<N>,
+}
+
+impl<N: Node> RestFrontend<N> {
+    pub(crate) fn new(gateway: Gateway<N>) -> Self {
+        Self { gateway }
+    }
+
+    /// Renders a problem for a request that reaches no handler.
+    pub(crate) fn reject(&self, headers: &HeaderMap, problem: Problem) -> Response {
+        let ids = self.ids(headers);
+        self.render(problem.reply(ids.request_id()), &ids)
+    }
+
+    pub(crate) fn page(
+        &self,
+        metrics: &RouteMetrics,
+        request: &HeaderMap,
+        html: Bytes,
+    ) -> Response {
+        let began = Instant::now();
+        let mut response = self.render(Reply::new(StatusCode::OK, html), &self.ids(request));
+        for (name, value) in pages::headers() {
+            response.headers_mut().insert(name, value);
+        }
+        metrics.count(StatusCode::OK, began.elapsed());
+        response
+    }
+
+    fn ids(&self, headers: &HeaderMap) -> RequestIds {
+        self.gateway.request_ids(headers.get(wire::header::REQUEST_ID).map(HeaderValue::as_bytes))
+    }
+
+    fn render(&self, reply: Reply, ids: &RequestIds) -> Response {
+        reply.into_response(id_header(ids), self.gateway.dispatcher().node_id())
+    }
+}
+
+impl<N: Node> RestFrontend<N>
+where
+    Authenticate: TypedRequest<N, Response = ()>,
+{
+    pub(crate) async fn serve(
+        &self,
+        metered: &MeteredRoute,
+        handler: &Handler<N>,
+        mut request: Request,
+    ) -> Response {
+        if let Some(head) = request.extensions_mut().remove::<LegacyHead>() {
+            return Box::pin(self.serve_legacy(&metered.route, handler, request, head)).await;
+        }
+        let (began, ids) = (Instant::now(), self.ids(request.headers()));
+        let conditions = Conditions::of(request.method(), request.headers());
+        let CompletedRequest { result, receipt } =
+            self.run(&metered.route, handler, request, &ids).await;
+        let result = result.and_then(|reply| conditions?.settle(reply));
+        let reply = result.unwrap_or_else(|error| error.reply(ids.request_id()));
+        metered.finish(self.render(reply, &ids), &ids, receipt, began)
+    }
+
+    /// Serves a route with a streamed response. Such requests are never forwarded between nodes.
+    pub(crate) async fn stream(
+        &self,
+        metered: &MeteredRoute,
+        handler: &Handler<N, StreamedReply>,
+        request: Request,
+    ) -> Response {
+        let (began, ids) = (Instant::now(), self.ids(request.headers()));
+        let CompletedRequest { result, receipt } =
+            self.run(&metered.route, handler, request, &ids).await;
+        let response = match result {
+            Ok(streamed) => {
+                streamed.into_response(id_header(&ids), self.gateway.dispatcher().node_id())
+            }
+            Err(error) => self.render(error.reply(ids.request_id()), &ids),
+        };
+        metered.finish(response, &ids, receipt, began)
+    }
+
+    /// Runs `handler` inside the gateway's admission checks.
+    async fn run<T>(
+        &self,
+        route: &Route,
+        handler: &Handler<N, T>,
+        request: Request,
+        ids: &RequestIds,
+    ) -> CompletedRequest<T, ApiError> {
+        let (mut parts, body) = request.into_parts();
+        let client = parts.extensions.remove::<ClientInfo>().unwrap_or_default();
+        if route.action == Action::Login {
+            // A leftover session token must not take precedence over the client certificate.
+            parts.headers.remove(AUTHORIZATION);
+        }
+        let credential = only(&parts.headers, &AUTHORIZATION)
+            .and_then(|header| headers::credential(header, &client.certificates))
+            .map_err(|error| error.classify(AuditTarget::default));
+        let incoming = IncomingRequest { action: route.action, ids, client: &client, credential };
+        let parts = &mut parts;
+        let handle = |screened| async move {
+            let result = match self.parse(route, screened, parts, body).await {
+                Ok(call) => handler(self.gateway.dispatcher().clone(), call).await,
+                Err(error) => Err(error),
+            };
+            let error = match result {
+                Ok(reply) => return Ok(reply),
+                Err(ApiError::LeaderAddress { address }) => redirect(&address, &parts.uri),
+                Err(error) => error.of(route.action),
+            };
+            let path = path_parameters(parts).await.unwrap_or_default();
+            Err(error.classify(|| audit_target(route, &path, &parts.uri)))
+        };
+        self.gateway.serve(incoming, handle).await
+    }
+
+    async fn parse(
+        &self,
+        route: &Route,
+        screened: ScreenedRequest,
+        parts: &mut Parts,
+        body: Body,
+    ) -> Result<RestRequest, ApiError> {
+        let headers = ChangeHeaders::parse(&parts.headers, route)?;
+        let path = path_parameters(parts).await?;
+        let (mut request, body) =
+            screened.admit(&self.gateway, HttpBody::new(parts, body), route.body_max).await?;
+        headers::check_content(&parts.method, &parts.headers, &body)?;
+        request.set_legacy_encoder(Arc::new(LegacyRequest::new(
+            parts.method.clone(),
+            parts.uri.clone(),
+            body.clone(),
+        )));
+        if wants_redirect(&parts.headers) {
+            request.prefer_redirect();
+        }
+        RestRequest::new(route, request, headers, path, parts.uri.query(), body)
+    }
+
+    /// Serves a request forwarded by a node that predates state format 4. The result is returned in a
+    /// response extension.
+    async fn serve_legacy(
+        &self,
+        route: &Route,
+        handler: &Handler<N>,
+        request: Request,
+        head: LegacyHead,
+    ) -> Response {
+        let request_id = head.request_id().to_owned();
+        let (metadata, headers) = head.into_parts(Instant::now());
+        let (mut parts, body) = request.into_parts();
+        let handle = |admitted| async move {
+            let path = path_parameters(&mut parts).await?;
+            let body = HttpBody::new(&parts, body).read(route.body_max).await?;
+            let call = RestRequest::new(route, admitted, headers, path, parts.uri.query(), body)?;
+            handler(self.gateway.dispatcher().clone(), call)
+                .await
+                .map_err(|error| error.of(route.action))
+        };
+        let result = self.gateway.serve_legacy(route.action, metadata, handle).await;
+        let mut response = Response::new(Body::empty());
+        response.extensions_mut().insert(legacy::settle(result, &request_id));
+        response
+    }
+}
+
+/// Extracts as much as possible from an invalid request for its audit record.
+fn audit_target(route: &Route, path: &Pairs, uri: &Uri) -> AuditTarget {
+    let name = path.iter().find(|(part, _)| part == "name");
+    let key = name.and_then(|(_, name)| KeyName::new(name.as_str()).ok());
+    AuditTarget {
+        namespace: request::namespace(path).unwrap_or_default(),
+        resource: key.map_or_else(|| route.place(), Place::Key),
+        dry_run: uri.query().is_some_and(|query| query.split('&').any(|it| it == "dry_run=true")),
+    }
+}
+
+fn id_header(ids: &RequestIds) -> HeaderValue {
+    HeaderValue::from_str(ids.request_id()).expect("a request id is visible ASCII")
+}
+
+async fn path_parameters(parts: &mut Parts) -> Result<Pairs, ApiError> {
+    let raw = RawPathParams::from_request_parts(parts, &()).await;
+    let raw = raw.map_err(|_| ApiError::malformed("the path is not UTF-8"))?;
+    Ok(raw.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
+}
+
+/// To the same place at another node.
+fn redirect(address: &str, uri: &Uri) -> ApiError {
+    let scheme = if address.contains("://") { "" } else { "https://" };
+    let location = format!("{scheme}{}{}", address.trim_end_matches('/'), target(uri));
+    HeaderValue::try_from(location).map_or_else(
+        |error| ApiError::internal(format!("the leader's address: {error}")),
+        ApiError::Redirect,
+    )
+}
+
+fn wants_redirect(headers: &HeaderMap) -> bool {
+    headers.get(wire::header::NO_FORWARD).is_some_and(|value| value == "1" || value == "true")
+}
+
+#[cfg(test)]
+pub(crate) mod tests;

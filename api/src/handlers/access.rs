@@ -1,0 +1,9 @@
+//! Handlers for authentication and access control.
+
+pub(crate) mod auth;
+pub(crate) mod bindings;
+pub(crate) mod issuers;
+pub(crate) mod machines;
+pub(crate) mod namespaces;
+pub(crate) mod policies;
+pub(crate) mod tokens;

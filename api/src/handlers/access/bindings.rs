@@ -1,0 +1,61 @@
+//! `/v1/bindings` and `/v1/cluster/bindings`: who holds which role.
+
+use axum::http::StatusCode;
+use gateway::requests::{CreateBinding, DeleteBinding, ListBindings};
+use gateway::{Dispatcher, Services};
+use model_types::BindingId;
+
+use crate::convert::Convert;
+use crate::parse::pagination;
+use crate::parse::request::RestRequest;
+use crate::problem::ApiError;
+use crate::response::json::HandlerResult;
+use crate::response::reply::Reply;
+use crate::routes::route::Parameter;
+
+pub(crate) const LIST: &[Parameter] = &[
+    pagination::SIZE,
+    pagination::TOKEN,
+    Parameter { name: "subject", words: &[], describe: "Only those of this principal or group" },
+    Parameter { name: "role", words: &merkle_log::ROLES, describe: "Only those of this role" },
+];
+
+pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::changed(
+        dispatcher
+            .dispatch(
+                &call.request,
+                &CreateBinding {
+                    place: call.place()?,
+                    new: call.json::<wire::CreateBinding>()?.convert(),
+                },
+            )
+            .await?,
+        |made| Ok(Reply::json(&made.convert())?.status(StatusCode::CREATED)),
+    )
+}
+
+pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let (subject, role) = (
+        call.parameter("subject").map(str::to_owned),
+        call.parameter("role").and_then(|it| it.parse().ok()),
+    );
+    let request =
+        ListBindings { place: call.place()?, subject, role, page: pagination::page(&call)? };
+    let seen = dispatcher.dispatch(&call.request, &request).await?;
+    Reply::seen(seen, |(bindings, last)| {
+        Reply::json(&wire::Bindings {
+            bindings: bindings.convert(),
+            next_page_token: pagination::token(last),
+        })
+    })
+}
+
+pub(crate) async fn delete(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let id = BindingId::parse(call.segment("id"))
+        .ok_or_else(|| ApiError::not_found("no such binding"))?;
+    Reply::changed(
+        dispatcher.dispatch(&call.request, &DeleteBinding { place: call.place()?, id }).await?,
+        |()| Ok(Reply::done()),
+    )
+}

@@ -1,0 +1,81 @@
+//! `/v1/namespaces`: tenants.
+
+use axum::http::StatusCode;
+use gateway::requests::{
+    CreateNamespace, DeleteNamespace, FreezeNamespace, ListNamespaces, ShowNamespace,
+    ThawNamespace, UpdateNamespace,
+};
+use gateway::{Dispatcher, Services};
+
+use crate::convert::Convert;
+use crate::parse::pagination;
+use crate::parse::request::RestRequest;
+use crate::response::json::HandlerResult;
+use crate::response::reply::Reply;
+
+pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::changed(
+        dispatcher
+            .dispatch(
+                &call.request,
+                &CreateNamespace { new: call.json::<wire::CreateNamespace>()?.convert() },
+            )
+            .await?,
+        |made| Ok(Reply::json(&made.convert())?.status(StatusCode::CREATED)),
+    )
+}
+
+pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let seen = dispatcher
+        .dispatch(&call.request, &ListNamespaces { page: pagination::page(&call)? })
+        .await?;
+    Reply::seen(seen, |(namespaces, last)| {
+        Reply::json(&wire::Namespaces {
+            namespaces: namespaces.convert(),
+            next_page_token: pagination::token(last),
+        })
+    })
+}
+
+pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::seen(dispatcher.dispatch(&call.request, &ShowNamespace {}).await?, reply_with_revision)
+}
+
+pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::changed(
+        dispatcher
+            .dispatch(
+                &call.request,
+                &UpdateNamespace { patch: call.json::<wire::UpdateNamespace>()?.convert() },
+            )
+            .await?,
+        reply_with_revision,
+    )
+}
+
+pub(crate) async fn freeze(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    call.no_body()?;
+    Reply::changed(
+        dispatcher.dispatch(&call.request, &FreezeNamespace {}).await?,
+        reply_with_revision,
+    )
+}
+
+pub(crate) async fn thaw(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    call.no_body()?;
+    Reply::changed(
+        dispatcher.dispatch(&call.request, &ThawNamespace {}).await?,
+        reply_with_revision,
+    )
+}
+
+pub(crate) async fn delete(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::changed(dispatcher.dispatch(&call.request, &DeleteNamespace {}).await?, |()| {
+        Ok(Reply::done())
+    })
+}
+
+fn reply_with_revision(namespace: gateway::access::Namespace) -> HandlerResult {
+    let namespace = namespace.convert();
+    Ok(Reply::json(&namespace)?.at(namespace.revision))
+}

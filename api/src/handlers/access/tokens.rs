@@ -1,0 +1,89 @@
+//! `/v1/tokens`: bearer tokens.
+
+use axum::http::StatusCode;
+use gateway::requests::{CreateToken, ListSeenTokens, ListTokens, RenewToken, RevokeToken};
+use gateway::{Dispatcher, Services};
+use wire::TokenKind;
+
+use crate::convert::Convert;
+use crate::parse::pagination;
+use crate::parse::request::RestRequest;
+use crate::problem::ApiError;
+use crate::response::json::HandlerResult;
+use crate::response::reply::Reply;
+use crate::routes::route::Parameter;
+
+pub(crate) const LIST: &[Parameter] = &[
+    pagination::SIZE,
+    pagination::TOKEN,
+    Parameter { name: "kind", words: &["token", "session"], describe: "`token` when absent" },
+];
+
+pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let request =
+        CreateToken { new: new_token(&call)?.convert(), is_confined: call.names_namespace() };
+    Reply::changed(dispatcher.dispatch(&call.request, &request).await?, |(id, secret)| {
+        created_reply(&id.to_string(), &secret)
+    })
+}
+
+/// A child needs no name.
+fn new_token(call: &RestRequest) -> Result<wire::CreateToken, ApiError> {
+    call.json().or_else(|error| {
+        let fields = call.json::<serde_json::Map<String, serde_json::Value>>().ok();
+        let named = fields
+            .filter(|it| it.contains_key("parent") && !it.contains_key("name"))
+            .and_then(|mut it| {
+                it.insert("name".into(), "child".into());
+                serde_json::from_value(it.into()).ok()
+            });
+        named.ok_or(error)
+    })
+}
+
+pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let kind = call.parameter("kind").and_then(|it| it.parse().ok()).unwrap_or(TokenKind::Token);
+    let seen = dispatcher
+        .dispatch(&call.request, &ListTokens { kind, page: pagination::page(&call)? })
+        .await?;
+    Reply::seen(seen, |(tokens, last)| {
+        Reply::json(&wire::Tokens {
+            tokens: tokens.convert(),
+            next_page_token: pagination::token(last),
+        })
+    })
+}
+
+pub(crate) async fn seen(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let seen =
+        dispatcher.dispatch(&call.request, &ListSeenTokens { node: call.node_id()? }).await?;
+    Reply::seen(seen, |tokens| {
+        Reply::json(&wire::Tokens { tokens: tokens.convert(), next_page_token: None })
+    })
+}
+
+pub(crate) async fn renew(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let wire::RenewToken { ttl } = call.json_or_default()?;
+    let renewed =
+        dispatcher.dispatch(&call.request, &RenewToken { id: call.token_id()?, ttl }).await?;
+    Reply::changed(renewed, |token| Reply::json(&token.convert()))
+}
+
+pub(crate) async fn revoke(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::changed(
+        dispatcher.dispatch(&call.request, &RevokeToken { id: call.token_id()? }).await?,
+        |()| Ok(Reply::done()),
+    )
+}
+
+/// An id and the secret that goes with it: the one time that it is seen.
+pub(crate) fn created_reply(id: &str, secret: &str) -> HandlerResult {
+    #[derive(serde::Serialize)]
+    struct Created<'a> {
+        id: &'a str,
+        token: &'a str,
+    }
+    // Borrowed rather than put into the wire's type, whose string would not be wiped.
+    let size = id.len() + secret.len() + 32;
+    Ok(Reply::secret(&Created { id, token: secret }, size)?.status(StatusCode::CREATED))
+}

@@ -1,0 +1,5 @@
+//! Handlers for the audit log, its sinks and its witnesses.
+
+pub(crate) mod audit_log;
+pub(crate) mod sinks;
+pub(crate) mod witnesses;

@@ -1,0 +1,254 @@
+//! `/v1/audit`: every node serves its own copy of the audit log.
+
+use std::time::Duration;
+
+use axum::body::Body;
+use futures_util::{StreamExt, stream};
+use gateway::requests::PruneAudit;
+use gateway::{Dispatcher, Found, Prune, Reader, Search, Services};
+use merkle_log::{Outcome, Tile};
+use model_types::Action;
+use pipeline::{Error, Place};
+use tokio::time::{Instant, sleep};
+
+use crate::convert::Convert;
+use crate::handlers::cluster::settings::consent;
+use crate::parse::pagination;
+use crate::parse::request::{RestRequest, number};
+use crate::problem::{ApiError, Problem};
+use crate::response::json::HandlerResult;
+use crate::response::reply::{Reply, StreamedReply};
+use crate::routes::route::Parameter;
+
+pub(crate) const TEXT: &str = "text/plain; charset=utf-8";
+
+const TAIL: Duration = Duration::from_mins(10);
+const LOOK: Duration = Duration::from_millis(100);
+
+const fn any(name: &'static str, describe: &'static str) -> Parameter {
+    Parameter { name, words: &[], describe }
+}
+
+pub(crate) const AFTER: Parameter = any("after_leaf", "Only records with a higher index");
+pub(crate) const WAIT: Parameter = Parameter {
+    words: &["true", "false"],
+    ..any("wait", "`true` waits some seconds for a checkpoint that is new enough")
+};
+pub(crate) const COSIGNED: Parameter = Parameter {
+    words: &["true", "false"],
+    ..any("cosigned", "`true`: the newest that most members signed, with the lines of witnesses")
+};
+pub(crate) const SIZES: &[Parameter] = &[
+    any("from", "The older size; 0 when absent"),
+    any("to", "The newer size; the present one when absent"),
+];
+pub(crate) const SEARCH: &[Parameter] = &[
+    pagination::SIZE,
+    pagination::TOKEN,
+    any("key", "The name or the id of a key"),
+    any("principal", "Such as `token:<id>`, `user:<issuer>/<subject>` or `cluster`"),
+    any("action", "The id of an operation of this document"),
+    Parameter { words: &Outcome::WORDS, ..any("outcome", "How it ended") },
+    any("operation", "All attempts of one request"),
+    any("request_id", "Its `X-Request-Id`"),
+    any("from", "Not before this time"),
+    any("to", "Not after this time"),
+    AFTER,
+    Parameter {
+        words: &["newest", "oldest"],
+        ..any("order", "Which come first; `newest` when absent")
+    },
+];
+
+pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::json(&read(&dispatcher, &call, Action::ShowAudit).await?.status().await?.convert())
+}
+
+pub(crate) async fn search(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let page = pagination::page(&call)?;
+    let leaves = match &page.after {
+        None => first_after(&call)?.unwrap_or(0)..u64::MAX,
+        Some(rest) => {
+            (rest.split_once('-').and_then(|(start, end)| Some(number(start)?..number(end)?)))
+                .ok_or_else(|| ApiError::malformed("`page_token` is not one that this list gave"))?
+        }
+    };
+    let text = |name| call.parameter(name).map(str::to_owned);
+    let time = |name, absent| match call.parameter(name).map(str::parse::<wire::Time>) {
+        None => Ok(absent),
+        Some(time) => {
+            time.map(|time| time.0).map_err(|why| ApiError::malformed(format!("`{name}`: {why}")))
+        }
+    };
+    let search = Search {
+        leaves,
+        newest_first: call.parameter("order") != Some("oldest"),
+        limit: page.size,
+        times: time("from", 0)?..=time("to", u64::MAX)?,
+        keys: text("key").into_iter().collect(),
+        namespace: None,
+        principal: text("principal"),
+        action: text("action"),
+        outcome: text("outcome"),
+        operation: text("operation"),
+        request_id: text("request_id"),
+    };
+    let Found { entries, rest } =
+        read(&dispatcher, &call, Action::SearchAudit).await?.search(search).await?;
+    let rest = (!rest.is_empty()).then(|| format!("{}-{}", rest.start, rest.end));
+    Reply::json(&wire::AuditEntries { entries, next_page_token: pagination::token(rest) })
+}
+
+pub(crate) async fn entry(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let leaf = index("leaf", call.segment("leaf"))?;
+    let reader = read(&dispatcher, &call, Action::ShowAuditEntry).await?;
+    Reply::json(&reader.entry(leaf).await?)
+}
+
+pub(crate) async fn proof(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> Result<StreamedReply, ApiError> {
+    let leaf = index("leaf", call.segment("leaf"))?;
+    let reader = read(&dispatcher, &call, Action::ProveAuditEntry).await?;
+    let proof = reader.inclusion(leaf, is_set(&call, WAIT)).await?;
+    Ok(body(
+        TEXT,
+        proof.ok_or_else(|| Problem::not_yet("no checkpoint has this leaf yet"))?.to_text(),
+    ))
+}
+
+pub(crate) async fn checkpoint(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> Result<StreamedReply, ApiError> {
+    let reader = read(&dispatcher, &call, Action::ShowCheckpoint).await?;
+    let least = if is_set(&call, WAIT) { reader.size()? } else { 0 };
+    let found = reader.checkpoint(least, is_set(&call, COSIGNED), true).await?;
+    Ok(body(TEXT, found.ok_or_else(|| Problem::not_yet("no such checkpoint is signed yet"))?.1))
+}
+
+pub(crate) async fn tile(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> Result<StreamedReply, ApiError> {
+    let tile = Tile::parse(call.segment("tile"));
+    let reader = read(&dispatcher, &call, Action::ShowTile).await?;
+    Ok(body(
+        wire::OCTETS,
+        reader.tile(tile.ok_or_else(|| Error::NotFound("such a tile".into()))?).await?,
+    ))
+}
+
+pub(crate) async fn consistency(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let (from, to) = (optional(&call, "from")?, optional(&call, "to")?);
+    let reader = read(&dispatcher, &call, Action::ProveConsistency).await?;
+    Reply::json(
+        &reader.consistency(from.unwrap_or(0), to.unwrap_or(reader.size()?)).await?.convert(),
+    )
+}
+
+pub(crate) async fn signers(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::json(&read(&dispatcher, &call, Action::ShowAuditSigners).await?.signers()?.convert())
+}
+
+pub(crate) async fn tag(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let wire::AuditText { text } = call.json()?;
+    Reply::json(&wire::AuditTags {
+        tags: read(&dispatcher, &call, Action::TagText).await?.tags(&text)?,
+    })
+}
+
+pub(crate) async fn prune(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let wire::PruneAudit { before, archived_sha256, statement, signatures } = call.json()?;
+    let archived = archived_sha256.map(hex::FromHex::from_hex).transpose();
+    let archived = archived
+        .map_err(|_| ApiError::invalid("`archived_sha256` must be 64 hexadecimal digits"))?;
+    let prune = Prune { before, archived, consent: consent(statement, signatures)? };
+    Reply::changed(dispatcher.dispatch(&call.request, &PruneAudit { prune }).await?, |minimum| {
+        Reply::json(&wire::AuditPruned { minimum })
+    })
+}
+
+pub(crate) async fn tail(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> Result<StreamedReply, ApiError> {
+    let first = first_after(&call)?;
+    let reader = read(&dispatcher, &call, Action::TailAudit).await?;
+    let (mut next, until) = (first.unwrap_or(reader.size()?), Instant::now() + TAIL);
+    // A failure can be told only before the answer begins. Later it ends the answer, and the next one tells it.
+    let begun = Some(lines(&reader, &mut next).await?).filter(|lines| !lines.is_empty());
+    let rest = stream::unfold(
+        (dispatcher, reader, next),
+        move |(dispatcher, reader, mut next)| async move {
+            while Instant::now() < until
+                && dispatcher.health().phase != gateway::Phase::Draining
+                && reader.may_go_on()
+            {
+                if next < reader.size().ok()? {
+                    return Some((
+                        lines(&reader, &mut next).await.ok()?,
+                        (dispatcher, reader, next),
+                    ));
+                }
+                sleep(LOOK).await;
+            }
+            None
+        },
+    );
+    let all = stream::iter(begun).chain(rest).map(Ok::<_, Error>);
+    Ok(body(wire::JSON_LINES, Body::from_stream(all)))
+}
+
+/// Without a namespace in the path: the whole log for who may read that, else the entries of `default`.
+#[expect(clippy::wildcard_enum_match_arm, reason = "all others are about the whole tree")]
+async fn read(
+    dispatcher: &Dispatcher<Services>,
+    call: &RestRequest,
+    action: Action,
+) -> Result<Reader, ApiError> {
+    let place = match action {
+        _ if call.names_namespace() => Place::Namespace,
+        Action::SearchAudit | Action::ShowAuditEntry | Action::TailAudit => Place::Widest,
+        _ => Place::Cluster,
+    };
+    Ok(dispatcher.audit(&call.request, action, place).await?)
+}
+
+async fn lines(reader: &Reader, next: &mut u64) -> Result<Vec<u8>, Error> {
+    let found = reader.search(Search::all(*next..u64::MAX, wire::PAGE_SIZE_MAX as usize)).await?;
+    *next = found.rest.start;
+    let mut lines = Vec::new();
+    for entry in &found.entries {
+        serde_json::to_writer(&mut lines, entry)
+            .map_err(|error| Error::Internal(error.to_string()))?;
+        lines.push(b'\n');
+    }
+    Ok(lines)
+}
+
+fn body(media_type: &'static str, body: impl Into<Body>) -> StreamedReply {
+    StreamedReply { index: None, media_type, bytes: None, body: body.into() }
+}
+
+fn is_set(call: &RestRequest, flag: Parameter) -> bool {
+    call.parameter(flag.name) == Some("true")
+}
+
+fn first_after(call: &RestRequest) -> Result<Option<u64>, ApiError> {
+    Ok(optional(call, AFTER.name)?.map(|leaf| leaf.saturating_add(1)))
+}
+
+fn optional(call: &RestRequest, name: &str) -> Result<Option<u64>, ApiError> {
+    call.parameter(name).map(|text| index(name, text)).transpose()
+}
+
+fn index(name: &str, text: &str) -> Result<u64, ApiError> {
+    number(text)
+        .map(i64::unsigned_abs)
+        .ok_or_else(|| ApiError::malformed(format!("`{name}` is a number from 0 to 2^63 - 1")))
+}

@@ -1,0 +1,51 @@
+//! `/v1/audit/sinks`: where the audit log is sent.
+
+use axum::http::StatusCode;
+use gateway::requests::{CreateSink, DeleteSink, ListSinks, ShowSink, UpdateSink};
+use gateway::{Dispatcher, Services};
+use wire::Extended;
+
+use crate::convert::Convert;
+use crate::parse::pagination;
+use crate::parse::request::RestRequest;
+use crate::response::json::HandlerResult;
+use crate::response::reply::Reply;
+
+pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let body: Extended<wire::CreateSink, wire::SinkTransport> = call.json()?;
+    let (new, transport) = (body.base.convert(), body.extension.convert());
+    let created = dispatcher.dispatch(&call.request, &CreateSink { new, transport }).await?;
+    Reply::changed(created, |sink| Ok(Reply::json(&sink.convert())?.status(StatusCode::CREATED)))
+}
+
+pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let seen =
+        dispatcher.dispatch(&call.request, &ListSinks { page: pagination::page(&call)? }).await?;
+    Reply::seen(seen, |(sinks, last)| {
+        Reply::json(&wire::Sinks {
+            sinks: sinks.convert(),
+            next_page_token: pagination::token(last),
+        })
+    })
+}
+
+pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let seen =
+        dispatcher.dispatch(&call.request, &ShowSink { id: call.segment("id").into() }).await?;
+    Reply::seen(seen, |sink| Reply::json(&sink.convert()))
+}
+
+pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let body: Extended<wire::UpdateSink, wire::SinkTransport> = call.json()?;
+    let (patch, transport) = (body.base.convert(), body.extension.convert());
+    let update = UpdateSink { id: call.segment("id").into(), patch, transport };
+    Reply::changed(dispatcher.dispatch(&call.request, &update).await?, |sink| {
+        Reply::json(&sink.convert())
+    })
+}
+
+pub(crate) async fn delete(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let deleted =
+        dispatcher.dispatch(&call.request, &DeleteSink { id: call.segment("id").into() }).await?;
+    Reply::changed(deleted, |()| Ok(Reply::done()))
+}

@@ -1,0 +1,71 @@
+//! `/v1/cluster/backup` and `/v1/cluster/tombstones`.
+
+use axum::body::Body;
+use futures_util::stream;
+use gateway::requests::ListTombstones;
+use gateway::{Backup, Dispatcher, Forbidding, Services};
+use model::{Forbidden, Phase, Tombstone};
+
+use crate::parse::pagination;
+use crate::parse::request::RestRequest;
+use crate::problem::ApiError;
+use crate::response::json::HandlerResult;
+use crate::response::render;
+use crate::response::reply::{Reply, StreamedReply};
+
+pub(crate) async fn make(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> Result<StreamedReply, ApiError> {
+    let wire::MakeBackup { recipients } = call.json()?;
+    let Backup { index, bytes, pieces } = dispatcher.backup(&call.request, &recipients).await?;
+    let pieces = stream::unfold(pieces, |mut pieces| async move {
+        let piece = pieces.recv().await?;
+        Some((piece, pieces))
+    });
+    Ok(StreamedReply {
+        index: Some(index),
+        media_type: wire::OCTETS,
+        bytes: Some(bytes),
+        body: Body::from_stream(pieces),
+    })
+}
+
+pub(crate) async fn tombstones(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let page = pagination::page(&call)?;
+    let seen = dispatcher.dispatch(&call.request, &ListTombstones { page }).await?;
+    let index = seen.index;
+    Reply::seen(seen, |Forbidding { cluster, lineage, tombstones, last, has_phases }| {
+        Reply::json(&wire::Tombstones {
+            version: has_phases.then_some(wire::Tombstones::VERSION),
+            index,
+            cluster_id: cluster.to_string(),
+            lineage_id: lineage.to_string(),
+            tombstones: tombstones.iter().map(rendered).collect(),
+            next_page_token: pagination::token(last),
+        })
+    })
+}
+
+fn rendered(tombstone: &Tombstone) -> wire::Tombstone {
+    let (state, destroy_at) = match tombstone.forbidden {
+        Forbidden::Disabled => (wire::TombstoneState::Disabled, None),
+        Forbidden::DestructionScheduled { at } => {
+            (wire::TombstoneState::DestructionScheduled, Some(render::time(at)))
+        }
+        Forbidden::Destroyed => (wire::TombstoneState::Destroyed, None),
+    };
+    let version = tombstone.version.map(|version| version.0);
+    wire::Tombstone {
+        key_id: tombstone.key.to_string(),
+        version,
+        state,
+        destroy_at,
+        compromised: tombstone.final_phase.as_ref().and_then(render::compromise),
+        deactivated: tombstone.final_phase == Some(Phase::Deactivated),
+        still_processes: tombstone.still_processes,
+    }
+}

@@ -1,0 +1,67 @@
+//! `/v1/cluster/recovery-kits`.
+
+use axum::http::StatusCode;
+use gateway::requests::{DropRecoveryKit, ListRecoveryKits, PinRecoveryKit};
+use gateway::{Dispatcher, Escrowed, KitSummary, KitView, Services};
+use trust::KitStatement;
+
+use crate::parse::request::RestRequest;
+use crate::response::json::HandlerResult;
+use crate::response::render;
+use crate::response::reply::Reply;
+
+pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::seen(dispatcher.dispatch(&call.request, &ListRecoveryKits {}).await?, |kits| {
+        Reply::json(&wire::RecoveryKits { recovery_kits: kits.into_iter().map(rendered).collect() })
+    })
+}
+
+pub(crate) async fn pin(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let wire::PinRecoveryKit { statement, signatures } = call.json()?;
+    let (statement, signatures) = (statement.0, signatures.0);
+    let pinned =
+        dispatcher.dispatch(&call.request, &PinRecoveryKit { statement, signatures }).await?;
+    Reply::changed(pinned, |kit| Ok(Reply::json(&bare(kit))?.status(StatusCode::CREATED)))
+}
+
+pub(crate) async fn drop(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let id = call.kit_id()?;
+    let dropped = dispatcher.dispatch(&call.request, &DropRecoveryKit { id }).await?;
+    Reply::changed(dropped, |_| Ok(Reply::done()))
+}
+
+pub(crate) fn summary(kit: KitSummary) -> wire::RecoveryKitStatus {
+    let KitSummary { id, name, threshold, shares, escrowed } = kit;
+    wire::RecoveryKitStatus { id: id.to_string(), name, threshold, shares, escrowed }
+}
+
+fn rendered(view: KitView) -> wire::RecoveryKit {
+    wire::RecoveryKit {
+        pinned_at: Some(render::time(view.pinned_at)),
+        escrow: view.escrow.into_iter().map(escrow).collect(),
+        ..bare(view.statement)
+    }
+}
+
+fn bare(kit: KitStatement) -> wire::RecoveryKit {
+    wire::RecoveryKit {
+        id: kit.id.to_string(),
+        fingerprint: kit.fingerprint(),
+        name: kit.name,
+        threshold: kit.threshold,
+        shares: kit.shares,
+        pinned_at: None,
+        escrow: Vec::new(),
+    }
+}
+
+fn escrow(escrowed: Escrowed) -> wire::Escrow {
+    let Escrowed { epoch, state, kek, share, canary } = escrowed;
+    wire::Escrow {
+        epoch: epoch.0,
+        state: render::kek_state(state),
+        kek_id: kek.to_string(),
+        share: share.into(),
+        canary: canary.into(),
+    }
+}

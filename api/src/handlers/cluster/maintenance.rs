@@ -1,0 +1,100 @@
+//! `/v1/cluster`: the KEK, the CA, the operators and snapshots.
+
+use gateway::requests::{
+    DropFormerCa, MakeSnapshot, RotateCa, RotateKek, RotateOperators, ShowCa, ShowCluster,
+    ShowOperators,
+};
+use gateway::{Dispatcher, Services};
+
+use crate::parse::request::RestRequest;
+use crate::response::json::HandlerResult;
+use crate::response::render;
+use crate::response::reply::Reply;
+
+pub(crate) async fn rotate_kek(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    call.no_body()?;
+    let changed = dispatcher.dispatch(&call.request, &RotateKek {}).await?;
+    // How much there is to re-wrap is only told, so a reader's failure is not the change's.
+    let shown = dispatcher.dispatch(&call.request, &ShowCluster {}).await;
+    let total = shown.map_or(0, |seen| seen.value.kek.total);
+    Reply::changed(changed, |epoch| {
+        Reply::json(&wire::Kek {
+            epoch: epoch.epoch.0,
+            state: render::kek_state(epoch.state),
+            copies: u32::try_from(epoch.acknowledged.len()).unwrap_or(u32::MAX),
+            sites: 0,
+            rewrapped: 0,
+            total,
+            wraps: None,
+            made_at: Some(render::time(epoch.made_at)),
+            rotates_at: None,
+            absent: Vec::new(),
+            outgoing: Vec::new(),
+        })
+    })
+}
+
+pub(crate) async fn show_operators(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    Reply::seen(dispatcher.dispatch(&call.request, &ShowOperators {}).await?, |seen| {
+        let bytes = |list: Vec<Vec<u8>>| list.into_iter().map(Into::into).collect();
+        Reply::json(&wire::ClusterOperators {
+            lineage_id: seen.lineage.to_string(),
+            number: seen.number,
+            operators: seen.operators.keys.iter().map(|key| key.to_vec().into()).collect(),
+            threshold: seen.operators.threshold.into(),
+            members: bytes(seen.members),
+            recovery_kits: bytes(seen.kits),
+        })
+    })
+}
+
+pub(crate) async fn rotate_operators(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let wire::RotateOperators { statement, signatures } = call.json()?;
+    let (statement, signatures) = (statement.0, signatures.0);
+    let rotated =
+        dispatcher.dispatch(&call.request, &RotateOperators { statement, signatures }).await?;
+    Reply::changed(rotated, |()| Ok(Reply::done()))
+}
+
+pub(crate) async fn show_ca(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::seen(dispatcher.dispatch(&call.request, &ShowCa {}).await?, |authority| {
+        Reply::json(&wire::ClusterCa {
+            bundle: authority.trusted.concat(),
+            next_issues_from: authority.next_issues_from.map(render::time),
+            former_until: authority.former_until.map(render::time),
+        })
+    })
+}
+
+pub(crate) async fn rotate_ca(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let wire::RotateCa { after } = call.json_or_default()?;
+    let after = render::span(after.unwrap_or(wire::Span::from_days(1)));
+    let rotated = dispatcher.dispatch(&call.request, &RotateCa { after }).await?;
+    Reply::changed(rotated, |()| Ok(Reply::done()))
+}
+
+pub(crate) async fn drop_former_ca(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let dropped = dispatcher.dispatch(&call.request, &DropFormerCa {}).await?;
+    Reply::changed(dropped, |()| Ok(Reply::done()))
+}
+
+pub(crate) async fn snapshot(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    call.no_body()?;
+    let seen = dispatcher.dispatch(&call.request, &MakeSnapshot {}).await?;
+    Reply::seen(seen, |index| Reply::json(&wire::Snapshot { index }))
+}

@@ -1,0 +1,236 @@
+//! `/v1/cluster`: members, joins and leadership.
+
+use gateway::requests::{
+    ApproveJoin, CordonNode, CreateJoinToken, GrantJoins, ListExposedVersions, ListJoinTokens,
+    ListJoins, RemoveNode, RevokeJoinToken, TransferLeader, UncordonNode,
+};
+use gateway::{Dispatcher, NewJoinToken, Services};
+use model::{Enrolment, Join, JoinStatus, JoinToken, Member, Standing};
+use model_types::{NodeId, NodeName};
+use pipeline::Changed;
+
+use crate::handlers::access::tokens;
+use crate::parse::pagination;
+use crate::parse::request::RestRequest;
+use crate::problem::ApiError;
+use crate::response::json::HandlerResult;
+use crate::response::render;
+use crate::response::reply::Reply;
+use crate::routes::route::Parameter;
+
+pub(crate) const FORCE: Parameter = Parameter {
+    name: "force",
+    words: &["true", "false"],
+    describe: "`true` removes the node even if the cluster then survives no further loss",
+};
+
+pub(crate) const HSM_LOST: Parameter = Parameter {
+    name: "hsm_lost",
+    words: &["true", "false"],
+    describe: "`true` when the HSM of the node is lost: every key that it could open is rotated",
+};
+
+pub(crate) async fn create_join_token(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let new = new_join_token(call.json()?)?;
+    let Changed { value: (token, secret), revision, replayed, index } =
+        dispatcher.dispatch(&call.request, &CreateJoinToken { new }).await?;
+    let created = Changed { value: (), revision, replayed, index };
+    Reply::changed(created, |()| tokens::created_reply(&token.id.to_string(), &secret))
+}
+
+/// Those that wait for an operator.
+pub(crate) async fn joins(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::seen(dispatcher.dispatch(&call.request, &ListJoins {}).await?, |joins| {
+        let waits = |(join, _): &(Join, _)| join.status == JoinStatus::AwaitingApproval;
+        let waiting = joins.into_iter().filter(waits);
+        Reply::json(&wire::Joins { joins: waiting.map(rendered_join).collect() })
+    })
+}
+
+pub(crate) async fn join_tokens(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    Reply::seen(dispatcher.dispatch(&call.request, &ListJoinTokens {}).await?, |tokens| {
+        let join_tokens = tokens.into_iter().map(rendered_token).collect();
+        Reply::json(&wire::JoinTokens { join_tokens })
+    })
+}
+
+pub(crate) async fn grant_joins(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let wire::GrantJoins { statement, signatures } = call.json()?;
+    let token = call.token_id()?;
+    let (statement, signatures) = (statement.0, signatures.0);
+    let granted =
+        dispatcher.dispatch(&call.request, &GrantJoins { token, statement, signatures }).await?;
+    Reply::changed(granted, |()| Ok(Reply::done()))
+}
+
+pub(crate) async fn revoke_join_token(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let id = call.token_id()?;
+    let revoked = dispatcher.dispatch(&call.request, &RevokeJoinToken { id }).await?;
+    Reply::changed(revoked, |()| Ok(Reply::done()))
+}
+
+pub(crate) async fn approve(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let wire::Approve { statement, signature } = call.json()?;
+    let node = call.node_id()?;
+    let (statement, signatures) = (statement.0, signature.0);
+    member(dispatcher.dispatch(&call.request, &ApproveJoin { node, statement, signatures }).await?)
+}
+
+pub(crate) async fn remove_node(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let force = call.parameter(FORCE.name) == Some("true");
+    let lost = call.parameter(HSM_LOST.name) == Some("true");
+    let node = call.node_id()?;
+    let removed = dispatcher.dispatch(&call.request, &RemoveNode { node, force, lost }).await?;
+    Reply::changed(removed, |_| Ok(Reply::done()))
+}
+
+/// What a lost slot and a copy of the log open still.
+pub(crate) async fn exposed(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let page = pagination::page(&call)?;
+    let node = call.node_id()?;
+    let seen = dispatcher.dispatch(&call.request, &ListExposedVersions { node, page }).await?;
+    Reply::seen(seen, |(versions, last)| {
+        let versions = versions.into_iter().map(|one| wire::ExposedVersion {
+            primary: one.key.primary == one.version,
+            namespace: one.key.namespace.into(),
+            key: one.key.name.into(),
+            version: one.version.0,
+            state: render::version_state(one.state),
+        });
+        let next_page_token = pagination::token(last);
+        Reply::json(&wire::ExposedVersions { versions: versions.collect(), next_page_token })
+    })
+}
+
+pub(crate) async fn cordon(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    call.no_body()?;
+    let node = call.node_id()?;
+    member(dispatcher.dispatch(&call.request, &CordonNode { node }).await?)
+}
+
+pub(crate) async fn uncordon(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    call.no_body()?;
+    let node = call.node_id()?;
+    member(dispatcher.dispatch(&call.request, &UncordonNode { node }).await?)
+}
+
+pub(crate) async fn transfer_leader(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let wire::TransferLeader { to } = call.json_or_default()?;
+    let to = to.map(NodeId);
+    let seen = dispatcher.dispatch(&call.request, &TransferLeader { to }).await?;
+    Reply::seen(seen, |to| Reply::json(&wire::TransferLeader { to: Some(to.0) }))
+}
+
+fn new_join_token(body: wire::CreateJoinToken) -> Result<NewJoinToken, ApiError> {
+    if body.auto_approve == Some(true) {
+        return Err(ApiError::invalid(
+            "`auto_approve`: a token admits nobody before operators signed a grant for it: make it, then \
+             `POST /v1/cluster/join-tokens/{id}/grant`",
+        ));
+    }
+    for (field, name) in [("name", &body.name), ("zone", &body.zone)] {
+        let fits = name.iter().try_for_each(|name| NodeName::new(name).map(drop));
+        fits.map_err(|error| ApiError::invalid(format!("`{field}` {error}")))?;
+    }
+    Ok(NewJoinToken {
+        name: body.name,
+        name_pattern: body.name_pattern,
+        zone: body.zone,
+        role: body.role.unwrap_or(wire::MemberRole::Voter),
+        uses: body.uses.unwrap_or(1),
+        ttl: render::span(body.ttl),
+    })
+}
+
+fn rendered_token((token, granted): (JoinToken, bool)) -> wire::JoinTokenStatus {
+    wire::JoinTokenStatus {
+        id: token.id.to_string(),
+        name: token.name,
+        name_pattern: token.name_pattern,
+        zone: token.zone,
+        role: token.role.into(),
+        uses_left: token.uses_left,
+        expires_at: render::time(token.expires_at),
+        auto_approve: granted,
+    }
+}
+
+fn rendered_join((join, enrolment): (Join, Option<Enrolment>)) -> wire::Join {
+    wire::Join {
+        id: join.node.to_string(),
+        name: join.statement.name.clone(),
+        zone: join.zone,
+        role: join.role.into(),
+        fingerprint: join.statement.fingerprint(),
+        statement: join.statement.to_bytes().into(),
+        requested_at: render::time(join.requested_at),
+        replaces: enrolment.as_ref().and_then(|known| known.replaces).map(|node| node.0),
+        proved_to: enrolment.map(|known| known.proved_to.0),
+    }
+}
+
+fn member(changed: Changed<Member>) -> HandlerResult {
+    Reply::changed(changed, |member| {
+        Reply::json(&wire::NodeStatus {
+            id: member.node.0,
+            name: member.name,
+            address: member.api_address,
+            zone: member.zone,
+            role: None,
+            phase: None,
+            cordoned: member.standing == Standing::Cordoned,
+            hsm: None,
+            applied_index: None,
+            lag: None,
+            last_contact: None,
+            no_answer: None,
+            warnings: Vec::new(),
+            state_digest: None,
+            storage: None,
+            format_max: None,
+            recovery: None,
+            leaving: None,
+            audit: None,
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_join_token_has_its_defaults_and_admits_nobody() {
+        let new = |json| new_join_token(serde_json::from_str(json).unwrap());
+        let token = new(r#"{"ttl":"1h"}"#).unwrap();
+        assert_eq!((token.uses, token.role), (1, model_types::MemberRole::Voter));
+        assert_eq!(
+            new(r#"{"ttl":"1h","role":"learner"}"#).unwrap().role,
+            model_types::MemberRole::Learner
+        );
+        assert!(new(r#"{"ttl":"1h","auto_approve":false}"#).is_ok());
+        assert!(new(r#"{"ttl":"1h","auto_approve":true}"#).is_err());
+        assert!(new(r#"{"ttl":"1h","name":"EU-1.n_4","zone":"a"}"#).is_ok());
+        for impossible in [r#"{"ttl":"1h","name":"n 4"}"#, r#"{"ttl":"1h","zone":""}"#] {
+            assert!(new(impossible).is_err(), "{impossible}");
+        }
+    }
+}

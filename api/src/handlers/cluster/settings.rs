@@ -1,0 +1,165 @@
+//! `/v1/cluster/settings`: the few settings that are state.
+
+use std::collections::BTreeSet;
+
+use gateway::requests::{ShowSettings, UpdateSettings};
+use gateway::{ClusterSettings, ClusterSettingsPatch, Consent, Dispatcher, Services};
+use model::{
+    KekPolicy, KekPolicyPatch, KeySettingsPatch, SafeguardsPatch, Settings, SettingsPatch,
+};
+use model_types::Span;
+use model_types::host::{LISTED_MAX, canonical};
+use wire::{Bytes64, Patch};
+
+use crate::parse::request::RestRequest;
+use crate::problem::ApiError;
+use crate::response::json::HandlerResult;
+use crate::response::render;
+use crate::response::reply::Reply;
+
+pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    Reply::seen(dispatcher.dispatch(&call.request, &ShowSettings {}).await?, |settings| {
+        rendered(&settings)
+    })
+}
+
+pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let patch = settings_patch(&call.json()?)?;
+    let changed = dispatcher.dispatch(&call.request, &UpdateSettings { patch }).await?;
+    Reply::changed(changed, |settings| rendered(&settings))
+}
+
+fn rendered(
+    ClusterSettings { settings, kek, certificate_names, development, audit, keys, minting }: &ClusterSettings,
+) -> HandlerResult {
+    Reply::json(&wire::Settings {
+        min_destruction_after: wire::Span(settings.min_destruction_after.0),
+        idempotency_window: wire::Span(settings.idempotency_window.0),
+        kek_rotation_period: wire::Span(kek.rotation_period.0),
+        kek_wraps_max: kek.wraps_max,
+        rewrap_rate: kek.rewrap_rate,
+        certificate_names: certificate_names.iter().cloned().collect(),
+        development: *development,
+        min_rotation_period: Some(wire::Span(keys.min_rotation_period(*development).0)),
+        destruction_unused_for: keys.destruction_unused_for.map(|span| wire::Span(span.0)),
+        draft_algorithms: keys.draft_algorithms,
+        minting: *minting,
+        audit: Some(wire::AuditSettings {
+            reads: if audit.counts_reads {
+                wire::AuditReads::Counted
+            } else {
+                wire::AuditReads::Noted
+            },
+            retention: wire::AuditRetention(audit.retention),
+            checkpoint_interval: wire::Span(audit.checkpoint_interval.0),
+            cosign_interval: wire::Span(audit.cosign_interval.0),
+            witnesses_required: audit.witnesses_required,
+        }),
+    })
+}
+
+fn settings_patch(body: &wire::SettingsPatch) -> Result<ClusterSettingsPatch, ApiError> {
+    let (default, kek) = (Settings::default(), KekPolicy::default());
+    Ok(ClusterSettingsPatch {
+        settings: SettingsPatch {
+            min_destruction_after: span(&body.min_destruction_after, default.min_destruction_after),
+            idempotency_window: span(&body.idempotency_window, default.idempotency_window),
+        },
+        kek: KekPolicyPatch {
+            rotation_period: span(&body.kek_rotation_period, kek.rotation_period),
+            wraps_max: patched(&body.kek_wraps_max, kek.wraps_max),
+            rewrap_rate: patched(&body.rewrap_rate, kek.rewrap_rate),
+        },
+        safeguards: SafeguardsPatch {
+            certificate_names: patched(&body.certificate_names, Vec::new())
+                .as_deref()
+                .map(hosts)
+                .transpose()?,
+            development: patched(&body.development, false),
+        },
+        audit: audit_patch(&body.audit),
+        keys: Some(KeySettingsPatch {
+            min_rotation_period: render::edit(&body.min_rotation_period, render::span),
+            destruction_unused_for: render::edit(&body.destruction_unused_for, render::span),
+            draft_algorithms: patched(&body.draft_algorithms, false),
+        })
+        .filter(|patch| *patch != KeySettingsPatch::default()),
+        minting: patched(&body.minting, model_types::Minting::Within),
+        consent: consent(body.statement.clone(), body.signatures.clone())?,
+    })
+}
+
+pub(crate) fn consent(
+    statement: Option<Bytes64>,
+    signatures: Option<Bytes64>,
+) -> Result<Option<Consent>, ApiError> {
+    if statement.iter().chain(&signatures).any(Bytes64::is_empty) {
+        return Err(ApiError::invalid("`statement` and `signatures` are absent or not empty"));
+    }
+    Ok(statement
+        .zip(signatures)
+        .map(|(statement, by)| Consent { statement: statement.0, signatures: by.0 }))
+}
+
+fn audit_patch(patch: &Patch<wire::AuditSettingsPatch>) -> Option<model::AuditSettingsPatch> {
+    let cleared = wire::AuditSettingsPatch {
+        reads: Patch::Clear,
+        retention: Patch::Clear,
+        checkpoint_interval: Patch::Clear,
+        cosign_interval: Patch::Clear,
+        witnesses_required: Patch::Clear,
+    };
+    let (it, default) = (patched(patch, cleared)?, model::AuditSettings::default());
+    Some(model::AuditSettingsPatch {
+        counts_reads: patched(&it.reads, wire::AuditReads::Noted)
+            .map(|reads| reads == wire::AuditReads::Counted),
+        retention: patched(&it.retention, wire::AuditRetention(default.retention)).map(|it| it.0),
+        checkpoint_interval: span(&it.checkpoint_interval, default.checkpoint_interval),
+        cosign_interval: span(&it.cosign_interval, default.cosign_interval),
+        witnesses_required: patched(&it.witnesses_required, default.witnesses_required),
+    })
+}
+
+fn hosts(names: &[String]) -> Result<BTreeSet<String>, ApiError> {
+    if names.len() > LISTED_MAX {
+        return Err(ApiError::invalid(format!(
+            "`certificate_names` has at most {LISTED_MAX} names"
+        )));
+    }
+    let host = |(at, name): (usize, &String)| {
+        canonical(name)
+            .map_err(|why| ApiError::invalid(format!("`certificate_names[{at}]`: {why}")))
+    };
+    names.iter().enumerate().map(host).collect()
+}
+
+fn span(patch: &Patch<wire::Span>, default: Span) -> Option<Span> {
+    patched(patch, wire::Span(default.0)).map(render::span)
+}
+
+/// `null` sets back to the default.
+fn patched<T: Clone>(patch: &Patch<T>, default: T) -> Option<T> {
+    match patch {
+        Patch::Keep => None,
+        Patch::Clear => Some(default),
+        Patch::Set(value) => Some(value.clone()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_patch_keeps_clears_or_sets() {
+        let patched = |json| settings_patch(&serde_json::from_str(json).unwrap()).unwrap();
+        assert_eq!(patched("{}"), ClusterSettingsPatch::default());
+        let cleared = patched(r#"{"min_destruction_after":null,"rewrap_rate":null}"#);
+        assert_eq!(cleared.settings.min_destruction_after, Some(Span::from_hours(24)));
+        assert_eq!(cleared.kek.rewrap_rate, Some(1_000));
+        let set = patched(r#"{"idempotency_window":"48h","kek_rotation_period":"0s"}"#);
+        assert_eq!(set.settings.idempotency_window, Some(Span::from_hours(48)));
+        assert_eq!(set.settings.min_destruction_after, None);
+        assert_eq!(set.kek.rotation_period, Some(Span(0)));
+    }
+}

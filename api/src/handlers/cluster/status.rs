@@ -1,0 +1,226 @@
+//! `GET /v1/cluster`: the cluster, its nodes and what it survives.
+
+use gateway::requests::ShowCluster;
+use gateway::{
+    BackupView, ClusterStatus, Dispatcher, ExposureView, FormatSwitch, Holdup, InstallationStatus,
+    KekStatus, NodeRecovery, NodeStatus, NodeView, Outgoing, RecoveryPath, Services,
+};
+use model::Standing;
+use model_types::NodeId;
+use wire::{NodeHsm, StateDigest};
+
+use crate::handlers::cluster::kits;
+use crate::handlers::sys;
+use crate::parse::request::RestRequest;
+use crate::response::json::HandlerResult;
+use crate::response::render;
+use crate::response::reply::Reply;
+
+pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let age = dispatcher.leader_contact_age().filter(|_| call.request.stale);
+    let age = age.map(|age| wire::Span(age.as_secs() * 1000));
+    Reply::seen(dispatcher.dispatch(&call.request, &ShowCluster {}).await?, |status| {
+        Reply::json(&wire::ClusterStatus { age, ..rendered(status) })
+    })
+}
+
+fn installation(status: InstallationStatus) -> wire::Installation {
+    wire::Installation {
+        operator_key_made: status.operator_made,
+        first_token_waits: status.first_token_waits,
+        grant: status.grant.map(|grant| wire::InstallationGrant {
+            expires_at: grant.expires_at.map(render::time),
+            uses: grant.uses,
+        }),
+    }
+}
+
+fn rendered(status: ClusterStatus) -> wire::ClusterStatus {
+    let (formats, mut recoveries, mut leaving, mut warnings) =
+        (status.formats, status.recoveries, status.leaving, status.warnings);
+    let nodes = status.nodes.into_iter().map(|view| {
+        let format_max = formats.get(&view.node).copied();
+        let recovery = recoveries.remove(&view.node);
+        let leaving = leaving.remove(&view.node).map(|waits| wire::NodeLeaving {
+            waits_for: waits.nodes.into_iter().map(|node| node.0).collect(),
+            reason: waits.why,
+        });
+        let warnings = warnings.remove(&view.node).unwrap_or_default();
+        let audit = status.audit.as_ref().and_then(|audit| {
+            let missing: Vec<_> = audit.missing.get(&view.node)?.iter().map(Into::into).collect();
+            Some(wire::NodeAudit { complete: missing.is_empty(), from: audit.minimum, missing })
+        });
+        wire::NodeStatus { leaving, warnings, audit, ..node(view, format_max, recovery) }
+    });
+    wire::ClusterStatus {
+        cluster_id: status.cluster.to_string(),
+        lineage_id: status.lineage.to_string(),
+        age: None,
+        leader: status.leader.map(|leader| leader.0),
+        term: status.term,
+        commit_index: status.commit_index,
+        format: status.format.into(),
+        format_switch: status.format_switch.map(format_switch),
+        kek: kek(status.kek),
+        nodes: nodes.collect(),
+        survives: wire::Survives { nodes: status.survives.nodes, zones: status.survives.zones },
+        audit_copies: status
+            .audit
+            .map(|audit| audit.missing.values().map(|holes| u32::from(holes.is_empty())).sum()),
+        recovery_kits: status.kits.into_iter().map(kits::summary).collect(),
+        succession: status.succession.map(succession),
+        backups: status.backups.map(backups),
+        exposures: status.exposures.into_iter().map(exposure).collect(),
+        installation: status.installation.map(installation),
+        exposed_keys: status.exposed_keys.into_iter().map(key_to_rotate).collect(),
+        keys_to_rotate: status.left_out.into_iter().map(key_to_rotate).collect(),
+        last_destruction: status.destroyed.map(|(at, remains)| wire::LastDestruction {
+            at: render::time(at),
+            remains: render::remains(&remains),
+        }),
+    }
+}
+
+fn key_to_rotate((namespace, name): (model_types::Namespace, String)) -> wire::KeyToRotate {
+    wire::KeyToRotate { namespace: namespace.to_string(), name }
+}
+
+fn format_switch(switch: FormatSwitch) -> wire::FormatSwitch {
+    let wait = |(node, holdup): (NodeId, Holdup)| wire::FormatWait {
+        node: node.0,
+        reason: match holdup {
+            Holdup::Absent => wire::FormatWaitReason::NoAnswer,
+            Holdup::ReadsOlder => wire::FormatWaitReason::ReadsOlder,
+        },
+    };
+    wire::FormatSwitch {
+        to: switch.to.into(),
+        waits_for: switch.waits_for.into_iter().map(wait).collect(),
+    }
+}
+
+fn recovery(found: NodeRecovery) -> wire::NodeRecovery {
+    wire::NodeRecovery {
+        path: match found.path {
+            RecoveryPath::Created => wire::RecoveryPath::Created,
+            RecoveryPath::Whole => wire::RecoveryPath::Whole,
+            RecoveryPath::FromSnapshot => wire::RecoveryPath::FromSnapshot,
+            RecoveryPath::FromLog => wire::RecoveryPath::FromLog,
+            RecoveryPath::FromPeer => wire::RecoveryPath::FromPeer,
+        },
+        reason: found.quarantined,
+        quarantine: found.in_quarantine,
+    }
+}
+
+fn succession(before: model::Succession) -> wire::Succession {
+    wire::Succession {
+        cause: match before.cause {
+            model::Cause::Restored => wire::SuccessionCause::Restored,
+            model::Cause::Recovered => wire::SuccessionCause::Recovered,
+        },
+        from_cluster_id: before.from.to_string(),
+        from_index: before.index,
+        at: render::time(before.at),
+        reason: before.reason,
+        keys: before.rotation.keys,
+        rotated: before.rotation.passed,
+        rotated_at: before.rotation.finished_at.map(render::time),
+    }
+}
+
+fn backups(view: BackupView) -> wire::BackupStatus {
+    let (node, last) = view.last.unzip();
+    wire::BackupStatus {
+        last_verified_at: last.map(|last| render::time(last.at)),
+        index: last.map(|last| last.index),
+        bytes: last.map(|last| last.bytes),
+        node: node.map(|node| node.0),
+        running: view.running.map(|node| node.0),
+        failure: view.failed.map(|(node, why)| format!("node {node}: {why}")),
+    }
+}
+
+fn exposure(ExposureView { exposure, versions }: ExposureView) -> wire::Exposure {
+    wire::Exposure {
+        node: exposure.node.0,
+        name: exposure.name,
+        at: render::time(exposure.at),
+        epochs: exposure.epochs.into_iter().map(|epoch| epoch.0).collect(),
+        versions,
+        keys: exposure.rotation.keys,
+        rotated: exposure.rotation.passed,
+        rotated_at: exposure.rotation.finished_at.map(render::time),
+    }
+}
+
+fn outgoing(one: Outgoing) -> wire::OutgoingEpoch {
+    let ids = |nodes: Vec<NodeId>| nodes.into_iter().map(|node| node.0).collect();
+    wire::OutgoingEpoch {
+        epoch: one.epoch.0,
+        state: render::kek_state(one.state),
+        versions: one.versions,
+        damaged: one.damaged,
+        slots: one.slots,
+        held_by: ids(one.held_by),
+        kept_by: ids(one.kept_by),
+        in_backup: one.in_backup,
+    }
+}
+
+fn kek(status: KekStatus) -> wire::Kek {
+    let period = status.policy.rotation_period;
+    wire::Kek {
+        wraps: Some(status.wraps),
+        made_at: Some(render::time(status.made_at)),
+        rotates_at: (period.0 > 0).then(|| render::time(status.made_at.plus(period))),
+        absent: status.absent.into_iter().map(|node| node.0).collect(),
+        outgoing: status.outgoing.into_iter().map(outgoing).collect(),
+        epoch: status.epoch.0,
+        state: render::kek_state(status.state),
+        copies: status.copies,
+        sites: status.sites,
+        rewrapped: status.rewrapped,
+        total: status.total,
+    }
+}
+
+fn node(view: NodeView, format_max: Option<u16>, found: Option<NodeRecovery>) -> wire::NodeStatus {
+    // A learner that does not respond must not be counted as a lost voter.
+    let mut role = (view.role == model_types::MemberRole::Learner).then_some(wire::Role::Learner);
+    let (mut phase, mut hsm, mut applied_index, mut digest) = (None, None, None, None);
+    if let Some(status) = view.status {
+        let NodeStatus { hsm_kind, hsm_healthy, hsm_reason, hsm_profile, .. } = status;
+        role = Some(sys::role(status.role));
+        phase = Some(sys::phase(status.phase));
+        hsm = Some(NodeHsm {
+            kind: sys::hsm_kind(&hsm_kind),
+            state: sys::hsm_state(hsm_healthy),
+            reason: hsm_reason,
+            profile: hsm_profile,
+        });
+        applied_index = Some(status.applied_index);
+        digest = Some(StateDigest { index: status.digest_index, value: status.digest });
+    }
+    wire::NodeStatus {
+        id: view.node.0,
+        name: view.name,
+        address: view.api_address,
+        zone: view.zone,
+        role,
+        phase,
+        cordoned: view.standing == Standing::Cordoned,
+        hsm,
+        applied_index,
+        lag: view.lag,
+        last_contact: view.heard_at.map(render::time),
+        no_answer: view.silence,
+        warnings: Vec::new(),
+        state_digest: digest,
+        storage: view.storage.map(sys::storage),
+        format_max: format_max.map(u32::from),
+        recovery: found.map(recovery),
+        leaving: None,
+        audit: None,
+    }
+}

@@ -1,0 +1,10 @@
+//! Handlers for keys and cryptographic operations.
+
+pub(crate) mod agreement;
+pub(crate) mod encryption;
+pub(crate) mod lifecycle;
+pub(crate) mod manage;
+pub(crate) mod public;
+pub(crate) mod signing;
+pub(crate) mod transfer;
+pub(crate) mod versions;

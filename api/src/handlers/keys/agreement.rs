@@ -1,0 +1,71 @@
+//! Secrets that are agreed on, encapsulated or derived.
+
+use gateway::requests::{Agree, Decapsulate, Derive, Encapsulate};
+use gateway::{AgreeItem, DecapsulateItem, DeriveItem, Dispatcher, Services, Used};
+use model_types::Version;
+use wire::Bytes64;
+
+use crate::handlers::keys::encryption::{recipient, with_secret};
+use crate::parse::request::RestRequest;
+use crate::problem::ApiError;
+use crate::response::json::HandlerResult;
+
+pub(crate) async fn agree(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let (name, body) = (call.key_name()?, call.json::<wire::Agree>()?);
+    let text = &body.public_key;
+    let public_key = Bytes64::parse(text).map(|bytes| bytes.0).ok();
+    let public_key = public_key.or_else(|| crypto::key::spki_of_pem(text)).ok_or_else(|| {
+        ApiError::malformed("`public_key` is standard base64, or a public key in PEM")
+    })?;
+    let item = AgreeItem { public_key, version: body.version.map(Version) };
+    let recipient = recipient(body.recipient.as_ref(), b"", "")?;
+    shared(dispatcher.dispatch(&call.request, &Agree { name, item, recipient }).await?)
+}
+
+pub(crate) async fn encapsulate(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let (name, body) = (call.key_name()?, call.json_or_default::<wire::Encapsulate>()?);
+    let recipient = recipient(body.recipient.as_ref(), b"", "")?;
+    shared(dispatcher.dispatch(&call.request, &Encapsulate { name, recipient }).await?)
+}
+
+pub(crate) async fn decapsulate(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let (name, body) = (call.key_name()?, call.json::<wire::Decapsulate>()?);
+    let recipient = recipient(body.recipient.as_ref(), b"", "")?;
+    let item = DecapsulateItem {
+        ciphertext: body.ciphertext.0,
+        version: body.version.map(Version),
+        accept_compromised: body.accept_compromised,
+    };
+    shared(dispatcher.dispatch(&call.request, &Decapsulate { name, item, recipient }).await?)
+}
+
+fn shared(used: Used) -> HandlerResult {
+    with_secret(used, |used, shared_secret, sealed| wire::SharedSecret {
+        shared_secret,
+        sealed,
+        ciphertext: Some(Bytes64(used.bytes)).filter(|bytes| !bytes.is_empty()),
+        key: used.key,
+        version: used.version.0,
+        compromised: used.is_compromised,
+    })
+}
+
+pub(crate) async fn derive(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let (name, body) = (call.key_name()?, call.json::<wire::Derive>()?);
+    let recipient = recipient(body.recipient.as_ref(), b"", "")?;
+    let item =
+        DeriveItem { context: body.context.0, bits: body.bits, version: body.version.map(Version) };
+    let used = dispatcher.dispatch(&call.request, &Derive { name, item, recipient }).await?;
+    with_secret(used, |Used { key, version, .. }, derived, sealed| wire::Derived {
+        derived,
+        sealed,
+        key,
+        version: version.0,
+    })
+}

@@ -1,0 +1,259 @@
+//! The uses of keys: encrypt, decrypt, reencrypt, data keys and random.
+
+use crypto::SecretBytes;
+use gateway::requests::{
+    Decrypt, DecryptAny, DrawRandom, Encrypt, MakeDataKey, MakeDataKeyPair, Reencrypt,
+};
+use gateway::{
+    DecryptItem, Dispatcher, EncryptItem, Recipient, ReencryptItem, Secret, Services, Used,
+};
+use model_types::Version;
+use pipeline::Error;
+use serde::Serialize;
+use wire::recipient::{
+    DataKey, DataKeyRequest, Plaintext, PlaintextOrSealed, Random, RandomRequest,
+};
+use wire::{AAD_MAX, Bytes64, Ciphertext, PLAINTEXT_MAX, RANDOM_MAX, SecretBase64};
+
+use crate::parse::batch::{Form, Items};
+use crate::parse::request::RestRequest;
+use crate::problem::ApiError;
+use crate::response::json::HandlerResult;
+use crate::response::reply::Reply;
+
+pub(crate) async fn encrypt(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let name = call.key_name()?;
+    let Items { items, form } = Items::read(&call, |item: wire::Encrypt, at| {
+        limit(at, "plaintext", item.plaintext.len(), PLAINTEXT_MAX)?;
+        limit(at, "aad", item.aad.0.len(), AAD_MAX)?;
+        let plaintext = SecretBytes::from_zeroizing(item.plaintext.into_zeroizing());
+        Ok(EncryptItem {
+            plaintext,
+            aad: item.aad.0,
+            scheme: item.scheme,
+            version: item.version.map(Version),
+        })
+    })?;
+    let results = dispatcher.dispatch(&call.request, &Encrypt { name, items }).await?;
+    form.json(results, encrypted, &call)
+}
+
+pub(crate) async fn reencrypt(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let name = call.key_name()?;
+    let Items { items, form } = Items::read(&call, |item: wire::Reencrypt, at| {
+        limit(at, "aad", item.aad.0.len(), AAD_MAX)?;
+        limit(at, "to_aad", item.to_aad.as_ref().map_or(0, |aad| aad.0.len()), AAD_MAX)?;
+        Ok(ReencryptItem {
+            from: DecryptItem {
+                ciphertext: item.ciphertext.0,
+                aad: item.aad.0,
+                accept_compromised: item.accept_compromised,
+                ..DecryptItem::default()
+            },
+            to_key: item.to_key,
+            to_aad: item.to_aad.map(|aad| aad.0),
+        })
+    })?;
+    let results = dispatcher.dispatch(&call.request, &Reencrypt { name, items }).await?;
+    form.json(results, encrypted, &call)
+}
+
+/// With a key's name in the path.
+pub(crate) async fn decrypt(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let name = call.key_name()?;
+    let (items, recipients, form) = to_open(&call)?;
+    let results = dispatcher.dispatch(&call.request, &Decrypt { name, items, recipients }).await?;
+    opened(results, form, &call)
+}
+
+/// The key is found from the ciphertext.
+pub(crate) async fn decrypt_any(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let (items, recipients, form) = to_open(&call)?;
+    let results = dispatcher.dispatch(&call.request, &DecryptAny { items, recipients }).await?;
+    opened(results, form, &call)
+}
+
+type ToOpen = (Vec<DecryptItem>, Vec<Option<Recipient>>, Form);
+
+fn to_open(call: &RestRequest) -> Result<ToOpen, ApiError> {
+    let mut recipients = Vec::new();
+    let Items { items, form } = Items::read(call, |item: wire::recipient::Decrypt, at| {
+        limit(at, "aad", item.aad.0.len(), AAD_MAX)?;
+        recipients.push(recipient(item.recipient.as_ref(), &item.aad.0, at)?);
+        Ok(DecryptItem {
+            ciphertext: item.ciphertext.0,
+            aad: item.aad.0,
+            scheme: item.scheme,
+            version: item.version.map(Version),
+            accept_compromised: item.accept_compromised,
+        })
+    })?;
+    Ok((items, recipients, form))
+}
+
+fn opened(results: Vec<Result<Used, Error>>, form: Form, call: &RestRequest) -> HandlerResult {
+    let size = results.iter().flatten().map(size_of).sum();
+    let plaintext = |Used { secret, key, version, is_compromised, .. }: Used| Plaintext {
+        secret: told(&secret.expect("what is decrypted has a plaintext")),
+        key,
+        version: version.0,
+        compromised: is_compromised,
+    };
+    form.secret(results, plaintext, size, call)
+}
+
+pub(crate) async fn data_key(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let name = call.key_name()?;
+    let body: DataKeyRequest = call.json()?;
+    limit("", "aad", body.aad.0.len(), AAD_MAX)?;
+    let recipient = recipient(body.recipient.as_ref(), &body.aad.0, "")?;
+    let bits = u16::try_from(body.bits).map_err(|_| {
+        let bits = body.bits;
+        ApiError::invalid(format!("`bits` is {bits}, allowed are 128, 192, 256 and 512"))
+    })?;
+    let (aad, wrapped_only) = (body.aad.0, body.wrapped_only);
+    let request = MakeDataKey { name, bits, aad, recipient, wrapped_only };
+    let made = dispatcher.dispatch(&call.request, &request).await?;
+    let (size, secret) = (size_of(&made), made.secret.as_ref().map(told));
+    let ciphertext = made.bytes.into();
+    Reply::secret(&DataKey { secret, ciphertext, key: made.key, version: made.version.0 }, size)
+}
+
+pub(crate) async fn data_key_pair(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let name = call.key_name()?;
+    let wire::DataKeyPairRequest { algorithm, aad, wrapped_only, recipient: to } = call.json()?;
+    limit("", "aad", aad.0.len(), AAD_MAX)?;
+    let recipient = recipient(to.as_ref(), b"", "")?;
+    let request = MakeDataKeyPair { name, algorithm, aad: aad.0, recipient, wrapped_only };
+    with_secret(dispatcher.dispatch(&call.request, &request).await?, |made, private_key, sealed| {
+        wire::DataKeyPair {
+            public_key: made.public_key.into(),
+            private_key,
+            sealed,
+            wrapped_private_key: made.bytes.into(),
+            key: made.key,
+            version: made.version.0,
+        }
+    })
+}
+
+pub(crate) async fn random(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let body: RandomRequest = call.json()?;
+    if !(1..=RANDOM_MAX).contains(&body.bytes) {
+        let bytes = body.bytes;
+        return Err(ApiError::invalid(format!(
+            "`bytes` is {bytes}, allowed are 1 to {RANDOM_MAX}"
+        )));
+    }
+    let recipient = recipient(body.recipient.as_ref(), b"", "")?;
+    let request = DrawRandom { bytes: body.bytes as usize, recipient };
+    let drawn = dispatcher.dispatch(&call.request, &request).await?;
+    let answer = match told(&drawn) {
+        PlaintextOrSealed::Plaintext(random) => Random::Random(random),
+        PlaintextOrSealed::Sealed(sealed) => Random::Sealed(sealed),
+    };
+    Reply::secret(&answer, json_size(length(&drawn), 0))
+}
+
+pub(crate) fn recipient(
+    key: Option<&Bytes64>,
+    aad: &[u8],
+    at: &str,
+) -> Result<Option<Recipient>, ApiError> {
+    let Some(Bytes64(key)) = key else { return Ok(None) };
+    if crypto::seal::recipient_algorithm(key.len()).is_none() {
+        let got = key.len();
+        return Err(ApiError::invalid(format!(
+            "`{at}recipient` is an X25519 key of 32 bytes, or a raw key of ML-KEM or X-Wing, got {got}"
+        )));
+    }
+    Ok(Some(Recipient::new(key.clone(), aad)))
+}
+
+/// An answer of one item with a secret, which `render` gets in the clear or sealed.
+pub(crate) fn with_secret<T: Serialize>(
+    mut used: Used,
+    render: impl FnOnce(Used, Option<SecretBase64>, Option<Bytes64>) -> T,
+) -> HandlerResult {
+    let (size, secret) = (size_of(&used), used.secret.take());
+    let (plain, sealed) = match secret.as_ref().map(told) {
+        Some(PlaintextOrSealed::Plaintext(plain)) => (Some(plain), None),
+        Some(PlaintextOrSealed::Sealed(sealed)) => (None, Some(sealed)),
+        None => (None, None),
+    };
+    Reply::secret(&render(used, plain, sealed), size)
+}
+
+fn size_of(used: &Used) -> usize {
+    let secret = used.secret.as_ref().map_or(0, length);
+    json_size(secret + used.bytes.len() + used.public_key.len(), used.key.len())
+}
+
+/// Into the form that is written into an answer, wiped as well.
+fn told(secret: &Secret) -> PlaintextOrSealed {
+    match secret {
+        Secret::Plain(secret) => {
+            PlaintextOrSealed::Plaintext(secret.expose(|bytes| SecretBase64::from(bytes.to_vec())))
+        }
+        Secret::Sealed(sealed) => PlaintextOrSealed::Sealed(Bytes64(sealed.clone())),
+    }
+}
+
+fn length(secret: &Secret) -> usize {
+    match secret {
+        Secret::Plain(secret) => secret.len(),
+        Secret::Sealed(sealed) => sealed.len(),
+    }
+}
+
+fn encrypted(Used { bytes, key, version, is_compromised, .. }: Used) -> Ciphertext {
+    Ciphertext { ciphertext: bytes.into(), key, version: version.0, compromised: is_compromised }
+}
+
+/// At least the bytes of one answer in JSON: base64, sealing, names of fields and a problem's text.
+fn json_size(bytes: usize, name: usize) -> usize {
+    (bytes + 64).div_ceil(3) * 4 + name + 512
+}
+
+pub(crate) fn limit(at: &str, field: &str, got: usize, max: usize) -> Result<(), ApiError> {
+    if got <= max {
+        return Ok(());
+    }
+    Err(ApiError::invalid(format!("`{at}{field}` has {got} bytes, at most {max} are allowed")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::problem::told;
+
+    fn detail(error: ApiError) -> String {
+        let (status, detail) = told(error);
+        assert_eq!(status, 422);
+        detail
+    }
+
+    #[test]
+    fn what_is_over_a_limit_is_named_with_both_numbers() {
+        assert!(limit("", "aad", 4, 4).is_ok());
+        let refused = limit("batch[1].", "aad", 5, 4).unwrap_err();
+        assert_eq!(detail(refused), "`batch[1].aad` has 5 bytes, at most 4 are allowed");
+    }
+
+    #[test]
+    fn a_recipient_is_a_key_of_32_bytes() {
+        assert!(recipient(None, b"", "").unwrap().is_none());
+        assert!(recipient(Some(&Bytes64(vec![1; 32])), b"", "").unwrap().is_some());
+        let short = recipient(Some(&Bytes64(vec![1; 31])), b"", "batch[2].").err().unwrap();
+        assert!(detail(short).starts_with("`batch[2].recipient` is an X25519 key of 32 bytes"));
+    }
+}

@@ -1,0 +1,94 @@
+//! The routes that change the state of a key or of one of its versions.
+
+use gateway::{Dispatcher, Report, Services, requests};
+
+use crate::handlers::keys::{manage, versions};
+use crate::parse::request::RestRequest;
+use crate::problem::ApiError;
+use crate::response::json::HandlerResult;
+use crate::response::render;
+
+/// A handler for the key and one for a version, of each step that takes no body.
+macro_rules! steps {
+    ($($of_key:ident: $key_ask:ident, $of_version:ident: $version_ask:ident;)+) => {
+        $(
+            pub(crate) async fn $of_key(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+                call.no_body()?;
+                let name = call.key_name()?;
+                manage::changed(dispatcher.dispatch(&call.request, &requests::$key_ask { name }).await)
+            }
+
+            pub(crate) async fn $of_version(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+                call.no_body()?;
+                let (name, version) = (call.key_name()?, call.version()?);
+                versions::changed(dispatcher.dispatch(&call.request, &requests::$version_ask { name, version }).await)
+            }
+        )+
+    };
+}
+
+steps! {
+    activate_key: ActivateKey, activate_version: ActivateVersion;
+    suspend_key: SuspendKey, suspend_version: SuspendVersion;
+    disable_key: DisableKey, disable_version: DisableVersion;
+    enable_key: EnableKey, enable_version: EnableVersion;
+    deactivate_key: DeactivateKey, deactivate_version: DeactivateVersion;
+    cancel_key_destruction: CancelKeyDestruction, cancel_version_destruction: CancelVersionDestruction;
+}
+
+pub(crate) async fn compromise_key(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let (name, report) = (call.key_name()?, report(&call)?);
+    manage::changed(
+        dispatcher.dispatch(&call.request, &requests::CompromiseKey { name, report }).await,
+    )
+}
+
+pub(crate) async fn compromise_version(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let (name, version, report) = (call.key_name()?, call.version()?, report(&call)?);
+    versions::changed(
+        dispatcher
+            .dispatch(&call.request, &requests::CompromiseVersion { name, version, report })
+            .await,
+    )
+}
+
+pub(crate) async fn accept_exposure(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let (name, wire::AcceptExposure { reason }) = (call.key_name()?, call.json()?);
+    let (patch, life) = Default::default();
+    let request = requests::UpdateKey { name, patch, life, accept_exposure: Some(reason) };
+    manage::changed(dispatcher.dispatch(&call.request, &request).await)
+}
+
+fn report(call: &RestRequest) -> Result<Report, ApiError> {
+    let wire::CompromiseRequest { reason, occurred_at } = call.json()?;
+    Ok(Report { reason, occurred_at: occurred_at.map(render::date) })
+}
+
+pub(crate) async fn schedule_key_destruction(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let name = call.key_name()?;
+    let wire::ScheduleDestruction { after, force } = call.json_or_default()?;
+    let request = requests::ScheduleKeyDestruction { name, after: after.map(render::span), force };
+    manage::changed(dispatcher.dispatch(&call.request, &request).await)
+}
+
+pub(crate) async fn schedule_version_destruction(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let wire::ScheduleDestruction { after, force } = call.json_or_default()?;
+    let (name, version, after) = (call.key_name()?, call.version()?, after.map(render::span));
+    let request = requests::ScheduleVersionDestruction { name, version, after, force };
+    versions::changed(dispatcher.dispatch(&call.request, &request).await)
+}

@@ -1,0 +1,285 @@
+//! `/v1/keys`: keys, and what changes them.
+
+use std::collections::BTreeMap;
+use std::str::FromStr;
+
+use axum::http::StatusCode;
+use gateway::requests::{CreateKey, ListKeys, RotateKey, SetPrimary, ShowKey, UpdateKey};
+use gateway::{Dispatcher, KeyFilter, NewKey, SeenKey, Services};
+use model::{KeyPatch, LifePatch, Traits};
+use model_types::{Export, Label, LabelError, UnknownWord, Version};
+use pipeline::Changed;
+use wire::{Patch, RotationPatch};
+
+use crate::parse::pagination;
+use crate::parse::request::{RestRequest, key_name};
+use crate::problem::ApiError;
+use crate::response::json::HandlerResult;
+use crate::response::render::{self, date, edit, span};
+use crate::response::reply::Reply;
+use crate::routes::route::Parameter;
+
+const STATE: Parameter = Parameter {
+    name: "state",
+    words: &[
+        "enabled",
+        "disabled",
+        "destruction_scheduled",
+        "destroyed",
+        "pending_import",
+        "pre_active",
+        "suspended",
+        "deactivated",
+        "compromised",
+    ],
+    describe: "only keys in this state",
+};
+const ALGORITHM: Parameter =
+    Parameter { name: "algorithm", words: &[], describe: "only keys of this algorithm" };
+const LABEL: Parameter =
+    Parameter { name: "label", words: &[], describe: "only keys with this label, as `name:value`" };
+const OWNER: Parameter =
+    Parameter { name: "owner", words: &[], describe: "only keys that this principal created" };
+const ORDER: Parameter = Parameter {
+    name: "order_by",
+    words: &["name", "created", "last_used", "next_rotation"],
+    describe: "`name` when absent; the oldest, the most recently used, or the next to rotate comes first",
+};
+pub(crate) const LIST: &[Parameter] =
+    &[pagination::SIZE, pagination::TOKEN, STATE, ALGORITHM, LABEL, OWNER, ORDER];
+
+pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let new = new_key(call.json()?)?;
+    Ok(changed(dispatcher.dispatch(&call.request, &CreateKey { new }).await)?
+        .status(StatusCode::CREATED))
+}
+
+fn new_key(body: wire::CreateKey) -> Result<NewKey, ApiError> {
+    let (rotation, limits) = (body.rotation, body.limits.unwrap_or_default());
+    no_next_at(rotation.and_then(|rotation| rotation.next_at))?;
+    let export = match (body.export, body.exportable) {
+        (Some(export), Some(exportable)) if exportable == (export == Export::None) => {
+            return Err(ApiError::invalid("`exportable` contradicts `export`: leave it out"));
+        }
+        (Some(export), _) => Some(export),
+        (None, Some(true)) => Some(Export::Sealed),
+        (None, Some(false)) => Some(Export::None),
+        (None, None) => None,
+    };
+    let defaults = gateway::default_key(key_name(&body.name)?, body.algorithm);
+    Ok(NewKey {
+        name: defaults.name,
+        algorithm: defaults.algorithm,
+        purpose: body.purpose.unwrap_or(defaults.purpose),
+        description: body.description.unwrap_or_default(),
+        labels: labels(body.labels.unwrap_or_default())?,
+        rotation_period: rotation.map(|rotation| span(rotation.period)),
+        traits: Traits {
+            export: export.unwrap_or(defaults.traits.export),
+            protection: body.protection.unwrap_or(defaults.traits.protection),
+            origin: body.origin.unwrap_or(defaults.traits.origin),
+        },
+        deletion_protection: body.deletion_protection.unwrap_or(defaults.deletion_protection),
+        life: LifePatch {
+            activate_at: body.activate_at.map(date).into(),
+            deactivate_at: body.deactivate_at.map(date).into(),
+            expires_at: body.expires_at.map(date).into(),
+            jitter: rotation.and_then(|rotation| rotation.jitter).map(span).into(),
+            retire_after: rotation.and_then(|rotation| rotation.retire_after).map(span).into(),
+            uses_max: limits.uses.into(),
+            bytes_max: limits.bytes.into(),
+            destruction_unused_for: body.destruction_unused_for.map(span).into(),
+            ..LifePatch::default()
+        },
+    })
+}
+
+pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let label = call.parameter(LABEL.name).map(|label| match label.split_once(':') {
+        Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
+        None => Err(ApiError::malformed("`label` is `name:value`")),
+    });
+    let filter = KeyFilter {
+        state: word(&call, &STATE)?,
+        algorithm: word(&call, &ALGORITHM)?,
+        label: label.transpose()?,
+        owner: call.parameter(OWNER.name).map(str::to_owned),
+        order: word(&call, &ORDER)?.unwrap_or_default(),
+    };
+    let page = pagination::page(&call)?;
+    let seen = dispatcher.dispatch(&call.request, &ListKeys { filter, page }).await?;
+    Reply::seen(seen, |(keys, last)| {
+        let keys = keys.into_iter().map(render::key).collect();
+        Reply::json(&wire::Keys { keys, next_page_token: pagination::token(last) })
+    })
+}
+
+fn word<T: FromStr<Err = UnknownWord>>(
+    call: &RestRequest,
+    of: &Parameter,
+) -> Result<Option<T>, ApiError> {
+    let word = call.parameter(of.name).map(str::parse).transpose();
+    word.map_err(|error| ApiError::malformed(format!("`{}`: {error}", of.name)))
+}
+
+pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let name = call.key_name()?;
+    Reply::seen(dispatcher.dispatch(&call.request, &ShowKey { name }).await?, rendered)
+}
+
+pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let body = call.json()?;
+    let (life, patch, name) = (life_patch(&body), key_patch(body)?, call.key_name()?);
+    changed(
+        dispatcher
+            .dispatch(&call.request, &UpdateKey { name, patch, life, accept_exposure: None })
+            .await,
+    )
+}
+
+pub(crate) async fn rotate(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let wire::RotateKey { stage } = call.json_or_default()?;
+    let name = call.key_name()?;
+    changed(dispatcher.dispatch(&call.request, &RotateKey { name, stage }).await)
+}
+
+pub(crate) async fn set_primary(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let wire::SetPrimary { version } = call.json()?;
+    let (name, version) = (call.key_name()?, Version(version));
+    changed(dispatcher.dispatch(&call.request, &SetPrimary { name, version }).await)
+}
+
+pub(crate) fn changed(outcome: Result<Changed<SeenKey>, gateway::GatewayError>) -> HandlerResult {
+    Reply::changed(outcome?, rendered)
+}
+
+fn rendered(seen: SeenKey) -> HandlerResult {
+    let revision = seen.key.revision.0;
+    Ok(Reply::json(&render::key(seen))?.at(revision))
+}
+
+fn life_patch(body: &wire::UpdateKey) -> LifePatch {
+    let rotation = body.rotation.value().cloned().unwrap_or_default();
+    let limits = match &body.limits {
+        Patch::Keep => wire::LimitsPatch::default(),
+        Patch::Clear => wire::LimitsPatch { uses: Patch::Clear, bytes: Patch::Clear },
+        Patch::Set(limits) => limits.clone(),
+    };
+    LifePatch {
+        activate_at: edit(&body.activate_at, date),
+        deactivate_at: edit(&body.deactivate_at, date),
+        expires_at: edit(&body.expires_at, date),
+        material_expires_at: edit(&body.material_expires_at, date),
+        decrypt_from: edit(&body.decrypt_from, Version),
+        protect_from: edit(&body.protect_from, Version),
+        jitter: edit(&rotation.jitter, span),
+        retire_after: edit(&rotation.retire_after, span),
+        uses_max: edit(&limits.uses, u64::from),
+        bytes_max: edit(&limits.bytes, u64::from),
+        destruction_unused_for: edit(&body.destruction_unused_for, span),
+        policy_only: edit(&body.policy_only, |it| it),
+    }
+}
+
+fn key_patch(body: wire::UpdateKey) -> Result<KeyPatch, ApiError> {
+    let rotation_period = match body.rotation {
+        Patch::Keep => None,
+        Patch::Clear => Some(None),
+        Patch::Set(RotationPatch { period, next_at, .. }) => {
+            no_next_at(next_at)?;
+            match period {
+                Patch::Keep => None,
+                // Without a period there is no rotation.
+                Patch::Clear => Some(None),
+                Patch::Set(period) => Some(Some(span(period))),
+            }
+        }
+    };
+    let (clear_labels, labels) = match body.labels {
+        Patch::Keep => (false, None),
+        Patch::Clear => (true, None),
+        Patch::Set(labels) => (false, Some(label_patch(labels)?)),
+    };
+    Ok(KeyPatch {
+        description: match body.description {
+            Patch::Keep => None,
+            Patch::Clear => Some(String::new()),
+            Patch::Set(description) => Some(description),
+        },
+        labels: labels.unwrap_or_default(),
+        clear_labels,
+        rotation_period,
+        deletion_protection: match body.deletion_protection {
+            Patch::Keep => None,
+            Patch::Clear => Some(false),
+            Patch::Set(protected) => Some(protected),
+        },
+    })
+}
+
+fn labels(labels: BTreeMap<String, String>) -> Result<BTreeMap<Label, Label>, ApiError> {
+    let label = |(name, value)| Ok((Label::name(name)?, Label::value(value)?));
+    labels.into_iter().map(label).collect::<Result<_, LabelError>>().map_err(refused)
+}
+
+fn label_patch(
+    labels: BTreeMap<String, Option<String>>,
+) -> Result<BTreeMap<Label, Option<Label>>, ApiError> {
+    let label = |(name, value): (String, Option<String>)| {
+        Ok((Label::name(name)?, value.map(Label::value).transpose()?))
+    };
+    labels.into_iter().map(label).collect::<Result<_, LabelError>>().map_err(refused)
+}
+
+fn refused(error: LabelError) -> ApiError {
+    ApiError::invalid(error.to_string())
+}
+
+fn no_next_at(next_at: Option<wire::Time>) -> Result<(), ApiError> {
+    match next_at {
+        None => Ok(()),
+        Some(_) => {
+            Err(ApiError::invalid("`rotation.next_at` follows from `period` and can not be set"))
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use model_types::Span;
+
+    use super::*;
+
+    fn patched(json: &str) -> Result<KeyPatch, ApiError> {
+        key_patch(serde_json::from_str(json).unwrap())
+    }
+
+    #[test]
+    fn a_merge_patch_says_keep_clear_or_set() {
+        assert_eq!(patched("{}").unwrap(), KeyPatch::default());
+        let cleared = patched(
+            r#"{"description":null,"labels":null,"rotation":null,"deletion_protection":null}"#,
+        )
+        .unwrap();
+        let expected = KeyPatch {
+            description: Some(String::new()),
+            clear_labels: true,
+            rotation_period: Some(None),
+            deletion_protection: Some(false),
+            ..KeyPatch::default()
+        };
+        assert_eq!(cleared, expected);
+        let set = patched(r#"{"labels":{"a":"1","b":null},"rotation":{"period":"90d"}}"#).unwrap();
+        let label = |text| Label::value(text).unwrap();
+        assert_eq!(set.labels[&label("a")], Some(label("1")));
+        assert_eq!(set.labels[&label("b")], None);
+        assert_eq!(set.rotation_period, Some(Some(Span::from_hours(90 * 24))));
+        let ended = patched(r#"{"rotation":{"period":null}}"#).unwrap();
+        assert_eq!(ended.rotation_period, Some(None), "a null is a null at every depth");
+        assert_eq!(patched(r#"{"rotation":{}}"#).unwrap().rotation_period, None);
+        assert!(patched(r#"{"rotation":{"next_at":"2030-01-01T00:00:00Z"}}"#).is_err());
+    }
+}

@@ -1,0 +1,115 @@
+//! Public keys, the JWKS, and X.509.
+
+use crypto::key::PublicKey;
+use crypto::x509::Chain;
+use gateway::requests::{
+    ListCertificates, MakeCsr, ShowPublicKey, SignCertificate, StoreCertificate,
+};
+use gateway::{CertificateItem, CsrItem, Dispatcher, Services, StoredChain};
+use model_types::{Action, Version};
+
+use crate::parse::pagination;
+use crate::parse::request::RestRequest;
+use crate::parse::request::number;
+use crate::problem::ApiError;
+use crate::response::json::HandlerResult;
+use crate::response::reply::Reply;
+use crate::response::{jwk, render};
+use crate::routes::route::Parameter;
+
+pub(crate) const VERSION: Parameter =
+    Parameter { name: "version", words: &[], describe: "the primary version when absent" };
+
+/// How long others may keep the JWKS.
+const JWKS_SECONDS: u32 = 300;
+
+pub(crate) async fn public_key(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let version = call.parameter(VERSION.name).map(|text| {
+        number(text)
+            .filter(|it| *it > 0)
+            .ok_or_else(|| ApiError::malformed("`version` is a number from 1"))
+    });
+    let (name, version) = (call.key_name()?, version.transpose()?.map(Version));
+    Reply::seen(dispatcher.dispatch(&call.request, &ShowPublicKey { name, version }).await?, |it| {
+        Reply::json(&wire::PublicKey {
+            version: it.version.0,
+            algorithm: it.algorithm.into(),
+            pem: PublicKey::new(it.algorithm, it.raw.clone()).pem(),
+            jwk: jwk::render(&it),
+            raw: it.raw.into(),
+        })
+    })
+}
+
+pub(crate) async fn jwks(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let keys =
+        dispatcher.published(&call.request.namespace)?.iter().flat_map(jwk::set_entries).collect();
+    Ok(Reply { max_age: Some(JWKS_SECONDS), ..Reply::json(&wire::Jwks { keys })? })
+}
+
+pub(crate) async fn csr(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let (name, wire::CsrRequest { subject, san }) = (call.key_name()?, call.json()?);
+    let used = dispatcher
+        .dispatch(&call.request, &MakeCsr { name, item: CsrItem { subject, san } })
+        .await?;
+    let csr = String::from_utf8_lossy(&used.bytes).into_owned();
+    Reply::json(&wire::Csr { csr, key: used.key, version: used.version.0 })
+}
+
+pub(crate) async fn certificate(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let (name, wire::CertificateRequest { self_signed, pem }) = (call.key_name()?, call.json()?);
+    match (self_signed, pem) {
+        (None, Some(pem)) => {
+            let stored =
+                dispatcher.dispatch(&call.request, &StoreCertificate { name, pem }).await?;
+            Reply::changed(stored, |chain| Reply::json(&rendered(chain)))
+        }
+        (Some(wire::SelfSigned { subject, san, ttl, ca }), None) => {
+            let item = CertificateItem {
+                names: CsrItem { subject, san },
+                ttl: render::span(ttl),
+                is_ca: ca,
+            };
+            let used = dispatcher.dispatch(&call.request, &SignCertificate { name, item }).await;
+            let used = used.map_err(|it| ApiError::from(it).of(Action::SignCertificate))?;
+            let chain = Chain::parse_pem(&String::from_utf8_lossy(&used.bytes));
+            let chain = chain.map_err(|error| ApiError::internal(error.to_string()))?;
+            Reply::json(&rendered(StoredChain::of(used.version, &chain)))
+        }
+        (None, None) | (Some(_), Some(_)) => {
+            Err(ApiError::malformed("expected one of `self_signed` and `pem`"))
+        }
+    }
+}
+
+pub(crate) async fn certificates(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let (name, page) = (call.key_name()?, pagination::page(&call)?);
+    Reply::seen(
+        dispatcher.dispatch(&call.request, &ListCertificates { name, page }).await?,
+        |(chains, last)| {
+            let certificates = chains.into_iter().map(rendered).collect();
+            Reply::json(&wire::Certificates {
+                certificates,
+                next_page_token: pagination::token(last),
+            })
+        },
+    )
+}
+
+fn rendered(StoredChain { version, pem, subject, not_after }: StoredChain) -> wire::Certificate {
+    wire::Certificate {
+        certificate: pem,
+        version: version.0,
+        subject,
+        not_after: render::time(not_after),
+    }
+}

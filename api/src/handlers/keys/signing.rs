@@ -1,0 +1,126 @@
+//! Signatures, MACs and hashes.
+
+use base64::Engine;
+use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use gateway::requests::{Hash, Mac, Sign, Verify, VerifyMac};
+use gateway::{Dispatcher, MacItem, Services, SignItem, Signable, Used, VerifyItem, VerifyMacItem};
+use model_types::{Encoding, HashAlgorithm, Version};
+use wire::PLAINTEXT_MAX;
+
+use crate::handlers::keys::encryption::limit;
+use crate::parse::batch::Items;
+use crate::parse::request::RestRequest;
+use crate::problem::ApiError;
+use crate::response::json::HandlerResult;
+use crate::response::reply::Reply;
+
+pub(crate) async fn sign(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let name = call.key_name()?;
+    let Items { items, form } = Items::read(&call, signed)?;
+    let request = Sign { name, items };
+    let results = dispatcher.dispatch(&call.request, &request).await?;
+    let results =
+        results.into_iter().zip(&request.items).map(|(used, item)| Ok((used?, item.encoding)));
+    let signature = |(used, encoding): (Used, _)| wire::Signature {
+        signature: alphabet(encoding).encode(used.bytes),
+        key: used.key,
+        version: used.version.0,
+        scheme: used.scheme.expect("a signature has a scheme").into(),
+    };
+    form.json(results.collect(), signature, &call)
+}
+
+pub(crate) async fn verify(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let name = call.key_name()?;
+    let Items { items, form } = Items::read(&call, |item: wire::Verify, at| {
+        let wire::Verify { message, digest, scheme, encoding, context, .. } = item;
+        let signature = alphabet(encoding).decode(&item.signature).map_err(|_| {
+            ApiError::malformed(format!(
+                "`{at}signature` is standard base64; for `jws`, base64url without padding"
+            ))
+        })?;
+        Ok(VerifyItem {
+            signed: signed(
+                wire::Sign { message, digest, scheme, encoding, context }.with_version(None),
+                at,
+            )?,
+            signature,
+            version: item.version.map(Version),
+            accept_compromised: item.accept_compromised,
+        })
+    })?;
+    form.json(dispatcher.dispatch(&call.request, &Verify { name, items }).await?, verified, &call)
+}
+
+fn signed(item: wire::SignRequest, at: &str) -> Result<SignItem, ApiError> {
+    let what = match (item.message, item.digest) {
+        (Some(message), None) => {
+            limit(at, "message", message.0.len(), PLAINTEXT_MAX)?;
+            Signable::Message(message.0)
+        }
+        (None, Some(digest)) => Signable::Digest(digest.0),
+        (None, None) | (Some(_), Some(_)) => {
+            return Err(ApiError::malformed(format!(
+                "expected one of `{at}message` and `{at}digest`"
+            )));
+        }
+    };
+    Ok(SignItem {
+        what,
+        scheme: item.scheme,
+        encoding: item.encoding,
+        context: item.context.0,
+        version: item.version.map(Version),
+    })
+}
+
+fn alphabet(encoding: Option<Encoding>) -> &'static impl Engine {
+    if encoding == Some(Encoding::Jws) { &URL_SAFE_NO_PAD } else { &STANDARD }
+}
+
+fn verified(Used { is_invalid, is_compromised, key, version, .. }: Used) -> wire::Verified {
+    let valid = !is_invalid;
+    wire::Verified { valid, key, version: valid.then_some(version.0), compromised: is_compromised }
+}
+
+pub(crate) async fn mac(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let name = call.key_name()?;
+    let Items { items, form } = Items::read(&call, |item: wire::MakeMac, at| {
+        limit(at, "message", item.message.0.len(), PLAINTEXT_MAX)?;
+        Ok(MacItem { message: item.message.0, version: item.version.map(Version) })
+    })?;
+    let mac =
+        |Used { bytes, key, version, .. }| wire::Mac { mac: bytes.into(), key, version: version.0 };
+    form.json(dispatcher.dispatch(&call.request, &Mac { name, items }).await?, mac, &call)
+}
+
+pub(crate) async fn verify_mac(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let name = call.key_name()?;
+    let Items { items, form } = Items::read(&call, |item: wire::VerifyMac, at| {
+        let wire::VerifyMac { message, mac, version, accept_compromised } = item;
+        limit(at, "message", message.0.len(), PLAINTEXT_MAX)?;
+        Ok(VerifyMacItem {
+            message: message.0,
+            mac: mac.0,
+            version: version.map(Version),
+            accept_compromised,
+        })
+    })?;
+    form.json(
+        dispatcher.dispatch(&call.request, &VerifyMac { name, items }).await?,
+        verified,
+        &call,
+    )
+}
+
+pub(crate) async fn hash(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let wire::HashRequest { message, algorithm } = call.json()?;
+    let request =
+        Hash { algorithm: algorithm.unwrap_or(HashAlgorithm::Sha256), message: message.0 };
+    Reply::json(&wire::Digest {
+        digest: dispatcher.dispatch(&call.request, &request).await?.into(),
+    })
+}

@@ -1,0 +1,142 @@
+//! Key material on its way in and out: wrap, import, export, and the backup of one key.
+
+use crypto::SecretBytes;
+use gateway::requests::{
+    BackUpKey, ExportKey, ImportKey, MakeImportParameters, RestoreKey, ShowBackupRecipient, Unwrap,
+    Wrap,
+};
+use gateway::{Dispatcher, ExportItem, ImportItem, Services, UnwrapItem, Used, WrapItem};
+use model_types::{Action, KeyId, Scheme, Version};
+
+use crate::handlers::keys::encryption::{recipient, with_secret};
+use crate::handlers::keys::manage;
+use crate::parse::request::RestRequest;
+use crate::parse::request::key_name;
+use crate::problem::ApiError;
+use crate::response::json::HandlerResult;
+use crate::response::render;
+use crate::response::reply::Reply;
+
+pub(crate) async fn wrap(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let name = call.key_name()?;
+    let wire::Wrap { key_material, key, format, scheme } = call.json()?;
+    let used = match (key_material, key) {
+        (Some(material), None) => {
+            let item = WrapItem {
+                material: SecretBytes::from_zeroizing(material.into_zeroizing()),
+                scheme,
+            };
+            dispatcher.dispatch(&call.request, &Wrap { name, item }).await?
+        }
+        (None, Some(key)) => {
+            let item = ExportItem { version: None, format, accept_compromised: false };
+            let request = ExportKey {
+                name: key_name(&key)?,
+                item,
+                recipient: None,
+                under: Some((name, scheme)),
+            };
+            dispatcher
+                .dispatch(&call.request, &request)
+                .await
+                .map_err(|it| ApiError::from(it).of(Action::ExportKey))?
+        }
+        (None, None) | (Some(_), Some(_)) => {
+            return Err(ApiError::malformed("expected one of `key_material` and `key`"));
+        }
+    };
+    Reply::json(&wire::Wrapped {
+        wrapped: used.bytes.into(),
+        key: used.key,
+        version: used.version.0,
+    })
+}
+
+pub(crate) async fn unwrap(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let (name, body) = (call.key_name()?, call.json::<wire::Unwrap>()?);
+    let recipient = recipient(body.recipient.as_ref(), b"", "")?;
+    let item = UnwrapItem {
+        wrapped: body.wrapped.0,
+        scheme: body.scheme,
+        version: body.version.map(Version),
+        accept_compromised: body.accept_compromised,
+    };
+    material(dispatcher.dispatch(&call.request, &Unwrap { name, item, recipient }).await?)
+}
+
+pub(crate) async fn export(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let (name, body) = (call.key_name()?, call.json_or_default::<wire::ExportRequest>()?);
+    let recipient = recipient(body.recipient.as_ref(), b"", "")?;
+    let item = ExportItem {
+        version: body.version.map(Version),
+        format: body.format,
+        accept_compromised: body.accept_compromised,
+    };
+    material(
+        dispatcher
+            .dispatch(&call.request, &ExportKey { name, item, recipient, under: None })
+            .await?,
+    )
+}
+
+fn material(used: Used) -> HandlerResult {
+    with_secret(used, |used, key_material, sealed| wire::KeyMaterial {
+        key_material,
+        sealed,
+        key: used.key,
+        version: used.version.0,
+        compromised: used.is_compromised,
+    })
+}
+
+pub(crate) async fn import_parameters(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let (name, body) = (call.key_name()?, call.json_or_default::<wire::ImportParametersRequest>()?);
+    let request = MakeImportParameters { name, scheme: body.scheme.unwrap_or(Scheme::HpkeX25519) };
+    Reply::changed(dispatcher.dispatch(&call.request, &request).await?, |it| {
+        Reply::json(&wire::ImportParameters {
+            import_id: it.id.to_string(),
+            scheme: it.scheme.into(),
+            public_key: it.public_key.into(),
+            info: it.info.into(),
+            expires_at: render::time(it.expires_at),
+        })
+    })
+}
+
+pub(crate) async fn import(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let (name, body) = (call.key_name()?, call.json::<wire::Import>()?);
+    let item = ImportItem {
+        // What is no id is answered as one that was never given out.
+        id: KeyId::parse(&body.import_id).unwrap_or(KeyId([0; 16])),
+        sealed: body.sealed.0,
+        expires_at: body.material_expires_at.map(render::date),
+        is_new_version: body.new_version,
+    };
+    manage::changed(dispatcher.dispatch(&call.request, &ImportKey { name, item }).await)
+}
+
+pub(crate) async fn back_up(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let (name, body) = (call.key_name()?, call.json_or_default::<wire::KeyBackupRequest>()?);
+    let recipient = recipient(body.recipient.as_ref(), b"", "")?;
+    let backup = dispatcher.dispatch(&call.request, &BackUpKey { name, recipient }).await?.into();
+    Reply::json(&wire::KeyBackup { backup })
+}
+
+pub(crate) async fn restore(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let wire::RestoreKey { backup, name } = call.json()?;
+    let name = name.as_deref().map(key_name).transpose()?;
+    manage::changed(
+        dispatcher.dispatch(&call.request, &RestoreKey { backup: backup.0, name }).await,
+    )
+}
+
+pub(crate) async fn backup_recipient(
+    dispatcher: Dispatcher<Services>,
+    call: RestRequest,
+) -> HandlerResult {
+    let seen = dispatcher.dispatch(&call.request, &ShowBackupRecipient {}).await?;
+    Reply::seen(seen, |key| Reply::json(&wire::BackupRecipient { recipient: key.into() }))
+}

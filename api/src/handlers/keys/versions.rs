@@ -1,0 +1,29 @@
+//! `/v1/keys/{name}/versions`: the versions of a key.
+
+use gateway::requests::ListVersions;
+use gateway::{Dispatcher, SeenVersion, Services};
+use pipeline::Changed;
+
+use crate::parse::pagination;
+use crate::parse::request::RestRequest;
+use crate::response::json::HandlerResult;
+use crate::response::render;
+use crate::response::reply::Reply;
+
+pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+    let page = pagination::page(&call)?;
+    let name = call.key_name()?;
+    let seen = dispatcher.dispatch(&call.request, &ListVersions { name, page }).await?;
+    Reply::seen(seen, |(versions, last)| {
+        let versions = versions.iter().map(render::version).collect();
+        Reply::json(&wire::Versions { versions, next_page_token: pagination::token(last) })
+    })
+}
+
+pub(crate) fn changed(
+    outcome: Result<Changed<SeenVersion>, gateway::GatewayError>,
+) -> HandlerResult {
+    Reply::changed(outcome?, |seen| {
+        Ok(Reply::json(&render::version(&seen))?.at(seen.version.revision.0))
+    })
+}

@@ -1,0 +1,269 @@
+//! Conditional requests (RFC 9110, section 13): a client names the revisions that it has seen.
+//!
+//! The conditions of a change go with it to the leader, where nothing comes between comparing and changing.
+//! That of a read is compared with its answer.
+
+use axum::http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
+use axum::http::{HeaderMap, Method, StatusCode};
+use model_types::Revision;
+use pipeline::Precondition;
+use wire::Code;
+
+use crate::parse::unique_header::only;
+use crate::problem::{ApiError, Problem};
+use crate::response::json::HandlerResult;
+use crate::response::reply::Reply;
+use crate::routes::route::Route;
+
+/// The revision of what is not there.
+const ABSENT: Revision = Revision(0);
+
+/// The revisions that a change is meant for.
+pub(crate) fn for_change(headers: &HeaderMap, route: &Route) -> Result<Precondition, ApiError> {
+    let revisions = |tags: Vec<Tag>| tags.into_iter().filter_map(|tag| tag.revision).map(Revision);
+    let any_of = match Tags::of(headers, &IF_MATCH)? {
+        None | Some(Tags::Any) => None,
+        Some(Tags::These(mut tags)) => {
+            tags.retain(|tag| !tag.is_weak);
+            Some(revisions(tags).collect())
+        }
+    };
+    let condition = Precondition { any_of, none_of: Vec::new() };
+    if !(route.changes() && route.has_revision()) {
+        return Ok(condition);
+    }
+    let mut condition = match Tags::of(headers, &IF_NONE_MATCH)? {
+        None => condition,
+        // A `PUT` creates what is absent. To any other change of it the answer is 404.
+        Some(Tags::Any) => Precondition::never(),
+        Some(Tags::These(tags)) => Precondition { none_of: revisions(tags).collect(), ..condition },
+    };
+    if route.method == Method::PUT && headers.contains_key(IF_MATCH) {
+        // Whatever it names, it is not meant to create anything.
+        condition.none_of.push(ABSENT);
+    }
+    Ok(condition)
+}
+
+/// The conditions of a read.
+#[derive(Debug, Default)]
+pub(crate) struct Conditions {
+    matches: Option<Tags>,
+    none_matches: Option<Tags>,
+}
+
+impl Conditions {
+    pub(crate) fn of(method: &Method, headers: &HeaderMap) -> Result<Self, ApiError> {
+        if !matches!(*method, Method::GET | Method::HEAD) {
+            return Ok(Self::default());
+        }
+        let matches = Tags::of(headers, &IF_MATCH)?;
+        Ok(Self { matches, none_matches: Tags::of(headers, &IF_NONE_MATCH)? })
+    }
+
+    /// The answer, or that its reader has it already. Only an answer that would be good is compared.
+    pub(crate) fn settle(self, reply: Reply) -> HandlerResult {
+        if reply.status != StatusCode::OK {
+            return Ok(reply);
+        }
+        let has = |tags: Tags, weakly| tags.has(reply.revision, weakly);
+        if self.matches.is_some_and(|tags| !has(tags, false)) {
+            return Err(Problem::new(Code::RevisionMismatch).into());
+        }
+        if self.none_matches.is_some_and(|tags| has(tags, true)) {
+            return Ok(reply.not_modified());
+        }
+        Ok(reply)
+    }
+}
+
+/// What a condition names.
+#[derive(Debug, Eq, PartialEq)]
+enum Tags {
+    /// `*`: whatever there is.
+    Any,
+    These(Vec<Tag>),
+}
+
+#[derive(Debug, Eq, PartialEq)]
+struct Tag {
+    is_weak: bool,
+    /// Nothing where the tag can not be one of ours.
+    revision: Option<u64>,
+}
+
+impl Tags {
+    /// Several headers of one name are one list, but a change is meant for what one of them says.
+    fn of(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Self>, ApiError> {
+        if *name == IF_MATCH {
+            only(headers, name)?;
+        }
+        let mut values = headers.get_all(name).iter().peekable();
+        if values.peek().is_none() {
+            return Ok(None);
+        }
+        let wrong =
+            || ApiError::malformed(format!("`{}` is ETags such as \"17\", or `*`", title(name)));
+        let mut tags = Vec::new();
+        for value in values {
+            if value.as_bytes().trim_ascii() == b"*" {
+                return Ok(Some(Self::Any));
+            }
+            tags.extend(list(value.as_bytes()).ok_or_else(wrong)?);
+        }
+        if tags.is_empty() { Err(wrong()) } else { Ok(Some(Self::These(tags))) }
+    }
+
+    fn has(&self, revision: Option<u64>, weakly: bool) -> bool {
+        match self {
+            Self::Any => true,
+            Self::These(tags) => tags.iter().any(|tag| {
+                revision.is_some() && tag.revision == revision && (weakly || !tag.is_weak)
+            }),
+        }
+    }
+}
+
+fn title(name: &HeaderName) -> &'static str {
+    if *name == IF_MATCH { "If-Match" } else { "If-None-Match" }
+}
+
+/// `"1", W/"2"`; places in the list may be empty.
+fn list(mut text: &[u8]) -> Option<Vec<Tag>> {
+    let mut tags = Vec::new();
+    loop {
+        text = text.trim_ascii_start();
+        if let Some(rest) = text.strip_prefix(b",") {
+            text = rest;
+            continue;
+        }
+        if text.is_empty() {
+            return Some(tags);
+        }
+        let (is_weak, quoted) = text.strip_prefix(b"W/").map_or((false, text), |rest| (true, rest));
+        let inner = quoted.strip_prefix(b"\"")?;
+        let end = inner.iter().position(|byte| *byte == b'"')?;
+        let (tag, rest) = inner.split_at(end);
+        if tag.iter().any(|byte| *byte <= b' ' || *byte == 0x7f) {
+            return None;
+        }
+        text = rest[1..].trim_ascii_start();
+        if !text.is_empty() && !text.starts_with(b",") {
+            return None;
+        }
+        tags.push(Tag { is_weak, revision: revision(tag) });
+    }
+}
+
+/// Tags are compared as texts: `017` is not `17`.
+fn revision(tag: &[u8]) -> Option<u64> {
+    let text = std::str::from_utf8(tag).ok()?;
+    text.parse().ok().filter(|revision: &u64| revision.to_string() == text)
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::http::HeaderValue;
+    use model_types::Action;
+
+    use super::*;
+    use crate::problem::told;
+    use crate::routes::route::{get, patch, post, put};
+
+    fn headers(name: &HeaderName, values: &[&'static str]) -> HeaderMap {
+        values.iter().map(|value| (name.clone(), HeaderValue::from_static(value))).collect()
+    }
+
+    #[test]
+    fn a_change_names_the_revision_that_it_is_meant_for() {
+        let change = patch("/v1/keys/{name}", Action::UpdateKey, "X");
+        let expected = |values: &[&'static str]| for_change(&headers(&IF_MATCH, values), &change);
+        for (values, revisions) in [
+            (&["\"17\""][..], Some(&[17][..])),
+            (&["*"], None),
+            (&[], None),
+            (&["\"3\", \"17\""], Some(&[3, 17])),
+            (&["\"3\" ,\"17\" ,,"], Some(&[3, 17])),
+            (&["\"3\"", "\"3\""], Some(&[3, 3])),
+            (&["W/\"17\""], Some(&[])),
+            (&["W/\"17\", \"3\""], Some(&[3])),
+            (&["\"x\""], Some(&[])),
+            (&["\"\""], Some(&[])),
+            (&["\"017\""], Some(&[])),
+            (&["\"a,b\""], Some(&[])),
+        ] {
+            let any_of = revisions.map(|all| all.iter().copied().map(Revision).collect());
+            let condition = Precondition { any_of, none_of: Vec::new() };
+            assert_eq!(expected(values).unwrap(), condition, "{values:?}");
+        }
+        for bad in ["17", "\"17", "\"17\" \"18\"", "", ",", "w/\"17\"", "\"1 7\""] {
+            assert_eq!(told(expected(&[bad]).unwrap_err()).0, 400, "{bad}");
+        }
+        assert_eq!(told(expected(&["\"3\"", "\"17\""]).unwrap_err()).0, 400);
+    }
+
+    #[test]
+    fn a_change_that_is_for_what_is_not_there_changes_nothing() {
+        let (change, create, encrypt) = (
+            patch("/v1/keys/{name}", Action::UpdateKey, "X"),
+            post("/v1/keys", Action::CreateKey, "X"),
+            post("/v1/keys/{name}/encrypt", Action::Encrypt, "X"),
+        );
+        let any = headers(&IF_NONE_MATCH, &["*"]);
+        let none = Precondition::default;
+        assert_eq!(for_change(&any, &change).unwrap(), Precondition::never());
+        assert_eq!(for_change(&any, &create).unwrap(), none(), "it makes what is not there");
+        let seen = headers(&IF_NONE_MATCH, &["W/\"17\""]);
+        let others = Precondition { any_of: None, none_of: vec![Revision(17)] };
+        assert_eq!(for_change(&seen, &change).unwrap(), others);
+        assert_eq!(for_change(&seen, &encrypt).unwrap(), none(), "a use selects no representation");
+    }
+
+    #[test]
+    fn a_put_may_be_meant_to_create_only_or_to_replace_only() {
+        let route = put("/v1/policies/{policy}", Action::PutPolicy, "X");
+        for (name, value, creates, replaces) in [
+            (IF_NONE_MATCH, "*", true, false),
+            (IF_NONE_MATCH, "\"3\"", true, true),
+            (IF_MATCH, "*", false, true),
+            (IF_MATCH, "\"17\"", false, true),
+            (IF_MATCH, "\"3\"", false, false),
+            (IF_MATCH, "W/\"17\"", false, false),
+        ] {
+            let condition = for_change(&headers(&name, &[value]), &route).unwrap();
+            let holds = |now: Option<Revision>| condition.expected(now) == now.or(Some(ABSENT));
+            assert_eq!(
+                (holds(None), holds(Some(Revision(17)))),
+                (creates, replaces),
+                "{name}: {value}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_reader_who_has_the_answer_is_told_so() {
+        let route = get("/v1/keys/{name}", Action::ShowKey, "X");
+        let read = |name, value, reply: Reply| {
+            let conditions = Conditions::of(&route.method, &headers(&name, &[value])).unwrap();
+            conditions.settle(reply).map_or_else(|error| told(error).0, |it| it.status.as_u16())
+        };
+        let key = || Reply::document(b"{}"[..].into()).at(17);
+        for (name, value, status) in [
+            (IF_NONE_MATCH, "\"17\"", 304),
+            (IF_NONE_MATCH, "W/\"17\"", 304),
+            (IF_NONE_MATCH, "\"3\", \"17\"", 304),
+            (IF_NONE_MATCH, "*", 304),
+            (IF_NONE_MATCH, "\"3\"", 200),
+            (IF_MATCH, "\"17\"", 200),
+            (IF_MATCH, "*", 200),
+            (IF_MATCH, "W/\"17\"", 412),
+            (IF_MATCH, "\"3\"", 412),
+        ] {
+            assert_eq!(read(name.clone(), value, key()), status, "{name}: {value}");
+        }
+        let missing = key().status(StatusCode::NOT_FOUND);
+        assert_eq!(read(IF_MATCH, "\"3\"", missing), 404, "a refusal comes first");
+        let list = Reply::document(b"{}"[..].into());
+        assert_eq!(read(IF_NONE_MATCH, "\"17\"", list), 200, "what has no ETag matches none");
+    }
+}

@@ -1,0 +1,6 @@
+//! Renders typed responses as JSON and HTTP.
+
+pub(crate) mod json;
+pub(crate) mod jwk;
+pub(crate) mod render;
+pub(crate) mod reply;

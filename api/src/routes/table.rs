@@ -1,0 +1,133 @@
+//! Routes with their handlers, and the router that is made of them.
+
+use std::future::Future;
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{Request, State};
+use axum::http::{HeaderMap, Method, StatusCode};
+use axum::response::Response;
+use axum::routing::{MethodFilter, on};
+use gateway::requests::Authenticate;
+use gateway::{Dispatcher, Node, TypedRequest};
+use wire::Code;
+
+use crate::frontend::{Handler, MeteredRoute, RestFrontend};
+use crate::metrics::{RouteMetrics, count_unmatched};
+use crate::pages::Page;
+use crate::parse::request::RestRequest;
+use crate::problem::{ApiError, Problem};
+use crate::response::json::HandlerResult;
+use crate::response::reply::StreamedReply;
+use crate::routes::route::{FIXED_ENDS, Route};
+
+/// Routes, and how they are served.
+pub(crate) struct RouteTable<N> {
+    pub(crate) routes: Vec<Route>,
+    router: Router<RestFrontend<N>>,
+}
+
+impl<N: Node> Default for RouteTable<N> {
+    fn default() -> Self {
+        Self { routes: Vec::new(), router: Router::new() }
+    }
+}
+
+impl<N: Node> RouteTable<N>
+where
+    Authenticate: TypedRequest<N, Response = ()>,
+{
+    pub(crate) fn on<F>(
+        self,
+        route: Route,
+        handler: impl Fn(Dispatcher<N>, RestRequest) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = HandlerResult> + Send + 'static,
+    {
+        self.answered(route, Arc::new(move |dispatcher, call| Box::pin(handler(dispatcher, call))))
+    }
+
+    fn answered(self, route: Route, handler: Handler<N>) -> Self {
+        let metered = Arc::new(MeteredRoute::from(route.clone()));
+        self.add(route, move |State(frontend): State<RestFrontend<N>>, request: Request| {
+            let (metered, handler) = (metered.clone(), handler.clone());
+            async move { frontend.serve(&metered, &handler, request).await }
+        })
+    }
+
+    /// A route of kind `Here` whose answer is a stream.
+    pub(crate) fn stream<F>(
+        self,
+        route: Route,
+        handler: impl Fn(Dispatcher<N>, RestRequest) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<StreamedReply, ApiError>> + Send + 'static,
+    {
+        let metered = Arc::new(MeteredRoute::from(route.clone()));
+        let handler: Handler<N, StreamedReply> =
+            Arc::new(move |dispatcher, call| Box::pin(handler(dispatcher, call)));
+        self.add(route, move |State(frontend): State<RestFrontend<N>>, request: Request| {
+            let (metered, handler) = (metered.clone(), handler.clone());
+            async move { frontend.stream(&metered, &handler, request).await }
+        })
+    }
+
+    /// A page for people, the same on every node.
+    pub(crate) fn page(mut self, Page { path, pattern, html }: Page) -> Self {
+        let metrics = Arc::new(RouteMetrics::new(pattern, &Method::GET, StatusCode::OK));
+        let serve = move |State(frontend): State<RestFrontend<N>>, request: HeaderMap| {
+            let (metrics, html) = (metrics.clone(), html.clone());
+            async move { frontend.page(&metrics, &request, html) }
+        };
+        self.router = self.router.route(&path, on(MethodFilter::GET, serve));
+        self
+    }
+
+    /// At its path, and at that in a namespace where it has one.
+    fn add<T: 'static>(
+        mut self,
+        route: Route,
+        serve: impl axum::handler::Handler<T, RestFrontend<N>>,
+    ) -> Self {
+        let filter =
+            MethodFilter::try_from(route.method.clone()).expect("the table has no CONNECT");
+        let serve = on(filter, serve);
+        for path in route.namespaced().iter().map(String::as_str).chain([route.path]) {
+            // The path of a tile has slashes, which OpenAPI can not say.
+            self.router = self.router.route(&path.replace("{tile}", "{*tile}"), serve.clone());
+            for (name, end) in FIXED_ENDS {
+                if let Some(rest) = path.strip_suffix(&format!("{{{name}}}")) {
+                    self.router = self.router.route(&format!("{rest}{end}"), serve.clone());
+                }
+            }
+        }
+        self.routes.push(route);
+        self
+    }
+
+    pub(crate) fn router(self, frontend: RestFrontend<N>) -> Router {
+        let refuse = |code: Code| {
+            move |State(frontend): State<RestFrontend<N>>, method: Method, headers: HeaderMap| async move {
+                unmatched(&frontend, code, &method, &headers)
+            }
+        };
+        self.router
+            .fallback(refuse(Code::NotFound))
+            .method_not_allowed_fallback(refuse(Code::MethodNotAllowed))
+            .with_state(frontend)
+    }
+}
+
+/// A path that is not in the table, or a method that its path does not take.
+fn unmatched<N: Node>(
+    frontend: &RestFrontend<N>,
+    code: Code,
+    method: &Method,
+    headers: &HeaderMap,
+) -> Response {
+    let response = frontend.reject(headers, Problem::new(code));
+    count_unmatched(method, response.status());
+    response
+}

@@ -1,0 +1,289 @@
+//! The security sequence that every request of every protocol passes through.
+
+mod error;
+mod ids;
+mod proof;
+
+use std::net::IpAddr;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+
+use model_types::{Action, OperationId};
+use pipeline::{Ending, Error, RequestProgress};
+use tokio::sync::Semaphore;
+use tokio::time::Instant;
+
+pub use self::error::{AuditTarget, RequestError};
+pub use self::ids::RequestIds;
+use self::proof::Receipt;
+pub use self::proof::{AdmittedRequest, BodySource, RequestOptions, ScreenedRequest};
+use crate::dispatch::Dispatcher;
+use crate::dispatch::retry::NO_LEADER;
+use crate::error::{BodyError, GatewayError};
+use crate::listener::{ClientInfo, KnownCallers};
+use crate::metadata::{Credential, RequestMetadata, Routing};
+use crate::node::{Node, Record, TypedRequest};
+use crate::requests::Authenticate;
+
+/// The total bytes of large request bodies that a node buffers for unauthenticated clients.
+pub const UNAUTHENTICATED_BODY_BUDGET: usize = 32 << 20;
+
+/// The first state format in which all nodes forward typed requests.
+pub const TYPED_FORWARDING_FORMAT: u16 = 4;
+
+/// Admits the requests of all protocols on one node. Clones share their limits.
+#[derive(Clone)]
+pub struct Gateway<N> {
+    dispatcher: Dispatcher<N>,
+    body_budget: Arc<Semaphore>,
+}
+
+/// What a protocol knows about a request before it reads the body.
+#[derive(Debug)]
+pub struct IncomingRequest<'a, E> {
+    pub action: Action,
+    pub ids: &'a RequestIds,
+    pub client: &'a ClientInfo,
+    /// The caller's credential, or the error from parsing it.
+    pub credential: Result<Credential, RequestError<E>>,
+}
+
+/// The result of a request, ready for the protocol to render.
+#[derive(Debug)]
+pub struct CompletedRequest<T, E> {
+    pub result: Result<T, E>,
+    /// The index of the audit leaf that records the request. Errors can have one too.
+    pub receipt: Option<u64>,
+}
+
+/// The metadata of a request that another node admitted and forwarded in the legacy format.
+#[derive(Debug)]
+pub struct LegacyMetadata {
+    pub credential: Credential,
+    pub id: String,
+    pub operation: OperationId,
+    pub deadline: Instant,
+}
+
+impl<N: Node> Gateway<N> {
+    pub fn new(dispatcher: Dispatcher<N>) -> Self {
+        Self { dispatcher, body_budget: Arc::new(Semaphore::new(UNAUTHENTICATED_BODY_BUDGET)) }
+    }
+
+    pub fn dispatcher(&self) -> &Dispatcher<N> {
+        &self.dispatcher
+    }
+
+    /// Assigns the ids of a new request. The request id that the client `proposed` is kept if valid.
+    pub fn request_ids(&self, proposed: Option<&[u8]>) -> RequestIds {
+        RequestIds::new(proposed, self.dispatcher.node().seams())
+    }
+}
+
+impl<N: Node> Gateway<N>
+where
+    Authenticate: TypedRequest<N, Response = ()>,
+{
+    /// Runs a protocol's `handler` for one request, between the checks that all protocols share.
+    ///
+    /// Before the handler, this sets the deadline, requires a credential, stops addresses that guess
+    /// credentials and checks the state format. Afterwards it authenticates and audits a request that
+    /// the handler found invalid, and counts failed logins. A panic fails only this request.
+    pub async fn serve<T, E, F>(
+        &self,
+        incoming: IncomingRequest<'_, E>,
+        handler: impl FnOnce(ScreenedRequest) -> F,
+    ) -> CompletedRequest<T, E>
+    where
+        E: From<GatewayError>,
+        F: Future<Output = Result<T, RequestError<E>>>,
+    {
+        let (source, receipt) = (incoming.client.source, Receipt::default());
+        let mut result = catch_panic(pin!(self.run(incoming, &receipt, handler))).await;
+        if result.as_ref().is_err_and(RequestError::is_failed_login)
+            && let Err(throttled) = self.dispatcher.count_failed_login(source)
+        {
+            result = Err(throttled.into());
+        }
+        let receipt = if result.as_ref().is_err_and(RequestError::is_unauthenticated) {
+            self.count_unauthenticated(source);
+            None
+        } else {
+            receipt.get().copied()
+        };
+        CompletedRequest { result: result.map_err(RequestError::into_inner), receipt }
+    }
+
+    async fn run<T, E, F>(
+        &self,
+        incoming: IncomingRequest<'_, E>,
+        receipt: &Receipt,
+        handler: impl FnOnce(ScreenedRequest) -> F,
+    ) -> Result<T, RequestError<E>>
+    where
+        F: Future<Output = Result<T, RequestError<E>>>,
+    {
+        let IncomingRequest { action, ids, client, credential } = incoming;
+        let deadline = Instant::now() + self.dispatcher.options.request_timeout;
+        let request = RequestMetadata {
+            source: client.source,
+            is_forwarded: client.is_forwarded,
+            ..RequestMetadata::new(
+                credential?,
+                ids.request_id().to_owned(),
+                ids.operation,
+                deadline,
+            )
+        };
+        self.screen(action, &request, client.is_throttled).await?;
+
+        let screened = ScreenedRequest {
+            action,
+            metadata: request.clone(),
+            receipt: Arc::clone(receipt),
+            is_throttled: client.is_throttled,
+        };
+        let error = match handler(screened).await {
+            Err(error) if !action.is_public() => error,
+            result => return result,
+        };
+        // Only an authenticated caller may learn why a request is invalid.
+        let rejection = match &error {
+            RequestError::Invalid(_, target) => Some((Error::Invalid("".into()), &**target)),
+            RequestError::NotFound(_, target) => Some((Error::NotFound("".into()), &**target)),
+            RequestError::Malformed(_)
+            | RequestError::Gateway(GatewayError::Body(
+                BodyError::Incomplete | BodyError::TimedOut,
+            )) => None,
+            RequestError::Gateway(_)
+            | RequestError::Unauthenticated(_)
+            | RequestError::Other(_) => return Err(error),
+        };
+        match rejection {
+            Some((reason, target)) if self.dispatcher.node().is_audited() => {
+                Box::pin(self.record_rejection(action, request, reason, target, receipt)).await?;
+            }
+            Some(_) | None => Box::pin(self.authenticate(&request)).await?,
+        }
+        Err(error)
+    }
+
+    /// Performs the checks that precede reading the request body.
+    async fn screen(
+        &self,
+        action: Action,
+        request: &RequestMetadata,
+        is_throttled: bool,
+    ) -> Result<(), GatewayError> {
+        if !action.is_public() {
+            if request.credential == Credential::None {
+                return Err(GatewayError::MissingCredential);
+            }
+            let credential = || request.credential.to_verifiable();
+            self.dispatcher.screen(request.source, credential, request.deadline).await?;
+            if is_throttled {
+                // Under pressure, do not wait for the body of an unauthenticated client. Ask the
+                // leader, because a new token may not have been replicated to this node yet.
+                Box::pin(self.authenticate(request)).await?;
+            }
+        }
+        if let Some(needed) = action.required_format()
+            && let current = self.dispatcher.node().state_format()?
+            && current < needed
+        {
+            Box::pin(self.authenticate(request)).await?;
+            return Err(Error::from(model::Reject::NeedsFormat { needed, current }).into());
+        }
+        Ok(())
+    }
+
+    /// Fails only if the leader rejects the caller's credential.
+    async fn authenticate(&self, request: &RequestMetadata) -> Result<(), GatewayError> {
+        only_authentication_error(self.dispatcher.send(request, &Authenticate {}).await)
+    }
+
+    /// Asks the leader to audit an invalid request. Fails only if it rejects the caller's credential.
+    async fn record_rejection(
+        &self,
+        action: Action,
+        request: RequestMetadata,
+        reason: Error,
+        target: &AuditTarget,
+        receipt: &Receipt,
+    ) -> Result<(), GatewayError> {
+        let AuditTarget { namespace, resource, dry_run } = target.clone();
+        let request = RequestMetadata { namespace, dry_run, ..request };
+        let record = Record { action, about: resource.into(), ending: Ending::Refused(reason) };
+        let mut progress = RequestProgress::default();
+        progress.leaf = receipt.get().copied();
+        let result = self.dispatcher.record(&request, &record, &mut progress).await;
+        if let Some(leaf) = progress.leaf {
+            receipt.get_or_init(|| leaf);
+        }
+        only_authentication_error(result.map(drop))
+    }
+
+    /// Runs `handler` for a request that another node admitted and forwarded in the legacy format.
+    ///
+    /// The request is never forwarded again. This exists only for upgrades from release 0.1, and
+    /// rejects every request once the cluster has reached [`TYPED_FORWARDING_FORMAT`].
+    pub async fn serve_legacy<T, E, F>(
+        &self,
+        action: Action,
+        metadata: LegacyMetadata,
+        handler: impl FnOnce(AdmittedRequest) -> F,
+    ) -> Result<T, E>
+    where
+        E: From<GatewayError>,
+        F: Future<Output = Result<T, E>>,
+    {
+        if !self
+            .dispatcher
+            .node()
+            .state_format()
+            .is_ok_and(|format| format < TYPED_FORWARDING_FORMAT)
+        {
+            return Err(GatewayError::from(NO_LEADER).into());
+        }
+        let LegacyMetadata { credential, id, operation, deadline } = metadata;
+        let metadata = RequestMetadata {
+            routing: Routing::Here,
+            ..RequestMetadata::new(credential, id, operation, deadline)
+        };
+        catch_panic(pin!(handler(AdmittedRequest::unchecked(action, metadata)))).await
+    }
+}
+
+impl<N: Node> KnownCallers for Gateway<N> {
+    fn knows(&self, credential: &Credential) -> bool {
+        self.dispatcher.node().knows(&credential.to_verifiable())
+    }
+
+    fn count_unauthenticated(&self, source: Option<IpAddr>) {
+        self.dispatcher.node().count_unauthenticated(source);
+    }
+}
+
+impl<N> std::fmt::Debug for Gateway<N> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Gateway").finish_non_exhaustive()
+    }
+}
+
+fn only_authentication_error(result: Result<(), GatewayError>) -> Result<(), GatewayError> {
+    match result {
+        Err(error @ GatewayError::Service(Error::Unauthenticated)) => Err(error),
+        Ok(()) | Err(_) => Ok(()),
+    }
+}
+
+/// Turns a panic into an internal error.
+///
+/// The caller pins the future, because an `async fn` that pins its argument stores it twice.
+async fn catch_panic<T, E: From<GatewayError>>(
+    future: Pin<&mut impl Future<Output = Result<T, E>>>,
+) -> Result<T, E> {
+    let result = panics::contain_future(future).await;
+    result
+        .unwrap_or_else(|panic| Err(GatewayError::from(Error::Internal(panic.to_string())).into()))
+}

@@ -1,0 +1,49 @@
+//! Assigns each request its request id and its operation id.
+
+use model_types::OperationId;
+use pipeline::Seams;
+
+use crate::forwarding::envelope::REQUEST_ID_MAX;
+
+/// The ids of one request. They stay the same across retries; never use them for another request.
+#[derive(Debug)]
+pub struct RequestIds {
+    request_id: String,
+    /// A random id by which the state machine detects a retried change and applies it only once.
+    pub(super) operation: OperationId,
+}
+
+impl RequestIds {
+    pub(super) fn new(proposed: Option<&[u8]>, environment: &Seams) -> Self {
+        // Generate the bytes of both ids with one system call.
+        let random = environment.secret().expect("the operating system provides random bytes");
+        let (ids, _) = random.as_chunks();
+        let request_id = match proposed.filter(|id| is_valid(id)) {
+            Some(id) => String::from_utf8_lossy(id).into_owned(),
+            None => hex::encode(ids[0]),
+        };
+        Self { request_id, operation: OperationId(ids[1]) }
+    }
+
+    /// The id that appears in the response, the logs and the audit record. It is visible ASCII.
+    pub fn request_id(&self) -> &str {
+        &self.request_id
+    }
+}
+
+fn is_valid(id: &[u8]) -> bool {
+    (1..=REQUEST_ID_MAX).contains(&id.len()) && id.iter().all(u8::is_ascii_graphic)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_proposed_request_id_is_kept_only_if_valid() {
+        let kept =
+            |id: &str| RequestIds::new(Some(id.as_bytes()), &Seams::system()).request_id == id;
+        assert!(kept("a") && kept(&"a".repeat(128)));
+        assert!(!kept("") && !kept(&"a".repeat(129)) && !kept("a b") && !kept("\u{e9}"));
+    }
+}

@@ -1,0 +1,168 @@
+//! The values that prove how far a request has passed through admission.
+
+use std::ops::Deref;
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use bytes::Bytes;
+use model_types::{Action, Namespace};
+use pipeline::{Error, IdempotencyKey, Precondition};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::{Instant, timeout_at};
+
+use super::Gateway;
+use crate::error::{BodyError, GatewayError};
+use crate::listener::KnownCallers;
+use crate::metadata::{LegacyEncoder, RequestMetadata, Routing};
+use crate::node::Node;
+
+/// Bodies up to this size do not count against the budget for unauthenticated clients.
+const SMALL_BODY_BYTES: usize = 4 << 10;
+/// The time that an unauthenticated client has to send its body while the listener is busy.
+const THROTTLED_BODY_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Receives the index of a request's audit leaf, even if the handler later fails or panics.
+pub(super) type Receipt = Arc<OnceLock<u64>>;
+
+/// A request body that has not been read yet.
+pub trait BodySource {
+    /// The length that the client announced, if any. `read` must not buffer more than this.
+    fn declared_len(&self) -> Option<usize>;
+
+    /// Reads the whole body, and fails if it is longer than `max_bytes`.
+    fn read(self, max_bytes: usize) -> impl Future<Output = Result<Bytes, BodyError>> + Send;
+}
+
+/// A request whose body may now be read. Only [`Gateway::serve`] creates one.
+#[derive(Debug)]
+pub struct ScreenedRequest {
+    pub(super) action: Action,
+    pub(super) metadata: RequestMetadata,
+    pub(super) receipt: Receipt,
+    pub(super) is_throttled: bool,
+}
+
+impl ScreenedRequest {
+    /// Reads the body within its size, time and memory limits, and completes the admission.
+    pub async fn admit<N: Node>(
+        self,
+        gateway: &Gateway<N>,
+        body: impl BodySource,
+        max_bytes: usize,
+    ) -> Result<(AdmittedRequest, Bytes), GatewayError> {
+        let Self { action, metadata, receipt, is_throttled } = self;
+        let bytes = body.declared_len().unwrap_or(max_bytes).min(max_bytes);
+        let reservation = if bytes <= SMALL_BODY_BYTES || gateway.knows(&metadata.credential) {
+            None
+        } else {
+            let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
+            let reserved = Arc::clone(&gateway.body_budget).try_acquire_many_owned(bytes);
+            Some(reserved.map_err(|_| GatewayError::Body(BodyError::BudgetExhausted))?)
+        };
+        let deadline = if is_throttled {
+            metadata.deadline.min(Instant::now() + THROTTLED_BODY_TIMEOUT)
+        } else {
+            metadata.deadline
+        };
+        let body = timeout_at(deadline, body.read(max_bytes)).await;
+        let body = body.unwrap_or(Err(BodyError::TimedOut)).map_err(GatewayError::Body)?;
+        Ok((AdmittedRequest { action, metadata, receipt, _reservation: reservation }, body))
+    }
+}
+
+/// Proof that a request passed admission, which [`dispatch`](crate::Dispatcher::dispatch) demands.
+///
+/// Admission is not authorization: the leader still checks the credential and the permissions.
+/// A protocol can read the metadata, but cannot replace the credential, source or deadline:
+///
+/// ```compile_fail,E0594
+/// fn replace(mut request: gateway::AdmittedRequest) {
+///     request.credential = gateway::Credential::None;
+/// }
+/// ```
+#[derive(Debug)]
+pub struct AdmittedRequest {
+    action: Action,
+    metadata: RequestMetadata,
+    receipt: Receipt,
+    /// The body's share of the budget for unauthenticated clients, released on drop.
+    _reservation: Option<OwnedSemaphorePermit>,
+}
+
+/// The options that a caller can set on any request.
+#[derive(Debug, Default)]
+pub struct RequestOptions {
+    pub namespace: Namespace,
+    /// Authorize and validate the request without executing it.
+    pub dry_run: bool,
+    pub precondition: Precondition,
+    pub idempotency: Option<IdempotencyKey>,
+    /// Serve a read from the local state, which may lag behind the leader's.
+    pub stale: bool,
+}
+
+impl AdmittedRequest {
+    pub(super) fn unchecked(action: Action, metadata: RequestMetadata) -> Self {
+        Self { action, metadata, receipt: Receipt::default(), _reservation: None }
+    }
+
+    #[cfg(any(test, feature = "testing"))]
+    pub(crate) fn for_tests(action: Action, metadata: RequestMetadata) -> Self {
+        Self::unchecked(action, metadata)
+    }
+
+    /// Applies the options that the protocol parsed from the request.
+    #[must_use]
+    pub fn with_options(mut self, options: RequestOptions) -> Self {
+        let RequestOptions { namespace, dry_run, precondition, idempotency, stale } = options;
+        self.metadata = RequestMetadata {
+            namespace,
+            dry_run,
+            precondition,
+            idempotency,
+            stale,
+            ..self.metadata
+        };
+        self
+    }
+
+    /// Makes a follower return [`GatewayError::Redirect`] instead of forwarding the request.
+    pub fn prefer_redirect(&mut self) {
+        if self.metadata.routing == Routing::Leader {
+            self.metadata.routing = Routing::Redirect;
+        }
+    }
+
+    /// Allows forwarding the request to a leader that predates state format 4.
+    pub fn set_legacy_encoder(&mut self, encoder: Arc<dyn LegacyEncoder>) {
+        self.metadata.legacy = Some(encoder);
+    }
+
+    /// Checks that this admission also covers `action`. A handler may dispatch another action than the
+    /// admitted one, but not one that needs stricter checks.
+    pub(crate) fn check_action(&self, action: Action) -> Result<(), Error> {
+        let admitted = self.action;
+        if (admitted.is_public() && !action.is_public())
+            || action.required_format() > admitted.required_format()
+        {
+            return Err(Error::Internal(format!(
+                "admission for `{admitted}` does not cover `{action}`"
+            )));
+        }
+        Ok(())
+    }
+
+    pub(crate) fn set_receipt(&self, leaf: Option<u64>) {
+        if let Some(leaf) = leaf {
+            self.receipt.get_or_init(|| leaf);
+        }
+    }
+}
+
+impl Deref for AdmittedRequest {
+    type Target = RequestMetadata;
+
+    fn deref(&self) -> &RequestMetadata {
+        &self.metadata
+    }
+}

@@ -1,0 +1,435 @@
+//! Takes a request to the node that leads, and repeats it where that is safe.
+//!
+//! A request has one operation id, which it keeps however often it is repeated: a change told to two
+//! leaders happens once. [`LeaderRetry`] decides what follows a failed attempt; the rest carries it out.
+
+mod erased;
+mod failed_logins;
+mod local;
+pub(crate) mod retry;
+mod screening;
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::pin::pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use model_types::{Action, NodeId};
+use pipeline::{Ending, Error, Invocation, RequestProgress};
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use self::erased::{ErasedRequest, PendingRequest};
+use self::failed_logins::FailedLogins;
+use self::retry::{LeaderRetry, NO_LEADER, RetryStep};
+use crate::admission::AdmittedRequest;
+use crate::error::GatewayError;
+use crate::forwarding::envelope;
+use crate::forwarding::forwarder::{ForwardError, ForwardFormat, Forwarder};
+use crate::forwarding::legacy::{AttemptError, LegacyResponse};
+use crate::metadata::{RequestMetadata, Routing};
+use crate::metrics::{Attempt, FORWARDED};
+use crate::node::{Node, Record, RequestKind, TypedRequest};
+
+/// An upgraded member is asked in the new form after this time at the latest.
+const LEGACY_RECHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A leader that hands over has finished its uses, but their answers may still be on their way.
+const HANDOVER_GRACE: Duration = Duration::from_millis(100);
+
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// The total time that a request may take, including all retries.
+    pub request_timeout: Duration,
+    /// How long a request waits for a leader, in all.
+    pub leader_wait: Duration,
+    /// For how long after the last word of a leader this node answers stale reads from its own state. What was
+    /// revoked since then is not in it.
+    pub stale_max: Duration,
+    /// Credentials from one address that are refused before only one a second is; 0 for any number.
+    pub failures_max: u32,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            request_timeout: Duration::from_secs(10),
+            leader_wait: Duration::from_secs(1),
+            stale_max: Duration::from_secs(10),
+            failures_max: 20,
+        }
+    }
+}
+
+/// Clones are the same edge.
+#[derive(Clone)]
+pub struct Dispatcher<N> {
+    /// Shared, because each request clones the edge.
+    node: Arc<N>,
+    forwarder: Arc<dyn Forwarder>,
+    pub(crate) options: Options,
+    /// Members that were found to run a program older than format 4, and when.
+    legacy: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
+    failures: Arc<FailedLogins>,
+}
+
+impl<N> std::fmt::Debug for Dispatcher<N> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Edge").field("options", &self.options).finish_non_exhaustive()
+    }
+}
+
+/// What became of one attempt.
+enum AttemptOutcome {
+    Answered(Result<(), GatewayError>),
+    Retry(AttemptError),
+}
+
+impl<N: Node> Dispatcher<N> {
+    pub fn new(node: N, forwarder: Arc<dyn Forwarder>, options: Options) -> Self {
+        let failures = Arc::new(FailedLogins::new(options.failures_max));
+        Self { node: Arc::new(node), forwarder, options, legacy: Arc::default(), failures }
+    }
+
+    pub(crate) fn node(&self) -> &N {
+        &self.node
+    }
+
+    /// The id of the local node.
+    pub fn node_id(&self) -> NodeId {
+        self.node.id()
+    }
+
+    /// The time since this node last had contact with a leader, or `None` if it never had any.
+    pub fn leader_contact_age(&self) -> Option<Duration> {
+        self.node.led_ago()
+    }
+
+    /// Serves `typed` on the leader, forwarding and retrying as needed, and returns its response.
+    ///
+    /// ```
+    /// # use gateway::{AdmittedRequest, Dispatcher, Services, requests::ShowSelf};
+    /// async fn show(dispatcher: &Dispatcher<Services>, request: &AdmittedRequest) {
+    ///     let _ = dispatcher.dispatch(request, &ShowSelf {}).await;
+    /// }
+    /// ```
+    ///
+    /// A request that has not passed admission cannot be dispatched:
+    ///
+    /// ```compile_fail,E0308
+    /// # use gateway::{RequestMetadata, Dispatcher, Services, requests::ShowSelf};
+    /// async fn show(dispatcher: &Dispatcher<Services>, request: &RequestMetadata) {
+    ///     let _ = dispatcher.dispatch(request, &ShowSelf {}).await;
+    /// }
+    /// ```
+    pub async fn dispatch<A: TypedRequest<N>>(
+        &self,
+        request: &AdmittedRequest,
+        typed: &A,
+    ) -> Result<A::Response, GatewayError> {
+        request.check_action(A::ACTION)?;
+        if let Some(credential) = typed.login_credential(&request.credential) {
+            self.screen(request.source, || credential, request.deadline).await?;
+        }
+        let mut pending = PendingRequest::new(&*self.node, typed);
+        let mut context = self.new_context(request, typed);
+        let result = self.route(request, &mut context, &mut pending).await;
+        request.set_receipt(context.progress.leaf);
+        result?;
+        Ok(pending.into_response()?)
+    }
+
+    /// Dispatches one of the gateway's own requests, which need no admission.
+    pub(crate) async fn send<A: TypedRequest<N>>(
+        &self,
+        request: &RequestMetadata,
+        typed: &A,
+    ) -> Result<A::Response, GatewayError> {
+        let mut pending = PendingRequest::new(&*self.node, typed);
+        self.route(request, &mut self.new_context(request, typed), &mut pending).await?;
+        Ok(pending.into_response()?)
+    }
+
+    fn new_context<A: TypedRequest<N>>(&self, request: &RequestMetadata, typed: &A) -> Invocation {
+        Invocation { about: typed.about(), ..request.context(A::ACTION, self.node.id()) }
+    }
+
+    async fn route(
+        &self,
+        request: &RequestMetadata,
+        context: &mut Invocation,
+        typed: &mut dyn ErasedRequest,
+    ) -> Result<(), GatewayError> {
+        if request.stale && !self.may_serve_stale(context.action) {
+            return Err(NO_LEADER.into());
+        }
+        if request.stale || request.routing == Routing::Here {
+            return Ok(typed.serve(context).await?);
+        }
+        self.send_to_leader(request, context, typed).await?;
+        if matches!(typed.kind(), RequestKind::Change | RequestKind::Once)
+            && context.progress.leaf.is_none()
+            && self.node.is_audited()
+            && context.action.right().is_some()
+        {
+            // The node that made the change lost leadership before it wrote the audit record. Ask the
+            // new leader to write it, but report success either way, because the change took effect.
+            drop(Box::pin(self.record_served(request, context)).await);
+        }
+        Ok(())
+    }
+
+    /// Asks the leader to authorize and audit the request that `context` describes.
+    async fn record_served(
+        &self,
+        request: &RequestMetadata,
+        context: &mut Invocation,
+    ) -> Result<u64, GatewayError> {
+        let record =
+            Record { action: context.action, about: context.about.clone(), ending: Ending::Served };
+        self.record(request, &record, &mut context.progress).await
+    }
+
+    /// Asks the leader to write an audit record, and stores its leaf index in `progress`.
+    pub(crate) async fn record(
+        &self,
+        request: &RequestMetadata,
+        record: &Record,
+        progress: &mut RequestProgress,
+    ) -> Result<u64, GatewayError> {
+        let request = RequestMetadata { routing: Routing::Leader, legacy: None, ..request.clone() };
+        let mut pending = PendingRequest::new(&*self.node, record);
+        let mut context =
+            Invocation { progress: std::mem::take(progress), ..self.new_context(&request, record) };
+        let result = self.send_to_leader(&request, &mut context, &mut pending).await;
+        *progress = context.progress;
+        result?;
+        Ok(pending.into_response()?)
+    }
+
+    /// Whether a stale read is answered. The status of the cluster is needed most when the node is cut off.
+    pub(crate) fn may_serve_stale(&self, action: Action) -> bool {
+        let is_current = || self.node.led_ago().is_some_and(|ago| ago < self.options.stale_max);
+        !self.node.was_removed() && (action == Action::ShowCluster || is_current())
+    }
+
+    /// Attempts until there is an answer, which `ask` keeps, or no hope of one in time.
+    async fn send_to_leader(
+        &self,
+        request: &RequestMetadata,
+        context: &mut Invocation,
+        typed: &mut dyn ErasedRequest,
+    ) -> Result<(), GatewayError> {
+        let local_id = self.node.id();
+        let redirect = request.routing == Routing::Redirect;
+        let mut watch = self.node.watch_leader();
+        let mut retry = LeaderRetry::new(typed.kind(), request.dry_run, self.options.leader_wait);
+        let mut target = leader(&mut watch);
+        loop {
+            let began = Instant::now();
+            let outcome = match target {
+                None => AttemptOutcome::Retry(AttemptError::NoLeader),
+                Some(to) if to == local_id => {
+                    let kind = typed.kind();
+                    let response =
+                        unless_leader_changes(typed.serve(context), &watch, to, kind).await;
+                    response.map_or(AttemptOutcome::Retry(AttemptError::Unknown), classify)
+                }
+                // Sent elsewhere it would be another operation, which must not follow a lost one.
+                Some(_) if redirect && retry.may_have_happened() => {
+                    return Err(Error::OutcomeUnknown.into());
+                }
+                Some(to) if redirect => {
+                    let address = self.node.api_address(to);
+                    return Err(address
+                        .map_or(NO_LEADER.into(), |address| GatewayError::Redirect { address }));
+                }
+                Some(to) => self.forward(to, request, context, typed, &watch).await,
+            };
+            let failed = match outcome {
+                // A refusal is about this attempt; an earlier one may have done it.
+                AttemptOutcome::Answered(Err(error))
+                    if retry.may_have_happened() && error.says_nothing_was_done() =>
+                {
+                    return Err(Error::OutcomeUnknown.into());
+                }
+                AttemptOutcome::Answered(response) => return response,
+                AttemptOutcome::Retry(failed) => failed,
+            };
+            context.progress.leaf = None;
+            context.attempt =
+                context.attempt.saturating_add((failed == AttemptError::Unknown).into());
+            let was_cut_off = typed.kind() == RequestKind::Use
+                && watch.borrow().is_none()
+                && began.elapsed() > self.options.leader_wait;
+            if was_cut_off
+                || matches!(failed, AttemptError::NotLeader { .. } | AttemptError::NotSent)
+            {
+                // A leader that is cut off takes its time to find out: that is waiting too.
+                retry.record_wait(began.elapsed());
+            }
+            target = match retry.next(target, failed, Instant::now() >= request.deadline) {
+                RetryStep::Try(node) => Some(node),
+                RetryStep::GiveUp(error) => return Err(error.into()),
+                RetryStep::Wait(wait) => {
+                    let began = Instant::now();
+                    // Woken at once when a leader appears; a dropped sender means the end is near.
+                    if let Ok(Err(_)) = timeout(wait, watch.changed()).await {
+                        let lost = retry.may_have_happened();
+                        let error = if lost { Error::OutcomeUnknown } else { Error::ShuttingDown };
+                        return Err(error.into());
+                    }
+                    retry.record_wait(began.elapsed());
+                    leader(&mut watch)
+                }
+            };
+        }
+    }
+
+    async fn forward(
+        &self,
+        to: NodeId,
+        request: &RequestMetadata,
+        context: &mut Invocation,
+        typed: &mut dyn ErasedRequest,
+        watch: &watch::Receiver<Option<(u64, NodeId)>>,
+    ) -> AttemptOutcome {
+        let kind = typed.kind();
+        let attempt = pin!(timeout_at(request.deadline, self.attempt(to, request, context, typed)));
+        let outcome = match unless_leader_changes(attempt, watch, to, kind).await {
+            Some(Ok(outcome)) => outcome,
+            Some(Err(_)) | None => AttemptOutcome::Retry(AttemptError::Unknown),
+        };
+        let attempt = match &outcome {
+            AttemptOutcome::Answered(_) => Attempt::Answered,
+            AttemptOutcome::Retry(AttemptError::NoLeader | AttemptError::NotLeader { .. }) => {
+                Attempt::NotLeader
+            }
+            AttemptOutcome::Retry(AttemptError::NotSent) => Attempt::NotSent,
+            AttemptOutcome::Retry(AttemptError::Unknown) => Attempt::Unknown,
+        };
+        FORWARDED[attempt].inc();
+        outcome
+    }
+
+    async fn attempt(
+        &self,
+        to: NodeId,
+        request: &RequestMetadata,
+        context: &mut Invocation,
+        typed: &mut dyn ErasedRequest,
+    ) -> AttemptOutcome {
+        if !self.is_legacy(to) {
+            let payload = typed.encode(request, context.attempt, Instant::now());
+            match self.forwarder.forward(to, ForwardFormat::Typed, payload, request.deadline).await
+            {
+                Ok(response) => {
+                    return match typed.read(&response, &mut context.progress.leaf) {
+                        Ok(Some(response)) => classify(response),
+                        Ok(None) => AttemptOutcome::Answered(Err(GatewayError::NotServed)),
+                        Err(_) => AttemptOutcome::Retry(AttemptError::Unknown),
+                    };
+                }
+                Err(ForwardError::UnknownFormat) => self.set_legacy(to, true),
+                Err(ForwardError::NotSent) => return AttemptOutcome::Retry(AttemptError::NotSent),
+                Err(ForwardError::Unknown) => return AttemptOutcome::Retry(AttemptError::Unknown),
+            }
+        }
+        let Some(legacy) = &request.legacy else {
+            return AttemptOutcome::Answered(Err(GatewayError::NotServed));
+        };
+        let payload = legacy.encode(request, envelope::remaining(request.deadline, Instant::now()));
+        match self.forwarder.forward(to, ForwardFormat::Legacy, payload, request.deadline).await {
+            Ok(response) => match legacy.read(response) {
+                Ok(response) => {
+                    AttemptOutcome::Answered(Err(GatewayError::LegacyResponse(response)))
+                }
+                Err(failed) => AttemptOutcome::Retry(failed),
+            },
+            // It was upgraded meanwhile, and format 4 came into force.
+            Err(ForwardError::UnknownFormat) => {
+                self.set_legacy(to, false);
+                AttemptOutcome::Retry(AttemptError::NotSent)
+            }
+            Err(ForwardError::NotSent) => AttemptOutcome::Retry(AttemptError::NotSent),
+            Err(ForwardError::Unknown) => AttemptOutcome::Retry(AttemptError::Unknown),
+        }
+    }
+
+    fn is_legacy(&self, node: NodeId) -> bool {
+        let legacy = self.legacy.lock().unwrap_or_else(PoisonError::into_inner);
+        legacy.get(&node).is_some_and(|found| found.elapsed() < LEGACY_RECHECK_INTERVAL)
+    }
+
+    fn set_legacy(&self, node: NodeId, is_legacy: bool) {
+        let mut legacy = self.legacy.lock().unwrap_or_else(PoisonError::into_inner);
+        if is_legacy {
+            legacy.insert(node, Instant::now());
+        } else {
+            legacy.remove(&node);
+        }
+    }
+}
+
+impl GatewayError {
+    /// That it was done before is no such thing.
+    fn says_nothing_was_done(&self) -> bool {
+        match self {
+            Self::Service(Error::AlreadyDone { .. } | Error::DryRun) => false,
+            Self::Service(_)
+            | Self::Redirect { .. }
+            | Self::NotServed
+            | Self::TooManyFailures
+            | Self::MissingCredential
+            | Self::Body(_) => true,
+            Self::LegacyResponse(LegacyResponse { is_rejection, .. }) => *is_rejection,
+        }
+    }
+}
+
+fn classify(response: Result<(), Error>) -> AttemptOutcome {
+    match response {
+        Err(Error::NotLeader { leader }) => {
+            AttemptOutcome::Retry(AttemptError::NotLeader { leader })
+        }
+        Err(Error::OutcomeUnknown) => AttemptOutcome::Retry(AttemptError::Unknown),
+        response => AttemptOutcome::Answered(response.map_err(GatewayError::Service)),
+    }
+}
+
+fn leader(watch: &mut watch::Receiver<Option<(u64, NodeId)>>) -> Option<NodeId> {
+    watch.borrow_and_update().map(|(_, leader)| leader)
+}
+
+/// The answer of `at`, unless another node leads before it comes: a paused or cut-off leader would
+/// keep the caller waiting for nothing. Requests that would happen twice wait it out.
+async fn unless_leader_changes<T>(
+    attempt: impl Future<Output = T> + Unpin,
+    watch: &watch::Receiver<Option<(u64, NodeId)>>,
+    at: NodeId,
+    kind: RequestKind,
+) -> Option<T> {
+    if kind == RequestKind::Once {
+        return Some(attempt.await);
+    }
+    let mut watch = watch.clone();
+    let moved = async {
+        // Only news counts: the attempt may have been made on a better hint than this node's own.
+        while watch.changed().await.is_ok() {
+            if watch.borrow_and_update().is_some_and(|(_, leader)| leader != at) {
+                if kind == RequestKind::Use {
+                    tokio::time::sleep(HANDOVER_GRACE).await;
+                }
+                return;
+            }
+        }
+        // Nobody will tell any more, which is no reason to drop the attempt.
+        std::future::pending::<()>().await;
+    };
+    tokio::select! {
+        biased;
+        done = attempt => Some(done),
+        () = moved => None,
+    }
+}

@@ -1,0 +1,116 @@
+//! Operations that the receiving node serves itself, whether or not it is the leader.
+
+use std::time::Duration;
+
+use access_service::messages::LoginIssuers;
+use cluster_service::{Backup, Health};
+use model_types::{Action, Namespace, Span, TokenId};
+use pipeline::{About, Consent, Error, Invocation, Place};
+use tokio::time::Instant;
+use zeroize::Zeroizing;
+
+use super::Dispatcher;
+use crate::admission::AdmittedRequest;
+use crate::error::GatewayError;
+use crate::metadata::RequestMetadata;
+use crate::node::Node;
+use crate::requests::recovery::RecoverAccess;
+use crate::services::Services;
+
+/// For what a node is asked on its admin socket.
+const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Dispatcher<Services> {
+    pub fn health(&self) -> Health {
+        self.node().cluster.condition.health()
+    }
+
+    /// Whether requests should be sent here.
+    pub fn is_ready(&self) -> bool {
+        self.node().cluster.condition.is_ready()
+    }
+
+    /// Tells those who steer callers whether requests should be sent here.
+    pub fn report_ready(&self) -> bool {
+        let ready = self.is_ready();
+        self.node().cluster.condition.steering().tell(ready);
+        ready
+    }
+
+    /// Tells those who replace nodes one after another whether they may go on past this one. They may
+    /// steer callers by the same answer.
+    pub fn report_settled(&self) -> bool {
+        let settled = self.node().cluster.condition.is_settled();
+        self.node().cluster.condition.steering().tell(settled);
+        settled
+    }
+
+    /// The public keys that are for everybody. A node that is cut off may not know of a revocation.
+    pub fn published(
+        &self,
+        namespace: &Namespace,
+    ) -> Result<Vec<key_service::PublicVersion>, GatewayError> {
+        if !self.may_serve_stale(Action::ShowJwks) {
+            return Err(crate::dispatch::retry::NO_LEADER.into());
+        }
+        Ok(self.node().keys.published(namespace)?)
+    }
+
+    pub fn login_issuers(&self) -> Result<LoginIssuers, GatewayError> {
+        Ok(self.node().access.login_issuers()?)
+    }
+
+    pub fn wants_certificates(&self) -> bool {
+        self.node().access.wants_certificates()
+    }
+
+    pub async fn next_recovery(&self) -> Result<access_service::Recovery, GatewayError> {
+        self.catch_up(Instant::now(), Instant::now() + ADMIN_TIMEOUT).await?;
+        Ok(self.node().access.next_recovery()?)
+    }
+
+    pub async fn recover_access(
+        &self,
+        consent: Consent,
+        ttl: Span,
+    ) -> Result<(TokenId, Zeroizing<String>), GatewayError> {
+        let operation = self.node().seams().operation().map_err(Error::from)?;
+        self.send(
+            &RequestMetadata::internal(operation, Instant::now() + ADMIN_TIMEOUT),
+            &RecoverAccess { consent, ttl },
+        )
+        .await
+    }
+
+    /// The audit log on this node, once the leader has noted the read and this node has caught up with it.
+    pub async fn audit(
+        &self,
+        request: &AdmittedRequest,
+        action: Action,
+        place: Place,
+    ) -> Result<audit_service::Reader, GatewayError> {
+        request.check_action(action)?;
+        let mut context =
+            Invocation { about: About::from(place), ..request.context(action, self.node_id()) };
+        let index = self.record_served(request, &mut context).await;
+        request.set_receipt(context.progress.leaf);
+        self.node().local.applied(index?, request.deadline).await?;
+        Ok(self.node().audit.reader(context)?)
+    }
+
+    /// The state of this node, once it has caught up with the leader, as a stream.
+    pub async fn backup(
+        &self,
+        request: &AdmittedRequest,
+        recipients: &[String],
+    ) -> Result<Backup, GatewayError> {
+        request.check_action(Action::MakeBackup)?;
+        let mut context = request.context(Action::MakeBackup, self.node_id());
+        if self.node().is_audited() {
+            let recorded = self.record_served(request, &mut context).await;
+            request.set_receipt(context.progress.leaf);
+            recorded?;
+        }
+        Ok(self.node().cluster.backups.stream(&context, recipients).await?)
+    }
+}

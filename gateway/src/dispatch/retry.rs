@@ -1,0 +1,204 @@
+//! What to do after a failed attempt: a plain function of what is known.
+
+use std::time::Duration;
+
+use model_types::NodeId;
+use pipeline::Error;
+
+use crate::forwarding::legacy::AttemptError;
+use crate::node::RequestKind;
+
+/// Looks for a leader on behalf of one request.
+#[derive(Debug)]
+pub(crate) struct LeaderRetry {
+    kind: RequestKind,
+    /// What may still be waited, in all.
+    wait_budget: Duration,
+    /// An attempt may have been carried out.
+    is_outcome_unknown: bool,
+    /// How many times a node may still be believed about who leads before waiting.
+    hints_left: u8,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum RetryStep {
+    Try(NodeId),
+    /// At most so long, or until the leader is another.
+    Wait(Duration),
+    GiveUp(Error),
+}
+
+/// Between attempts at a leader that is believed to lead and does not answer as one.
+pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(20);
+/// More than two nodes pointing at one another know nothing.
+const HINTS_MAX: u8 = 2;
+
+impl LeaderRetry {
+    pub(crate) fn new(kind: RequestKind, dry_run: bool, wait_budget: Duration) -> Self {
+        // What does nothing may be repeated like a read.
+        let kind = if dry_run { RequestKind::Read } else { kind };
+        Self { kind, wait_budget, is_outcome_unknown: false, hints_left: HINTS_MAX }
+    }
+
+    /// What to do after a failed attempt at `tried`.
+    pub(crate) fn next(
+        &mut self,
+        tried: Option<NodeId>,
+        failed: AttemptError,
+        out_of_time: bool,
+    ) -> RetryStep {
+        if failed == AttemptError::Unknown {
+            self.is_outcome_unknown = true;
+            if self.kind == RequestKind::Once {
+                return self.give_up();
+            }
+        }
+        if out_of_time {
+            return self.give_up();
+        }
+        match failed {
+            AttemptError::NotLeader { leader: Some(leader) }
+                if tried != Some(leader) && self.hints_left > 0 =>
+            {
+                self.hints_left -= 1;
+                RetryStep::Try(leader)
+            }
+            _ if self.wait_budget.is_zero() => self.give_up(),
+            AttemptError::NoLeader => RetryStep::Wait(self.wait_budget),
+            AttemptError::NotLeader { .. } | AttemptError::NotSent | AttemptError::Unknown => {
+                self.hints_left = HINTS_MAX;
+                RetryStep::Wait(self.wait_budget.min(RETRY_DELAY))
+            }
+        }
+    }
+
+    pub(crate) fn record_wait(&mut self, time: Duration) {
+        self.wait_budget = self.wait_budget.saturating_sub(time);
+    }
+
+    /// Whether an attempt was lost that may have left something behind.
+    pub(crate) fn may_have_happened(&self) -> bool {
+        match self.kind {
+            RequestKind::Change | RequestKind::Once => self.is_outcome_unknown,
+            RequestKind::Public | RequestKind::Local | RequestKind::Read | RequestKind::Use => {
+                false
+            }
+        }
+    }
+
+    fn give_up(&self) -> RetryStep {
+        let is_outcome_unknown = self.may_have_happened();
+        RetryStep::GiveUp(if is_outcome_unknown { Error::OutcomeUnknown } else { NO_LEADER })
+    }
+}
+
+pub(crate) const NO_LEADER: Error = Error::NotLeader { leader: None };
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn after_a_failed_attempt() {
+        use AttemptError::{NoLeader, NotLeader, NotSent, Unknown};
+        const WAIT_BUDGET: Duration = Duration::from_secs(1);
+        let (one, two) = (NodeId(1), NodeId(2));
+        let hint = NotLeader { leader: Some(two) };
+        let no_hint = NotLeader { leader: None };
+        let own = NotLeader { leader: Some(one) };
+        let table = [
+            (
+                "wait for any leader",
+                RequestKind::Change,
+                None,
+                NoLeader,
+                RetryStep::Wait(WAIT_BUDGET),
+            ),
+            ("believe a hint", RequestKind::Change, Some(one), hint, RetryStep::Try(two)),
+            (
+                "but not of itself",
+                RequestKind::Change,
+                Some(one),
+                own,
+                RetryStep::Wait(RETRY_DELAY),
+            ),
+            ("nor of nobody", RequestKind::Use, Some(one), no_hint, RetryStep::Wait(RETRY_DELAY)),
+            ("look again", RequestKind::Use, Some(one), NotSent, RetryStep::Wait(RETRY_DELAY)),
+            (
+                "repeat a change",
+                RequestKind::Change,
+                Some(one),
+                Unknown,
+                RetryStep::Wait(RETRY_DELAY),
+            ),
+            (
+                "not what would happen twice",
+                RequestKind::Once,
+                Some(one),
+                Unknown,
+                RetryStep::GiveUp(Error::OutcomeUnknown),
+            ),
+            (
+                "unless it did not happen",
+                RequestKind::Once,
+                Some(one),
+                NotSent,
+                RetryStep::Wait(RETRY_DELAY),
+            ),
+        ];
+        for (case, kind, tried, failed, expected) in table {
+            let mut retry = LeaderRetry::new(kind, false, WAIT_BUDGET);
+            assert_eq!(retry.next(tried, failed, false), expected, "{case}");
+        }
+    }
+
+    #[test]
+    fn giving_up_says_whether_it_may_have_happened() {
+        let table = [
+            (RequestKind::Change, false, false, NO_LEADER),
+            (RequestKind::Change, true, false, Error::OutcomeUnknown),
+            (RequestKind::Change, true, true, NO_LEADER),
+            (RequestKind::Once, false, false, NO_LEADER),
+            (RequestKind::Use, true, false, NO_LEADER),
+            (RequestKind::Read, true, false, NO_LEADER),
+        ];
+        for (kind, is_outcome_unknown, dry_run, expected) in table {
+            let mut retry = LeaderRetry::new(kind, dry_run, RETRY_DELAY);
+            if is_outcome_unknown {
+                retry.next(Some(NodeId(1)), AttemptError::Unknown, false);
+            }
+            retry.record_wait(RETRY_DELAY);
+            let step = retry.next(None, AttemptError::NoLeader, false);
+            assert_eq!(
+                step,
+                RetryStep::GiveUp(expected),
+                "{kind:?} {is_outcome_unknown} {dry_run}"
+            );
+            let mut retry = LeaderRetry::new(kind, dry_run, RETRY_DELAY);
+            assert_eq!(
+                retry.next(None, AttemptError::NoLeader, true),
+                RetryStep::GiveUp(NO_LEADER)
+            );
+        }
+    }
+
+    #[test]
+    fn nodes_that_point_at_one_another_are_believed_only_so_long() {
+        let mut retry = LeaderRetry::new(RequestKind::Read, false, Duration::from_secs(1));
+        let (one, two) = (NodeId(1), NodeId(2));
+        let at = |node| AttemptError::NotLeader { leader: Some(node) };
+        assert_eq!(retry.next(Some(one), at(two), false), RetryStep::Try(two));
+        assert_eq!(retry.next(Some(two), at(one), false), RetryStep::Try(one));
+        assert_eq!(retry.next(Some(one), at(two), false), RetryStep::Wait(RETRY_DELAY));
+    }
+
+    #[test]
+    fn a_hint_is_followed_even_when_patience_is_at_its_end() {
+        let mut retry = LeaderRetry::new(RequestKind::Change, false, RETRY_DELAY);
+        retry.record_wait(RETRY_DELAY);
+        let hint = AttemptError::NotLeader { leader: Some(NodeId(2)) };
+        assert_eq!(retry.next(Some(NodeId(1)), hint, false), RetryStep::Try(NodeId(2)));
+        let no_hint = AttemptError::NotLeader { leader: None };
+        assert_eq!(retry.next(Some(NodeId(2)), no_hint, false), RetryStep::GiveUp(NO_LEADER));
+    }
+}

@@ -1,0 +1,6 @@
+//! Carries requests from a follower to the leader, and responses back.
+
+pub(crate) mod encoding;
+pub(crate) mod envelope;
+pub(crate) mod forwarder;
+pub(crate) mod legacy;

@@ -1,0 +1,138 @@
+//! How requests and answers are encoded between members: `MessagePack`, with the names of fields.
+//!
+//! Members of different releases talk while a cluster is upgraded. A field that is new is left out where it
+//! says nothing, ignored in an answer, and refused in a request, before anything is done: a leader must not
+//! do half of what was asked.
+
+#[cfg(test)]
+mod decoder_tests;
+
+use std::io::{self, Write};
+
+use rmp_serde::config::BytesMode;
+use rmp_serde::decode::ReadRefReader;
+use rmp_serde::{Deserializer, Serializer};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use zeroize::Zeroizing;
+
+pub(crate) type DecodeError = rmp_serde::decode::Error;
+
+/// The deepest nesting of arrays and maps that is decoded. Without a limit the stack could overflow.
+const DEPTH_MAX: usize = 64;
+
+/// Bytes that may hold a plaintext or a credential: wiped when they have been sent.
+pub type Encoded = Zeroizing<Vec<u8>>;
+
+pub(crate) fn encode(value: &impl Serialize) -> Encoded {
+    let mut size = Counter(0);
+    write(value, &mut size);
+    // Reserved at once: a buffer that grows leaves a copy behind.
+    let mut bytes = Zeroizing::new(Vec::with_capacity(size.0));
+    write(value, &mut *bytes);
+    bytes
+}
+
+/// The same with a head before it, which is read first.
+pub(crate) fn encode_pair(head: &impl Serialize, value: &impl Serialize) -> Encoded {
+    let mut size = Counter(0);
+    write(head, &mut size);
+    write(value, &mut size);
+    let mut bytes = Zeroizing::new(Vec::with_capacity(size.0));
+    write(head, &mut *bytes);
+    write(value, &mut *bytes);
+    bytes
+}
+
+/// Reads consecutive values from a slice. It has no buffer, so it leaves no copies of secrets.
+pub struct Decoder<'a>(Deserializer<ReadRefReader<'a, [u8]>>);
+
+impl<'a> Decoder<'a> {
+    pub(crate) fn new(bytes: &'a [u8]) -> Self {
+        let mut deserializer = Deserializer::from_read_ref(bytes);
+        // The limit of `rmp-serde` is exclusive.
+        deserializer.set_max_depth(DEPTH_MAX + 1);
+        Self(deserializer)
+    }
+
+    pub(crate) fn read<T: DeserializeOwned>(&mut self) -> Result<T, DecodeError> {
+        T::deserialize(&mut self.0)
+    }
+}
+
+impl std::fmt::Debug for Decoder<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Decoder").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    Decoder::new(bytes).read()
+}
+
+fn write(value: &impl Serialize, to: &mut impl Write) {
+    let mut serializer = Serializer::new(to).with_struct_map().with_bytes(BytesMode::ForceAll);
+    value.serialize(&mut serializer).expect("it is plain data, written to memory");
+}
+
+/// Counts what is written to it.
+struct Counter(usize);
+
+impl Write for Counter {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0 += bytes.len();
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde::Deserialize;
+
+    use super::*;
+
+    #[derive(Debug, Deserialize, PartialEq, Serialize)]
+    struct Before {
+        bytes: Vec<u8>,
+    }
+
+    #[derive(Debug, Deserialize, PartialEq, Serialize)]
+    #[serde(deny_unknown_fields)]
+    struct After {
+        bytes: Vec<u8>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        more: Option<u64>,
+    }
+
+    #[test]
+    fn members_of_two_releases_understand_each_other() {
+        let before = Before { bytes: vec![200; 100] };
+        let encoded = encode(&before);
+        assert_eq!(encoded.len(), encoded.capacity(), "it was reserved at once");
+        assert!(encoded.len() < 120, "bytes are bytes: {}", encoded.len());
+        let read: After = decode(&encoded).unwrap();
+        assert_eq!(read, After { bytes: before.bytes.clone(), more: None });
+        assert_eq!(decode::<Before>(&encode(&read)).unwrap(), before);
+        let more = After { more: Some(1), ..read };
+        assert_eq!(decode::<Before>(&encode(&more)).unwrap(), before, "an answer says more");
+    }
+
+    #[test]
+    fn a_head_is_read_first() {
+        let encoded = encode_pair(&("head", 5), &Before { bytes: vec![1] });
+        let mut decoder = Decoder::new(&encoded);
+        let head = decoder.read::<(String, u8)>().unwrap();
+        assert_eq!(head, ("head".to_owned(), 5));
+        assert_eq!(decoder.read::<Before>().unwrap(), Before { bytes: vec![1] });
+        for cut in 0..encoded.len() {
+            let mut decoder = Decoder::new(&encoded[..cut]);
+            let read = decoder.read::<(String, u8)>();
+            assert!(read.is_err() || decoder.read::<Before>().is_err(), "cut at {cut}");
+        }
+    }
+}

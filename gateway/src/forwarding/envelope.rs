@@ -1,0 +1,276 @@
+//! A typed request on its way to the leader, and its answer on the way back.
+
+#[cfg(test)]
+pub(crate) mod golden_tests;
+
+use std::net::IpAddr;
+use std::pin::pin;
+use std::time::Duration;
+
+use bytes::Bytes;
+use model_types::{Action, Namespace, NodeId, OperationId};
+use pipeline::{Error, ErrorDetail, IdempotencyKey, Invocation, Precondition};
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::forwarding::encoding::{DecodeError, Decoder, Encoded, encode, encode_pair};
+use crate::metadata::{Credential, RequestMetadata, Routing};
+use crate::node::{Node, ResponseFuture, TypedRequest};
+
+/// The first byte of a request on the forward lane that is one of these.
+pub const REQUEST_PREFIX: u8 = 4;
+
+/// What an answer may take on its way back.
+const RETURN_TRIP_MARGIN: Duration = Duration::from_millis(100);
+/// No node asks another to wait longer.
+const REMAINING_MAX: Duration = Duration::from_mins(1);
+
+/// No door takes a longer request id, and it goes into the audit log.
+pub(crate) const REQUEST_ID_MAX: usize = 128;
+
+/// What goes before the ask itself.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct RequestHead {
+    action: Action,
+    credential: Credential,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    source: Option<IpAddr>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    is_forwarded: bool,
+    /// Unused. Kept because the released message format includes this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    signed: Option<Vec<u8>>,
+    id: String,
+    operation: OperationId,
+    /// Attempts before this one whose outcome is unknown.
+    #[serde(default)]
+    repeats: u16,
+    namespace: Namespace,
+    /// Of the time the caller is willing to wait. A length and not an instant, as clocks differ.
+    remaining_ms: u64,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    dry_run: bool,
+    #[serde(default, skip_serializing_if = "Precondition::is_empty")]
+    precondition: Precondition,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    idempotency: Option<IdempotencyKey>,
+}
+
+/// What the leader says.
+#[derive(Deserialize, Serialize)]
+enum ResponseEnvelope<T> {
+    Answered(Result<T, Error>),
+    /// It does not know the request: nothing was done.
+    NotServed,
+    /// With the leaf of the audit log that records it.
+    Recorded(Result<T, Error>, u64),
+}
+
+/// The time that the other node is given: a little less, so that its own word on a late request is back
+/// in time.
+pub(crate) fn remaining(deadline: Instant, now: Instant) -> Duration {
+    let remaining = deadline.saturating_duration_since(now);
+    remaining.saturating_sub((remaining / 10).min(RETURN_TRIP_MARGIN))
+}
+
+pub(crate) fn encode_request<N, A: TypedRequest<N>>(
+    request: &RequestMetadata,
+    typed: &A,
+    attempt: u16,
+    now: Instant,
+) -> Bytes {
+    Bytes::from_owner(encode_pair(&request_head(request, A::ACTION, attempt, now), typed))
+}
+
+fn request_head(
+    request: &RequestMetadata,
+    action: Action,
+    attempt: u16,
+    now: Instant,
+) -> RequestHead {
+    let remaining = remaining(request.deadline, now);
+    RequestHead {
+        action,
+        credential: request.credential.clone(),
+        source: request.source,
+        is_forwarded: request.is_forwarded,
+        signed: None,
+        id: request.id.clone(),
+        operation: request.operation,
+        repeats: attempt - 1,
+        namespace: request.namespace.clone(),
+        remaining_ms: u64::try_from(remaining.as_millis()).unwrap_or(u64::MAX),
+        dry_run: request.dry_run,
+        precondition: request.precondition.clone(),
+        idempotency: request.idempotency.clone(),
+    }
+}
+
+/// The ask as it came, and the invocation around it. `None` where this program does not know
+/// all of it.
+pub(crate) fn decode_request(
+    from: NodeId,
+    payload: &[u8],
+    now: Instant,
+) -> Option<(Decoder<'_>, Invocation)> {
+    let mut body = Decoder::new(payload);
+    let head: RequestHead = body.read().ok()?;
+    if head.id.len() > REQUEST_ID_MAX {
+        return None;
+    }
+    let request = RequestMetadata {
+        credential: head.credential,
+        source: head.source,
+        is_forwarded: head.is_forwarded,
+
+        id: head.id,
+        operation: head.operation,
+        namespace: head.namespace,
+        deadline: now + Duration::from_millis(head.remaining_ms).min(REMAINING_MAX),
+        dry_run: head.dry_run,
+        precondition: head.precondition,
+        idempotency: head.idempotency,
+        stale: false,
+        routing: Routing::Here,
+        legacy: None,
+    };
+    Some((
+        body,
+        Invocation { attempt: head.repeats.checked_add(1)?, ..request.context(head.action, from) },
+    ))
+}
+
+/// Serves a request that the member `from` has admitted and forwarded, and never forwards it again.
+///
+/// `payload` is the message after [`REQUEST_PREFIX`]. It contains a credential, so its buffer should
+/// be zeroized on drop. Protocol crates cannot call this function, because they never get `node`.
+pub async fn serve_forwarded<N: Node>(node: &N, from: NodeId, payload: Bytes) -> Bytes {
+    let response = match decode_request(from, &payload, Instant::now()) {
+        Some((body, context)) => node.serve(body, context).await,
+        None => None,
+    };
+    Bytes::from_owner(response.unwrap_or_else(|| {
+        tracing::warn!("a forwarded request is not known here: its sender runs a newer version");
+        not_served()
+    }))
+}
+
+/// Decodes a forwarded request of type `A`, serves it and encodes the response.
+pub(crate) async fn serve<N, A: TypedRequest<N>>(
+    node: &N,
+    mut body: Decoder<'_>,
+    mut context: Invocation,
+) -> Option<Encoded> {
+    let typed: A = body.read().ok()?;
+    context.about = typed.about();
+    let result = catch_panic(typed.serve(node, &mut context)).await;
+    Some(encode_response(result, context.progress.leaf, A::item_errors))
+}
+
+/// Encodes a response. If any error in it has an [`ErrorDetail`], a list with one entry per error
+/// follows the envelope. Release 0.2.0 stops reading after the envelope, so it ignores the list.
+fn encode_response<T: Serialize>(
+    mut result: Result<T, Error>,
+    leaf: Option<u64>,
+    item_errors: ItemErrors<T>,
+) -> Encoded {
+    let details = collect_details(&errors(&mut result, item_errors));
+    let envelope = match leaf {
+        Some(leaf) => ResponseEnvelope::Recorded(result, leaf),
+        None => ResponseEnvelope::Answered(result),
+    };
+    match details {
+        Some(details) => encode_pair(&envelope, &details),
+        None => encode(&envelope),
+    }
+}
+
+type ItemErrors<T> = fn(&mut T) -> Vec<&mut Error>;
+type ErrorDetails = Vec<Option<ErrorDetail>>;
+
+fn errors<T>(result: &mut Result<T, Error>, item_errors: ItemErrors<T>) -> Vec<&mut Error> {
+    match result {
+        Ok(response) => item_errors(response),
+        Err(error) => vec![error],
+    }
+}
+
+fn collect_details(errors: &[&mut Error]) -> Option<ErrorDetails> {
+    let details: ErrorDetails = errors.iter().map(|error| error.detail().cloned()).collect();
+    details.iter().any(Option::is_some).then_some(details)
+}
+
+/// Attaches the details that follow the envelope. The errors stay valid without them: an older node
+/// sends none, and a newer node may send details that this release cannot decode.
+fn restore_details(errors: Vec<&mut Error>, trailer: &mut Decoder<'_>) {
+    if errors.is_empty() {
+        return;
+    }
+    let details: ErrorDetails = trailer.read().unwrap_or_default();
+    for (error, detail) in errors.into_iter().zip(details) {
+        if let Some(detail) = detail {
+            error.set_detail(detail);
+        }
+    }
+}
+
+/// A panic is one request's failure, and no reason to ask another node for the same.
+pub(crate) async fn catch_panic<T>(future: ResponseFuture<'_, T>) -> Result<T, Error> {
+    let response = panics::contain_future(pin!(future)).await;
+    response.unwrap_or_else(|panicked| Err(Error::Internal(panicked.to_string())))
+}
+
+pub(crate) fn not_served() -> Encoded {
+    encode(&ResponseEnvelope::<()>::NotServed)
+}
+
+/// The answer: `Ok(None)` where the other program does not know the request. One that can not be read says
+/// nothing of what happened.
+pub(crate) fn decode_response<T: serde::de::DeserializeOwned>(
+    response: &[u8],
+    leaf: &mut Option<u64>,
+    item_errors: ItemErrors<T>,
+) -> Result<Option<Result<T, Error>>, DecodeError> {
+    let mut decoder = Decoder::new(response);
+    let mut result = match decoder.read()? {
+        ResponseEnvelope::NotServed => return Ok(None),
+        ResponseEnvelope::Answered(result) => result,
+        ResponseEnvelope::Recorded(result, index) => {
+            *leaf = Some(index);
+            result
+        }
+    };
+    restore_details(errors(&mut result, item_errors), &mut decoder);
+    Ok(Some(result))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::requests::sealing::batch_errors;
+
+    fn details_in(bytes: &[u8]) -> Option<ErrorDetails> {
+        let mut result = decode_response(bytes, &mut None, batch_errors).unwrap().unwrap();
+        collect_details(&errors(&mut result, batch_errors))
+    }
+
+    #[test]
+    fn error_details_follow_an_unchanged_envelope() {
+        let error = Error::invalid_field("ttl", "too long");
+        let detail = Some(ErrorDetail::Field { name: "ttl".into() });
+        for (result, expected) in [
+            (Err(error.clone()), vec![detail.clone()]),
+            (Ok(vec![Err(Error::Cryptographic), Err(error)]), vec![None, detail]),
+        ] {
+            let envelope =
+                encode(&ResponseEnvelope::Recorded(result.as_ref().map_err(Error::clone), 7));
+            let bytes = encode_response(result, Some(7), batch_errors);
+            assert!(bytes.starts_with(&envelope));
+            assert_eq!(details_in(&bytes), Some(expected));
+            assert_eq!(details_in(&envelope), None, "an older node sends no details");
+            let unknown = encode(&["FromALaterRelease"]);
+            assert_eq!(details_in(&[&envelope[..], &unknown[..]].concat()), None);
+        }
+    }
+}

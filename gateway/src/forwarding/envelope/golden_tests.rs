@@ -1,0 +1,113 @@
+//! Pins the bytes of every request that is forwarded to the leader, and of every response and error.
+//!
+//! These messages contain the names of fields and variants. If you rename one in Rust, keep its
+//! encoded name with `#[serde(rename)]`.
+
+use std::time::Duration;
+
+use golden::{Codec, Decoded, Suite};
+use model_types::{Action, NodeId};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{
+    REQUEST_PREFIX, RequestHead, ResponseEnvelope, decode_request, decode_response, encode_request,
+    not_served, request_head,
+};
+use crate::forwarding::encoding;
+use crate::node::{Record, RequestKind, TypedRequest};
+use crate::requests::registry;
+use crate::services::Services;
+
+#[derive(Debug)]
+struct MessagePack;
+
+impl Codec for MessagePack {
+    fn encode<T: Serialize>(value: &T) -> Vec<u8> {
+        encoding::encode(value).to_vec()
+    }
+
+    fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Decoded<T> {
+        Ok(encoding::decode(bytes)?)
+    }
+}
+
+/// The suite, and the actions whose requests it contains.
+#[derive(Debug, Default)]
+pub(crate) struct Requests {
+    suite: Suite<MessagePack>,
+    actions: Vec<Action>,
+}
+
+impl Requests {
+    /// Adds a request and its response under the name that identifies the request between nodes.
+    pub(crate) fn add<A: TypedRequest<Services>>(&mut self) {
+        self.suite.message::<A>(&format!("{}.request", A::ACTION));
+        self.suite.message::<A::Response>(&format!("{}.response", A::ACTION));
+        self.actions.push(A::ACTION);
+    }
+}
+
+/// A `Word` accepts any string, so only its enum can show that a variant was renamed.
+fn add_word<T: Serialize + DeserializeOwned>(suite: &mut Suite<MessagePack>, name: &str) {
+    suite.untagged::<values::Word<T>>();
+    suite.message::<T>(&format!("word.{name}"));
+    let word = values::Word::from(golden::sample::<T>());
+    suite.bytes(&format!("word.{name}.known"), &MessagePack::encode(&word));
+}
+
+/// Issuers' keys are arbitrary JSON.
+fn add_json(suite: &mut Suite<MessagePack>) {
+    let value = serde_json::json!({"all": [null, true, 1, -1, 0.5, "text", [], {}]});
+    let bytes = MessagePack::encode(&value);
+    assert_eq!(MessagePack::decode::<serde_json::Value>(&bytes).unwrap(), value);
+    suite.untagged::<serde_json::Value>();
+    suite.bytes("json", &bytes);
+}
+
+/// Pins how the parts are put together, with the functions that send and receive them.
+fn add_framing(suite: &mut Suite<MessagePack>) {
+    suite.bytes("prefix", &[REQUEST_PREFIX]);
+
+    let (request, body) = (crate::tests::request(), golden::sample::<Record>());
+    let now = request.deadline - Duration::from_secs(5);
+    let head = request_head(&request, Action::Record, 2, now);
+    let sent = encode_request::<Services, _>(&request, &body, 2, now);
+    assert_eq!(sent, encoding::encode_pair(&head, &body)[..]);
+    // The golden entry includes `signed`, which nodes accept but never send.
+    let bytes = encoding::encode_pair(&RequestHead { signed: Some(vec![200; 3]), ..head }, &body);
+    let (mut decoder, _) = decode_request(NodeId(1), &bytes, now).unwrap();
+    let decoded_body: Record = decoder.read().unwrap();
+    assert_eq!(MessagePack::encode(&decoded_body), MessagePack::encode(&body));
+    suite.bytes("complete_request", &bytes);
+
+    assert_eq!(decode_response::<u64>(&not_served(), &mut None, |_| Vec::new()).unwrap(), None);
+    suite.bytes("unknown_request.response", &not_served());
+}
+
+#[test]
+fn forwarded_messages_match_the_golden_file() {
+    let mut requests = Requests::default();
+    registry::add_to_golden_test(&mut requests);
+
+    let Requests { mut suite, actions } = requests;
+    for action in Action::ALL {
+        let is_local = matches!(registry::kind(*action), RequestKind::Public | RequestKind::Local);
+        assert!(is_local || actions.contains(action), "add the request of `{action}` to this test");
+    }
+
+    suite.message::<RequestHead>("envelope.request");
+    // The envelope and the errors are the same for every type of response.
+    suite.message::<ResponseEnvelope<u64>>("envelope.response");
+    suite.message::<pipeline::ErrorDetail>("envelope.error_detail");
+    add_framing(&mut suite);
+
+    add_json(&mut suite);
+    add_word::<model_types::AuthMethod>(&mut suite, "auth_method");
+    add_word::<model_types::issuer::IssuerKind>(&mut suite, "issuer_kind");
+    add_word::<model_types::issuer::JwtAlgorithm>(&mut suite, "jwt_algorithm");
+    add_word::<values::TokenKind>(&mut suite, "token_kind");
+    add_word::<model_types::TokenRole>(&mut suite, "token_role");
+
+    suite.check(env!("CARGO_MANIFEST_DIR"), "messages.txt");
+}

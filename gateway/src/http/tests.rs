@@ -1,0 +1,400 @@
+//! Real connections over TLS, without a client library between the test and the bytes.
+
+use std::io;
+use std::net::SocketAddr;
+
+use axum::body::Body;
+use axum::http::StatusCode;
+use axum::routing::{get, post};
+use futures_util::{StreamExt, stream};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
+use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{oneshot, watch};
+use tokio::task::JoinHandle;
+use tokio_rustls::TlsConnector;
+use tokio_rustls::client::TlsStream;
+
+use super::*;
+use crate::listener::{ClientInfo, NoCallers, UNAUTHENTICATED_MAX, serve};
+
+mod proxies;
+
+struct StatusOnly;
+
+impl HttpProtocol for StatusOnly {
+    fn credential(&self, _: &HeaderMap, _: &[Vec<u8>]) -> Option<Credential> {
+        None
+    }
+
+    fn overload_response(&self, _: &HeaderMap, overload: Overload) -> Response<Body> {
+        let status = match overload {
+            Overload::HeadTooLarge { .. } => 431,
+            Overload::TooManyRequests => 429,
+        };
+        Response::builder().status(status).body(Body::empty()).unwrap()
+    }
+}
+
+struct TestServer {
+    address: SocketAddr,
+    connector: TlsConnector,
+    stop: oneshot::Sender<()>,
+    server: JoinHandle<()>,
+}
+
+async fn start(router: Router, options: ServeOptions) -> TestServer {
+    let made = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
+    let certificate: CertificateDer<'static> = made.cert.der().clone();
+    let key = PrivateKeyDer::try_from(made.signing_key.serialize_der()).unwrap();
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
+    let server = ServerConfig::builder_with_provider(provider.clone())
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_no_client_auth()
+        .with_single_cert(vec![certificate.clone()], key)
+        .unwrap();
+    let mut roots = RootCertStore::empty();
+    roots.add(certificate).unwrap();
+    let client = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .unwrap()
+        .with_root_certificates(roots)
+        .with_no_client_auth();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let (stop, stopped) = oneshot::channel();
+    let stopped = async { drop(stopped.await) };
+    let server = tokio::spawn(serve(
+        listener,
+        move || server.clone(),
+        Arc::new(HttpServer::new(router, StatusOnly, &options)),
+        Arc::new(NoCallers),
+        stopped,
+        options,
+    ));
+    TestServer { address, connector: TlsConnector::from(Arc::new(client)), stop, server }
+}
+
+impl TestServer {
+    async fn connect(&self) -> TlsStream<TcpStream> {
+        self.connect_to(ALPN_HTTP1).await
+    }
+
+    async fn connect_to(&self, protocol: &[u8]) -> TlsStream<TcpStream> {
+        let stream = TcpStream::connect(self.address).await.unwrap();
+        stream.set_nodelay(true).unwrap();
+        let name = ServerName::try_from("localhost").unwrap();
+        let connector = self.connector.with_alpn(vec![protocol.to_vec()]);
+        connector.connect(name, stream).await.unwrap()
+    }
+
+    async fn over_http2(&self) -> (Http2, JoinHandle<hyper::Result<()>>) {
+        let tls = TokioIo::new(self.connect_to(ALPN_HTTP2).await);
+        let handshake = hyper::client::conn::http2::handshake(TokioExecutor::new(), tls);
+        let (sender, connection) = handshake.await.unwrap();
+        (sender, tokio::spawn(connection))
+    }
+}
+
+type Http2 = hyper::client::conn::http2::SendRequest<Body>;
+
+/// For what has to come by itself.
+async fn with_timeout<T>(awaited: impl Future<Output = T>) -> T {
+    timeout(Duration::from_secs(10), awaited).await.expect("it comes")
+}
+
+async fn get_http2(sender: &mut Http2, path: &str) {
+    let request = Request::get(format!("https://localhost{path}")).body(Body::empty()).unwrap();
+    assert_eq!(sender.send_request(request).await.unwrap().status(), 200);
+}
+
+async fn get_http1(stream: &mut TlsStream<TcpStream>, path: &str) {
+    send_get(stream, path).await;
+    let response = head(stream).await;
+    assert!(
+        response.starts_with("HTTP/1.1 200") && response.contains("content-length: 2"),
+        "{response}"
+    );
+    stream.read_exact(&mut [0; 2]).await.unwrap();
+}
+
+async fn send_get(stream: &mut TlsStream<TcpStream>, path: &str) {
+    let request = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\n\r\n");
+    stream.write_all(request.as_bytes()).await.unwrap();
+}
+
+/// Until the connection is closed.
+async fn read_to_close(stream: &mut TlsStream<TcpStream>) -> String {
+    let mut bytes = Vec::new();
+    // The end may come without a TLS goodbye.
+    let _ = stream.read_to_end(&mut bytes).await;
+    String::from_utf8(bytes).unwrap()
+}
+
+#[tokio::test]
+async fn a_drain_finishes_what_is_under_way_and_accepts_no_more() {
+    let (arrived, mut arrival) = tokio::sync::mpsc::channel::<()>(1);
+    let (release, released) = watch::channel(false);
+    let slow = move || {
+        let (arrived, mut released) = (arrived.clone(), released.clone());
+        async move {
+            arrived.send(()).await.unwrap();
+            released.wait_for(|released| *released).await.unwrap();
+            "finished"
+        }
+    };
+    let server = start(Router::new().route("/slow", get(slow)), ServeOptions::default()).await;
+    let mut busy = server.connect().await;
+    let mut idle = server.connect().await;
+    send_get(&mut busy, "/slow").await;
+    arrival.recv().await.unwrap();
+    server.stop.send(()).unwrap();
+    assert_eq!(read_to_close(&mut idle).await, "", "an idle connection is closed");
+    assert!(TcpStream::connect(server.address).await.is_err());
+    release.send(true).unwrap();
+    assert!(read_to_close(&mut busy).await.ends_with("finished"));
+    server.server.await.unwrap();
+}
+
+#[tokio::test]
+async fn connections_that_never_speak_are_closed() {
+    let options = ServeOptions {
+        handshake_timeout: Duration::from_millis(50),
+        header_read_timeout: Duration::from_millis(50),
+        ..ServeOptions::default()
+    };
+    let server = start(Router::new(), options).await;
+    let mut silent = TcpStream::connect(server.address).await.unwrap();
+    assert_eq!(silent.read(&mut [0; 1]).await.unwrap(), 0, "no handshake");
+    let mut mute = server.connect().await;
+    read_to_close(&mut mute).await;
+    let mut slow = server.connect().await;
+    slow.write_all(b"GET / HTTP/1.1\r\nhost").await.unwrap();
+    read_to_close(&mut slow).await;
+}
+
+/// `/known` answers as the door does after it authenticated a caller.
+fn test_router() -> Router {
+    let known = || async { (axum::Extension(AuthenticatedMarker), "ok") };
+    Router::new().route("/", get(|| async { "ok" })).route("/known", get(known))
+}
+
+/// A request has begun by then, and a test does not wait for long.
+const SHORT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// In a hurry with strangers.
+fn short_timeouts() -> ServeOptions {
+    ServeOptions {
+        header_read_timeout: SHORT_TIMEOUT,
+        throttled_timeout: SHORT_TIMEOUT,
+        ..ServeOptions::default()
+    }
+}
+
+/// A balancer keeps connections for up to ten minutes, and answers 502 when one is closed as it is used.
+#[tokio::test]
+async fn a_connection_of_a_known_caller_may_idle() {
+    let server = start(test_router(), short_timeouts()).await;
+    let mut known = server.connect().await;
+    get_http1(&mut known, "/known").await;
+    let mut unknown = server.connect().await;
+    get_http1(&mut unknown, "/").await;
+    with_timeout(read_to_close(&mut unknown)).await;
+    get_http1(&mut known, "/").await;
+    // The head of a request that has begun has no more time than any other.
+    known.write_all(b"GET / HTTP/1.1\r\nhost").await.unwrap();
+    with_timeout(read_to_close(&mut known)).await;
+}
+
+#[tokio::test]
+async fn over_http_2_strangers_do_not_stay_either() {
+    let server = start(test_router(), short_timeouts()).await;
+    let (mut known, open) = server.over_http2().await;
+    get_http2(&mut known, "/known").await;
+    let (mut unknown, ended) = server.over_http2().await;
+    get_http2(&mut unknown, "/").await;
+    with_timeout(ended).await.unwrap().unwrap();
+    get_http2(&mut known, "/").await;
+    assert!(!open.is_finished());
+}
+
+/// It may take minutes, and nothing else is asked meanwhile.
+#[tokio::test]
+async fn a_connection_is_not_idle_while_an_answer_goes_on() {
+    let (pieces, taken) = tokio::sync::mpsc::unbounded_channel::<&str>();
+    let taken = Arc::new(std::sync::Mutex::new(Some(taken)));
+    let slow = move || {
+        let taken = taken.lock().unwrap().take().unwrap();
+        let pieces = stream::unfold(taken, |mut taken| async {
+            Some((Ok::<_, io::Error>(taken.recv().await?), taken))
+        });
+        async { Body::from_stream(pieces) }
+    };
+    let server = start(test_router().route("/slow", get(slow)), short_timeouts()).await;
+    let mut busy = server.connect().await;
+    send_get(&mut busy, "/slow").await;
+    head(&mut busy).await;
+    let mut idle = server.connect().await;
+    with_timeout(read_to_close(&mut idle)).await;
+    let mut idle = server.connect().await;
+    with_timeout(read_to_close(&mut idle)).await;
+    pieces.send("the end").unwrap();
+    drop(pieces);
+    let response = with_timeout(read_to_close(&mut busy)).await;
+    assert!(response.contains("the end"), "{response}");
+}
+
+#[tokio::test]
+async fn strangers_make_room_for_others() {
+    let options = ServeOptions {
+        connections_max: 2,
+        throttled_timeout: SHORT_TIMEOUT,
+        ..ServeOptions::default()
+    };
+    let server = start(test_router(), options).await;
+    let mut known = server.connect().await;
+    get_http1(&mut known, "/known").await;
+    let mut unknown = server.connect().await;
+    get_http1(&mut unknown, "/").await;
+    let mut next = with_timeout(server.connect()).await;
+    get_http1(&mut next, "/").await;
+    assert_eq!(read_to_close(&mut unknown).await, "");
+    get_http1(&mut known, "/").await;
+}
+
+#[tokio::test]
+async fn a_connection_over_the_limit_takes_the_place_of_the_oldest() {
+    let options = ServeOptions { connections_max: 1, ..ServeOptions::default() };
+    let server = start(Router::new().route("/", get(|| async { "ok" })), options).await;
+    let mut first = server.connect().await;
+    let mut second = with_timeout(server.connect()).await;
+    get_http1(&mut second, "/").await;
+    assert_eq!(with_timeout(read_to_close(&mut first)).await, "");
+}
+
+/// One address may stand for many nodes: who is told that another must be asked gets a connection to it.
+#[tokio::test]
+async fn an_answer_that_sends_callers_elsewhere_is_the_last_of_its_connection() {
+    let elsewhere = || async { ([("connection", "close")], "elsewhere") };
+    let router =
+        Router::new().route("/", get(|| async { "ok" })).route("/elsewhere", get(elsewhere));
+    let server = start(router, ServeOptions::default()).await;
+    let mut old = server.connect().await;
+    send_get(&mut old, "/").await;
+    send_get(&mut old, "/elsewhere").await;
+    let response = read_to_close(&mut old).await;
+    assert!(
+        response.contains("connection: close") && response.ends_with("elsewhere"),
+        "{response}"
+    );
+
+    let (mut sender, ended) = server.over_http2().await;
+    for (path, stays) in [("/", true), ("/elsewhere", false)] {
+        let request = Request::get(format!("https://localhost{path}")).body(Body::empty()).unwrap();
+        let response = sender.send_request(request).await.unwrap();
+        assert_eq!(response.status(), 200);
+        assert!(!response.headers().contains_key(CONNECTION), "HTTP/2 knows no such header");
+        drop(response);
+        if !stays {
+            timeout(Duration::from_secs(5), ended).await.expect("it is closed").unwrap().unwrap();
+            break;
+        }
+        assert!(!ended.is_finished());
+    }
+}
+
+/// A request that is on its way when the node ends is served, and told that it was the last.
+#[tokio::test]
+async fn who_asks_at_the_end_is_answered() {
+    let router = Router::new().route("/", get(|| async { "ok" }));
+    let server = start(router, ServeOptions::default()).await;
+    let mut old = server.connect().await;
+    send_get(&mut old, "/").await;
+    let mut head = [0; 15];
+    old.read_exact(&mut head).await.unwrap();
+    server.stop.send(()).unwrap();
+    while TcpStream::connect(server.address).await.is_ok() {}
+    send_get(&mut old, "/").await;
+    let response = read_to_close(&mut old).await;
+    assert!(response.contains("connection: close") && response.ends_with("ok"), "{response}");
+    server.server.await.unwrap();
+}
+
+async fn head(stream: &mut TlsStream<TcpStream>) -> String {
+    let mut head = Vec::new();
+    while !head.ends_with(b"\r\n\r\n") {
+        head.push(stream.read_u8().await.unwrap());
+    }
+    String::from_utf8(head).unwrap()
+}
+
+#[tokio::test]
+async fn whoever_writes_all_before_reading_gets_the_answer() {
+    let refuse = || async { StatusCode::PAYLOAD_TOO_LARGE };
+    let server = start(Router::new().route("/", post(refuse)), ServeOptions::default()).await;
+    let mut stream = server.connect().await;
+    let body = vec![b'x'; 6 << 20];
+    for _ in 0..2 {
+        let request =
+            format!("POST / HTTP/1.1\r\nhost: a\r\ncontent-length: {}\r\n\r\n", body.len());
+        stream.write_all(request.as_bytes()).await.unwrap();
+        stream.write_all(&body).await.unwrap();
+        // TLS keeps back what a full socket did not take.
+        stream.flush().await.unwrap();
+        let response = head(&mut stream).await;
+        assert!(response.starts_with("HTTP/1.1 413"), "{response}");
+    }
+
+    // Who asks first is answered at once, and sends nothing.
+    let request = "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 5\r\nexpect: 100-continue\r\n\r\n";
+    stream.write_all(request.as_bytes()).await.unwrap();
+    let response = timeout(Duration::from_secs(2), head(&mut stream)).await.unwrap();
+    assert!(response.starts_with("HTTP/1.1 413"), "{response}");
+}
+
+/// A stream that is reset loses its answer in many a client.
+#[tokio::test]
+async fn over_http_2_the_rest_of_a_refused_body_is_taken_too() {
+    const PIECES: usize = 96;
+    let refuse = || async { StatusCode::PAYLOAD_TOO_LARGE };
+    let server = start(Router::new().route("/", post(refuse)), ServeOptions::default()).await;
+    let (mut sender, _connection) = server.over_http2().await;
+    let (taken, mut takes) = tokio::sync::mpsc::unbounded_channel();
+    let pieces = stream::iter(0..PIECES).map(move |piece| {
+        taken.send(piece).unwrap();
+        Ok::<_, io::Error>(vec![b'x'; 64 << 10])
+    });
+    let request = Request::post("https://localhost/").body(Body::from_stream(pieces)).unwrap();
+    assert_eq!(sender.send_request(request).await.unwrap().status(), 413);
+    let mut last = None;
+    while let Some(piece) = timeout(Duration::from_secs(5), takes.recv()).await.unwrap() {
+        last = Some(piece);
+    }
+    assert_eq!(last, Some(PIECES - 1));
+}
+
+#[tokio::test]
+async fn answers_that_nobody_takes_do_not_fill_the_strangers_lane() {
+    let server = start(test_router(), ServeOptions::default()).await;
+    let with_token = || Request::get("https://localhost/").header("authorization", "Bearer fresh");
+    let mut untaken = Vec::new();
+    for _ in 0..UNAUTHENTICATED_MAX / 3 {
+        let mut builder = hyper::client::conn::http2::Builder::new(TokioExecutor::new());
+        let tls = TokioIo::new(server.connect_to(ALPN_HTTP2).await);
+        let (mut sender, connection) =
+            builder.initial_stream_window_size(0).handshake(tls).await.unwrap();
+        tokio::spawn(connection);
+        let pending =
+            [(); 4].map(|()| sender.send_request(with_token().body(Body::empty()).unwrap()));
+        for response in pending {
+            let response = response.await.unwrap();
+            assert_eq!(response.status(), 200, "beside {} answers", untaken.len());
+            untaken.push((sender.clone(), response));
+        }
+    }
+    let wide = with_token().header("x-padding", "x".repeat(9000)).body(Body::empty()).unwrap();
+    let refused = server.over_http2().await.0.send_request(wide).await.unwrap();
+    assert_eq!(refused.status(), 431, "room is short");
+}

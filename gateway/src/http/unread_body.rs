@@ -1,0 +1,96 @@
+//! What is left of a request's body when its answer is ready.
+//!
+//! Many clients write a whole request before they read a byte of the answer. Where the connection is closed
+//! meanwhile, they see that and never the answer: so the rest is read and thrown away, within bounds.
+
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use axum::body::Body;
+use axum::http::HeaderMap;
+use axum::http::header::EXPECT;
+use bytes::Bytes;
+use http_body_util::BodyExt;
+use hyper::body::{Body as _, Frame, Incoming, SizeHint};
+use tokio::time::timeout;
+
+const BYTES_MAX: usize = 8 << 20;
+const TIME_MAX: Duration = Duration::from_secs(5);
+
+/// Gets a body back that was dropped before its end.
+pub(super) struct UnreadBody(Option<Arc<Mutex<Option<Incoming>>>>);
+
+/// The body for whoever answers, and what is left of it afterwards.
+pub(super) fn track(body: Incoming, headers: &HeaderMap) -> (Body, UnreadBody) {
+    if body.is_end_stream() {
+        return (Body::empty(), UnreadBody(None));
+    }
+    let left = Arc::new(Mutex::new(None));
+    // Who waits for a word before the body sends none without it, and reading would say the word.
+    let is_coming = !headers.contains_key(EXPECT);
+    let tracked = TrackedBody { body: Some(body), is_coming, left: Arc::clone(&left) };
+    (Body::new(tracked), UnreadBody(Some(left)))
+}
+
+impl UnreadBody {
+    pub(super) async fn discard(self) {
+        let left =
+            self.0.and_then(|left| left.lock().unwrap_or_else(PoisonError::into_inner).take());
+        let Some(mut body) = left else { return };
+        let mut bytes = 0;
+        let _ = timeout(TIME_MAX, async {
+            while let Some(Ok(frame)) = body.frame().await {
+                bytes += frame.data_ref().map_or(0, Bytes::len);
+                if bytes > BYTES_MAX {
+                    return;
+                }
+            }
+        })
+        .await;
+    }
+}
+
+struct TrackedBody {
+    /// Until it ends.
+    body: Option<Incoming>,
+    /// Its sender sends it without being asked.
+    is_coming: bool,
+    left: Arc<Mutex<Option<Incoming>>>,
+}
+
+impl Drop for TrackedBody {
+    fn drop(&mut self) {
+        if self.is_coming {
+            let body = self.body.take().filter(|body| !body.is_end_stream());
+            *self.left.lock().unwrap_or_else(PoisonError::into_inner) = body;
+        }
+    }
+}
+
+impl hyper::body::Body for TrackedBody {
+    type Data = Bytes;
+    type Error = hyper::Error;
+
+    fn poll_frame(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+    ) -> Poll<Option<Result<Frame<Bytes>, hyper::Error>>> {
+        self.is_coming = true;
+        let Some(body) = &mut self.body else { return Poll::Ready(None) };
+        let polled = Pin::new(body).poll_frame(context);
+        if matches!(polled, Poll::Ready(None | Some(Err(_)))) {
+            self.body = None;
+        }
+        polled
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.as_ref().is_none_or(Incoming::is_end_stream)
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.as_ref().map(Incoming::size_hint).unwrap_or_default()
+    }
+}

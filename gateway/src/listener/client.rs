@@ -1,0 +1,107 @@
+//! Who is at the other end of a connection, and which proxies may say that it is somebody else.
+
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use model_types::Network;
+use model_types::limits::{CLIENT_CHAIN_BYTES_MAX, CLIENT_CHAIN_MAX};
+use rustls::pki_types::CertificateDer;
+use tokio::net::TcpStream;
+
+use super::proxy_header::{self, ProxyOrigin};
+
+/// Leaves time for the last requests to reach the leader.
+const EXPIRY_MARGIN: Duration = Duration::from_secs(2);
+
+/// In the extensions of each request.
+#[derive(Clone, Debug, Default)]
+pub struct ClientInfo {
+    /// `None` where a trusted proxy relays for somebody whose address it does not tell.
+    pub source: Option<IpAddr>,
+    /// The certificate that the client showed, in DER, and those that followed it.
+    pub certificates: Arc<[Vec<u8>]>,
+    /// The source is the word of a trusted proxy.
+    pub is_forwarded: bool,
+    /// The caller is not authenticated and the listener is under pressure, so stricter limits apply.
+    pub is_throttled: bool,
+}
+
+impl ClientInfo {
+    pub(crate) fn forwarded(source: Option<IpAddr>) -> Self {
+        Self { source, is_forwarded: true, ..Self::default() }
+    }
+
+    /// A chain beyond the limits counts as none: its client may have a token.
+    pub(crate) fn with_certificates(self, chain: &[CertificateDer<'_>]) -> Self {
+        let bytes: usize = chain.iter().map(|certificate| certificate.len()).sum();
+        if chain.len() > CLIENT_CHAIN_MAX || bytes > CLIENT_CHAIN_BYTES_MAX {
+            return self;
+        }
+        let certificates = chain.iter().map(|certificate| certificate.to_vec()).collect();
+        Self { certificates, ..self }
+    }
+
+    /// Completes shortly before the client's certificate expires, because only a new handshake can present the
+    /// renewed one. Never completes for a certificate that is not valid now: that client may use a token.
+    pub(crate) async fn certificate_expires(&self) {
+        let remaining = |der: &Vec<u8>| {
+            let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+            let remaining =
+                Duration::try_from(certificate.validity().time_to_expiration()?).ok()?;
+            remaining.checked_sub(EXPIRY_MARGIN)
+        };
+        match self.certificates.iter().filter_map(remaining).min() {
+            // A new connection must be able to send its first request.
+            Some(remaining) => tokio::time::sleep(remaining.max(EXPIRY_MARGIN / 2)).await,
+            None => std::future::pending().await,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub(crate) struct ProxyTrust {
+    pub(crate) trusted: Vec<Network>,
+    /// They relay TLS, so every HTTP header is their client's own word.
+    pub(crate) proxy_protocol: bool,
+}
+
+impl ProxyTrust {
+    /// Takes the PROXY header off the stream, if one may come and does.
+    pub(crate) async fn accept(
+        &self,
+        stream: &mut TcpStream,
+        peer: Option<IpAddr>,
+    ) -> io::Result<ClientInfo> {
+        let is_trusted = self.proxy_protocol && peer.is_some_and(|peer| self.trusts(peer));
+        let origin = if is_trusted { proxy_header::read(stream).await? } else { ProxyOrigin::Peer };
+        Ok(match origin {
+            ProxyOrigin::Peer => ClientInfo { source: peer, ..ClientInfo::default() },
+            ProxyOrigin::Relayed(source) => ClientInfo::forwarded(source),
+        })
+    }
+
+    pub(crate) fn trusts(&self, address: IpAddr) -> bool {
+        self.trusted.iter().any(|network| network.contains(address))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chain_beyond_the_limits_counts_as_none() {
+        for (count, bytes, kept) in [
+            (CLIENT_CHAIN_MAX, 1, CLIENT_CHAIN_MAX),
+            (CLIENT_CHAIN_MAX + 1, 1, 0),
+            (2, CLIENT_CHAIN_BYTES_MAX / 2, 2),
+            (2, CLIENT_CHAIN_BYTES_MAX / 2 + 1, 0),
+        ] {
+            let chain = vec![CertificateDer::from(vec![0; bytes]); count];
+            let shown = ClientInfo::default().with_certificates(&chain).certificates;
+            assert_eq!(shown.len(), kept, "{count} of {bytes} bytes");
+        }
+    }
+}

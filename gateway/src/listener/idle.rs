@@ -1,0 +1,163 @@
+//! How long a connection may wait for its next request.
+//!
+//! Balancers keep idle connections for up to ten minutes, and answer 502 when a node closes one that they are
+//! about to use. So a connection may idle for long once a caller was authenticated on it. Strangers get less,
+//! and the head of a request that has begun does too. hyper has one timer for all of this over HTTP/1.1, and
+//! none over HTTP/2.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+#[derive(Clone, Copy, Debug)]
+pub(super) struct IdleTimeouts {
+    /// On connections of known callers.
+    pub(super) known: Duration,
+    /// On those of strangers, and for every head.
+    pub(super) others: Duration,
+    /// In place of `others` while there is little room for more connections.
+    pub(super) throttled: Duration,
+}
+
+/// For more connections.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum Headroom {
+    Enough,
+    Little,
+    None,
+}
+
+impl Headroom {
+    pub(super) fn new(free: usize, max: usize) -> Self {
+        match free {
+            0 => Self::None,
+            free if free <= max / 10 => Self::Little,
+            _ => Self::Enough,
+        }
+    }
+}
+
+/// What a connection is waiting for.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum IdlePhase {
+    Request,
+    /// The rest of a head, over HTTP/1.1.
+    Head,
+}
+
+impl IdleTimeouts {
+    fn select(&self, is_known: bool, phase: IdlePhase, headroom: Headroom) -> Duration {
+        match (is_known, phase, headroom) {
+            (true, IdlePhase::Request, Headroom::Enough | Headroom::Little) => self.known,
+            (true, _, _) | (false, _, Headroom::Enough) => self.others,
+            (false, _, Headroom::Little | Headroom::None) => self.throttled,
+        }
+    }
+}
+
+#[derive(Debug)]
+struct ActivityState {
+    /// Requests whose answers are not complete.
+    active_requests: usize,
+    phase: IdlePhase,
+    since: Instant,
+}
+
+/// What happens on one connection.
+#[derive(Clone, Debug)]
+pub(super) struct Activity(Arc<Mutex<ActivityState>>);
+
+impl Activity {
+    pub(super) fn new() -> Self {
+        let (phase, since) = (IdlePhase::Request, Instant::now());
+        Self(Arc::new(Mutex::new(ActivityState { active_requests: 0, phase, since })))
+    }
+
+    /// Bytes arrived over HTTP/1.1.
+    pub(super) fn record_bytes(&self) {
+        let mut state = self.state();
+        if state.active_requests == 0 && state.phase == IdlePhase::Request {
+            (state.phase, state.since) = (IdlePhase::Head, Instant::now());
+        }
+    }
+
+    pub(super) fn request(&self) -> ActiveRequest {
+        let mut state = self.state();
+        if state.active_requests == 0 && state.phase == IdlePhase::Request {
+            state.since = Instant::now();
+        }
+        state.active_requests += 1;
+        ActiveRequest(self.clone())
+    }
+
+    /// Waits until nothing has happened for too long, and says what did not come. It looks now and then, so
+    /// that no request has to wake it.
+    pub(super) async fn timed_out(
+        &self,
+        limits: IdleTimeouts,
+        is_known: impl Fn() -> bool,
+        headroom: impl Fn() -> Headroom,
+    ) -> IdlePhase {
+        loop {
+            let pause = {
+                let state = self.state();
+                let limit = limits.select(is_known(), state.phase, headroom());
+                let left = limit.saturating_sub(state.since.elapsed());
+                match state.active_requests {
+                    0 if left.is_zero() => return state.phase,
+                    // A stranger who does not take an answer keeps a place in their lane.
+                    _ if left.is_zero() && !is_known() && headroom() != Headroom::Enough => {
+                        return IdlePhase::Request;
+                    }
+                    0 => left.min(limits.throttled),
+                    _ => limits.throttled,
+                }
+            };
+            sleep(pause).await;
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, ActivityState> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// A request, until its answer is complete.
+#[derive(Debug)]
+pub(super) struct ActiveRequest(Activity);
+
+impl Drop for ActiveRequest {
+    fn drop(&mut self) {
+        let mut state = self.0.state();
+        state.active_requests -= 1;
+        (state.phase, state.since) = (IdlePhase::Request, Instant::now());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn strangers_go_first() {
+        let limits = IdleTimeouts {
+            known: Duration::from_secs(620),
+            others: Duration::from_secs(75),
+            throttled: Duration::from_secs(10),
+        };
+        let rooms = [(1000, Headroom::Enough), (100, Headroom::Little), (0, Headroom::None)];
+        for (is_known, phase, expected) in [
+            (true, IdlePhase::Request, [620, 620, 75]),
+            (true, IdlePhase::Head, [75, 75, 75]),
+            (false, IdlePhase::Request, [75, 10, 10]),
+            (false, IdlePhase::Head, [75, 10, 10]),
+        ] {
+            for ((free, headroom), seconds) in rooms.into_iter().zip(expected) {
+                assert_eq!(Headroom::new(free, 1000), headroom);
+                let limit = limits.select(is_known, phase, headroom);
+                assert_eq!(limit.as_secs(), seconds, "{is_known} {phase:?} {headroom:?}");
+            }
+        }
+    }
+}

@@ -1,0 +1,186 @@
+//! The header of the PROXY protocol, version 2 (section 2.2 of `proxy-protocol.txt` by `HAProxy`): a balancer
+//! that relays TCP says before the first byte of TLS for whom it does.
+//!
+//! Extensions are skipped, the checksum among them. The text form of version 1 is not read.
+
+use std::io;
+use std::net::IpAddr;
+
+use tokio::io::AsyncReadExt;
+use tokio::net::TcpStream;
+
+const SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
+const HEAD_BYTES: usize = 16;
+/// Addresses and extensions. A sender keeps the whole header within one TCP segment.
+const BLOCK_BYTES_MAX: usize = 4_096;
+
+/// Version 2 with each of its commands.
+const LOCAL: u8 = 0x20;
+const PROXY: u8 = 0x21;
+
+/// Whose connection it is.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub(super) enum ProxyOrigin {
+    /// Of whoever opened it: a probe, for example.
+    Peer,
+    /// Of somebody behind the proxy, who may have no IP address.
+    Relayed(Option<IpAddr>),
+}
+
+#[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
+enum ProxyHeaderError {
+    #[error("the PROXY header does not begin with the signature of version 2")]
+    Signature,
+    #[error("the PROXY header has the unknown version and command {0:#04x}")]
+    Command(u8),
+    #[error("the PROXY header has the unknown family and protocol {0:#04x}")]
+    Family(u8),
+    #[error("the PROXY header announces {0} bytes, and {BLOCK_BYTES_MAX} are allowed")]
+    Long(usize),
+    #[error("the PROXY header has {0} bytes, too few for its addresses")]
+    Short(usize),
+}
+
+impl From<ProxyHeaderError> for io::Error {
+    fn from(why: ProxyHeaderError) -> Self {
+        Self::new(io::ErrorKind::InvalidData, why)
+    }
+}
+
+/// Reads the header and no byte more. It may be absent, since probes send none: TLS begins with
+/// another byte. The caller bounds the time.
+pub(super) async fn read(stream: &mut TcpStream) -> io::Result<ProxyOrigin> {
+    let mut first = [0];
+    if stream.peek(&mut first).await? == 0 || first[0] != SIGNATURE[0] {
+        return Ok(ProxyOrigin::Peer);
+    }
+    let mut head = [0; HEAD_BYTES];
+    stream.read_exact(&mut head).await?;
+    let head = Head::parse(&head)?;
+    let mut block = vec![0; head.block_bytes];
+    stream.read_exact(&mut block).await?;
+    Ok(head.origin(&block)?)
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Head {
+    is_local: bool,
+    /// The address family in the high half, the transport in the low one.
+    family: u8,
+    block_bytes: usize,
+}
+
+impl Head {
+    fn parse(bytes: &[u8; HEAD_BYTES]) -> Result<Self, ProxyHeaderError> {
+        let [signature @ .., command, family, high, low] = *bytes;
+        let block_bytes = usize::from(u16::from_be_bytes([high, low]));
+        if signature != *SIGNATURE {
+            Err(ProxyHeaderError::Signature)
+        } else if command != LOCAL && command != PROXY {
+            Err(ProxyHeaderError::Command(command))
+        } else if block_bytes > BLOCK_BYTES_MAX {
+            Err(ProxyHeaderError::Long(block_bytes))
+        } else {
+            Ok(Self { is_local: command == LOCAL, family, block_bytes })
+        }
+    }
+
+    fn origin(self, block: &[u8]) -> Result<ProxyOrigin, ProxyHeaderError> {
+        if self.is_local {
+            return Ok(ProxyOrigin::Peer);
+        }
+        // The source comes first, then the destination and both ports.
+        let source = match (self.family >> 4, self.family & 0x0f) {
+            (1, 1) => {
+                block.get(..12).and_then(<[u8]>::first_chunk::<4>).map(|it| IpAddr::from(*it))
+            }
+            (2, 1) => {
+                block.get(..36).and_then(<[u8]>::first_chunk::<16>).map(|it| IpAddr::from(*it))
+            }
+            // No TCP. The proxy's own address would give its rights to whomever it relays.
+            (0..=3, 0..=2) => return Ok(ProxyOrigin::Relayed(None)),
+            _ => return Err(ProxyHeaderError::Family(self.family)),
+        };
+        let source = source.ok_or(ProxyHeaderError::Short(block.len()))?;
+        Ok(ProxyOrigin::Relayed(Some(source.to_canonical())))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv6Addr;
+
+    use super::*;
+    use crate::tests::rng::SeededRng;
+
+    fn parsed(command: u8, family: u8, block: &[u8]) -> Result<ProxyOrigin, ProxyHeaderError> {
+        let length = u16::try_from(block.len()).unwrap().to_be_bytes();
+        let head = [&SIGNATURE[..], &[command, family], &length].concat();
+        let head = Head::parse(&head.try_into().unwrap())?;
+        assert_eq!(head.block_bytes, block.len());
+        head.origin(block)
+    }
+
+    #[test]
+    fn headers_are_read_as_the_protocol_says() {
+        let relayed = |text: &str| ProxyOrigin::Relayed(Some(text.parse().unwrap()));
+        let v4 = vec![192, 0, 2, 1, 10, 0, 0, 1, 0xc3, 0x50, 0x20, 0xfb];
+        let v6 = |text: &str| [&text.parse::<Ipv6Addr>().unwrap().octets()[..], &[7; 20]].concat();
+        let padded = |bytes: usize| [v4.clone(), vec![0; bytes - v4.len()]].concat();
+        for (command, family, block, expected) in [
+            (PROXY, 0x11, v4.clone(), Ok(relayed("192.0.2.1"))),
+            (PROXY, 0x11, padded(BLOCK_BYTES_MAX), Ok(relayed("192.0.2.1"))),
+            (PROXY, 0x11, padded(BLOCK_BYTES_MAX + 1), Err(ProxyHeaderError::Long(4_097))),
+            (PROXY, 0x11, v4[..11].to_vec(), Err(ProxyHeaderError::Short(11))),
+            (PROXY, 0x21, v6("2001:db8::1"), Ok(relayed("2001:db8::1"))),
+            (PROXY, 0x21, v6("::ffff:192.0.2.1"), Ok(relayed("192.0.2.1"))),
+            (PROXY, 0x21, padded(35), Err(ProxyHeaderError::Short(35))),
+            (PROXY, 0x00, vec![], Ok(ProxyOrigin::Relayed(None))),
+            (PROXY, 0x12, v4.clone(), Ok(ProxyOrigin::Relayed(None))),
+            (PROXY, 0x31, vec![0; 216], Ok(ProxyOrigin::Relayed(None))),
+            (PROXY, 0x41, v4.clone(), Err(ProxyHeaderError::Family(0x41))),
+            (PROXY, 0x13, v4.clone(), Err(ProxyHeaderError::Family(0x13))),
+            (LOCAL, 0x00, vec![], Ok(ProxyOrigin::Peer)),
+            (LOCAL, 0x11, v4.clone(), Ok(ProxyOrigin::Peer)),
+            (LOCAL, 0xff, vec![], Ok(ProxyOrigin::Peer)),
+            (0x22, 0x11, v4.clone(), Err(ProxyHeaderError::Command(0x22))),
+            (0x11, 0x11, v4.clone(), Err(ProxyHeaderError::Command(0x11))),
+        ] {
+            assert_eq!(parsed(command, family, &block), expected, "{command:#x} {family:#x}");
+        }
+        assert_eq!(
+            Head::parse(b"\r\n\r\n\0\r\nQUIZ\n\x21\x11\0\0").err(),
+            Some(ProxyHeaderError::Signature)
+        );
+    }
+
+    #[test]
+    fn an_address_is_told_only_where_a_whole_one_for_tcp_was_sent() {
+        let mut reported = 0;
+        for seed in 0..5_000 {
+            let mut random = SeededRng(seed);
+            let [any_command, any_family] = random.bytes();
+            let command = [LOCAL, PROXY, PROXY, any_command][random.below(4)];
+            let family = [0x11, 0x21, any_family][random.below(3)];
+            let bytes: [u8; 64] = random.bytes();
+            let block = &bytes[..random.below(65)];
+            let expected = match (command, family, block.len()) {
+                (PROXY, 0x11, 12..) => Some(&bytes[..4]),
+                (PROXY, 0x21, 36..) => Some(&bytes[..16]),
+                _ => None,
+            };
+            let found = match parsed(command, family, block) {
+                Ok(ProxyOrigin::Relayed(Some(IpAddr::V4(source)))) => {
+                    Some(source.octets().to_vec())
+                }
+                Ok(ProxyOrigin::Relayed(Some(IpAddr::V6(source)))) => {
+                    Some(source.octets().to_vec())
+                }
+                Ok(ProxyOrigin::Relayed(None) | ProxyOrigin::Peer) | Err(_) => None,
+            };
+            assert_eq!(found.as_deref(), expected, "seed {seed}");
+            reported += usize::from(found.is_some());
+        }
+        assert!(reported > 500, "only {reported} headers had an address");
+    }
+}

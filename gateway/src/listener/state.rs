@@ -1,0 +1,209 @@
+//! One connection: whether its callers are known, and what it may take while they are not.
+
+use std::hash::{BuildHasher, RandomState};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
+use connection_limiter::Place;
+use tokio::sync::{Notify, OwnedSemaphorePermit};
+use tokio::time::Instant;
+
+use super::unauthenticated::{Overload, RequestLoad, UnauthenticatedLimiter};
+
+/// While room is short: after so many refusals a connection is read slowly. A balancer's new
+/// connection may begin with a few.
+const REJECTIONS_BEFORE_PAUSE: usize = 4;
+/// After so many it is closed, with the answers that it may never have read.
+const REJECTIONS_MAX: usize = 256;
+
+/// How a request ended, as far as the limits of its connection are concerned.
+#[derive(Clone, Copy, Debug, Eq, PartialEq)]
+pub enum RequestOutcome {
+    /// The request succeeded for an authenticated caller.
+    Authenticated,
+    /// The credential was missing or rejected.
+    Unauthenticated,
+    /// The request failed for another reason that is the client's fault.
+    ClientError,
+    /// A server error, or a response that needs no authentication.
+    Other,
+}
+
+#[derive(Debug)]
+pub(super) struct ConnectionState {
+    /// Requests may outlive their connection, and must not keep its place.
+    slot: Weak<Place>,
+    /// The connection is to take no more requests.
+    pub(super) close_requested: Notify,
+    /// The client certificate is about to expire, so the next response is the last.
+    pub(super) is_expiring: AtomicBool,
+    limiter: Arc<UnauthenticatedLimiter>,
+    is_known: AtomicBool,
+    /// A keyed hash of the credential that was known last, so that the state is not asked each time.
+    credential: AtomicU64,
+    hasher: RandomState,
+    unauthenticated_requests: AtomicUsize,
+    rejections: AtomicUsize,
+    paused_until: Mutex<Option<Instant>>,
+}
+
+/// The place of a stranger's request in their lane.
+#[derive(Debug)]
+pub(super) struct UnauthenticatedPermit {
+    pub(super) is_throttled: bool,
+    state: Arc<ConnectionState>,
+    permit: Option<OwnedSemaphorePermit>,
+}
+
+/// How a connection is read.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum ReadPace {
+    Unlimited,
+    SmallChunks,
+    NotBefore(Instant),
+}
+
+impl ConnectionState {
+    pub(super) fn new(slot: &Arc<Place>, limiter: Arc<UnauthenticatedLimiter>) -> Self {
+        Self {
+            slot: Arc::downgrade(slot),
+            close_requested: Notify::new(),
+            is_expiring: false.into(),
+            limiter,
+            is_known: false.into(),
+            credential: 0.into(),
+            hasher: RandomState::new(),
+            unauthenticated_requests: 0.into(),
+            rejections: 0.into(),
+            paused_until: Mutex::default(),
+        }
+    }
+
+    /// `None` for a known caller. Each request is judged by itself: a balancer mixes them.
+    pub(super) fn admit(
+        self: &Arc<Self>,
+        token: Option<&[u8]>,
+        has_certificate: bool,
+        head_bytes: impl FnOnce() -> usize,
+        is_known: impl FnOnce() -> bool,
+    ) -> Result<Option<UnauthenticatedPermit>, Overload> {
+        let has_credential = token.is_some() || has_certificate;
+        if has_credential && self.recognises(token, is_known) {
+            return Ok(None);
+        }
+        let permit = self.limiter.admit(RequestLoad {
+            has_credential,
+            head_bytes: head_bytes(),
+            concurrent_requests: self.unauthenticated_requests.load(Relaxed),
+            rejections: self.rejections.load(Relaxed),
+        })?;
+        self.unauthenticated_requests.fetch_add(1, Relaxed);
+        // Not only when it is refused: until then the next ones would be read.
+        self.pause_if_due();
+        Ok(Some(UnauthenticatedPermit {
+            is_throttled: self.limiter.is_under_pressure(),
+            state: Arc::clone(self),
+            permit: Some(permit),
+        }))
+    }
+
+    fn recognises(&self, token: Option<&[u8]>, is_known: impl FnOnce() -> bool) -> bool {
+        // No header stands for the certificates, which do not change on a connection.
+        let hash = self.hasher.hash_one(token);
+        if self.credential.load(Relaxed) == hash {
+            return true;
+        }
+        let is_known = is_known();
+        if is_known {
+            self.credential.store(hash, Relaxed);
+            self.mark_known();
+        }
+        is_known
+    }
+
+    pub(super) fn is_known(&self) -> bool {
+        self.is_known.load(Relaxed)
+    }
+
+    fn mark_known(&self) {
+        if !self.is_known() {
+            self.is_known.store(true, Relaxed);
+            self.rejections.store(0, Relaxed);
+            if let Some(slot) = self.slot.upgrade() {
+                slot.mark_known();
+            }
+        }
+    }
+
+    pub(super) fn record_outcome(&self, outcome: RequestOutcome) {
+        match outcome {
+            RequestOutcome::Authenticated => return self.mark_known(),
+            RequestOutcome::Other => return,
+            // The cached credential may have been revoked.
+            RequestOutcome::Unauthenticated => self.credential.store(0, Relaxed),
+            RequestOutcome::ClientError => {}
+        }
+        if self.is_known() || !self.limiter.is_under_pressure() {
+            return;
+        }
+        let rejections = self.rejections.fetch_add(1, Relaxed) + 1;
+        self.pause_if_due();
+        if rejections == REJECTIONS_MAX {
+            self.close_requested.notify_one();
+        }
+    }
+
+    fn pause_if_due(&self) {
+        if self.rejections.load(Relaxed) > REJECTIONS_BEFORE_PAUSE
+            && self.limiter.is_under_pressure()
+        {
+            *self.paused_until.lock().unwrap_or_else(PoisonError::into_inner) =
+                Some(self.limiter.pace());
+        }
+    }
+
+    pub(super) fn read_pace(&self) -> ReadPace {
+        if self.is_known() || !self.limiter.is_under_pressure() {
+            return ReadPace::Unlimited;
+        }
+        let paused = *self.paused_until.lock().unwrap_or_else(PoisonError::into_inner);
+        paused
+            .filter(|until| *until > Instant::now())
+            .map_or(ReadPace::SmallChunks, ReadPace::NotBefore)
+    }
+}
+
+impl UnauthenticatedPermit {
+    /// Answers that nobody takes can make room short, and can not fill the lane: from then on they count
+    /// for their connection only.
+    pub(super) fn release_if_throttled(&mut self) {
+        self.permit.take_if(|_| self.is_throttled);
+    }
+}
+
+impl Drop for UnauthenticatedPermit {
+    fn drop(&mut self) {
+        self.state.unauthenticated_requests.fetch_sub(1, Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use connection_limiter::Lobby;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_known_certificate_exempts_only_requests_that_use_it() {
+        let slot =
+            Arc::new(Lobby::new(1).enter(std::net::IpAddr::from([127, 0, 0, 1]).into()).await);
+        let state = Arc::new(ConnectionState::new(&slot, Arc::new(UnauthenticatedLimiter::new())));
+        let is_exempt = |token: Option<&[u8]>, has_certificate: bool| {
+            let is_known = || token.is_none() && has_certificate;
+            state.admit(token, has_certificate, || 1, is_known).unwrap().is_none()
+        };
+        assert!(is_exempt(None, true) && state.is_known());
+        assert!(!is_exempt(Some(b"Bearer t"), true));
+        assert!(!is_exempt(None, false));
+    }
+}

@@ -1,0 +1,47 @@
+//! The typed requests that any protocol can dispatch, one struct per [`Action`](model_types::Action).
+//!
+//! Requests and responses travel between nodes of different releases. Omit a new request field
+//! when it has its default (`serde(default, skip_serializing_if)`), so that an older leader still
+//! serves what it knows. Give a new response field a default. Add a new request to `registry.rs`.
+
+mod agreement;
+mod attributes;
+mod audit;
+mod auth;
+mod certificates;
+mod cluster;
+pub(crate) mod defaults;
+mod encryption;
+mod execute;
+mod issuers;
+mod key_transfer;
+mod keys;
+mod machines;
+mod members;
+mod namespaces;
+mod policies;
+pub(crate) mod recovery;
+pub(crate) mod registry;
+pub(crate) mod sealing;
+mod signing;
+#[cfg(test)]
+mod tests;
+mod tokens;
+mod versions;
+
+pub use self::agreement::*;
+pub use self::audit::*;
+pub use self::auth::*;
+pub use self::certificates::*;
+pub use self::cluster::*;
+pub use self::encryption::*;
+pub use self::issuers::*;
+pub use self::key_transfer::*;
+pub use self::keys::*;
+pub use self::machines::*;
+pub use self::members::*;
+pub use self::namespaces::*;
+pub use self::policies::*;
+pub use self::signing::*;
+pub use self::tokens::*;
+pub use self::versions::*;

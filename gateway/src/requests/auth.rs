@@ -1,0 +1,145 @@
+//! Requests that log callers in and out, and revoke principals and credentials.
+
+use access_service::{Shown, messages};
+use model_types::Action;
+use pipeline::{Changed, Error, Invocation, Seen};
+use serde::{Deserialize, Serialize};
+use values::LoginMethod;
+
+use super::execute::ServiceRequest;
+use super::sealing::{self, Recipient, Secret};
+use crate::metadata::Credential;
+use crate::node::RequestKind;
+use crate::services::Services;
+
+/// Checks only the caller's credential, before the gateway reports an invalid request.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Authenticate {}
+
+impl ServiceRequest for Authenticate {
+    const ACTION: Action = Action::Authenticate;
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = ();
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.authenticate(context).await
+    }
+}
+
+/// Exchanges a JWT, machine secret or client certificate for a session token.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Login {
+    pub shown: Shown,
+    pub recipient: Option<Recipient>,
+}
+
+impl ServiceRequest for Login {
+    const ACTION: Action = Action::Login;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<(messages::Session, Secret)>;
+
+    fn login_credential(&self, connection: &Credential) -> Option<pipeline::Credential> {
+        // The local state cannot screen a token that only the Kubernetes API server can verify.
+        (self.shown.method != LoginMethod::Kubernetes)
+            .then(|| self.shown.credential().unwrap_or_else(|| connection.to_verifiable()))
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
+        sealing::seal_credential(
+            services.access.log_in(context, &self.shown).await?,
+            self.recipient.as_ref(),
+            context,
+        )
+    }
+}
+
+/// Ends the caller's session.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Logout {}
+
+impl ServiceRequest for Logout {
+    const ACTION: Action = Action::Logout;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<()>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.log_out(context).await
+    }
+}
+
+/// Reads the caller's own identity and roles.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct ShowSelf {}
+
+impl ServiceRequest for ShowSelf {
+    const ACTION: Action = Action::ShowSelf;
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = Seen<messages::Caller>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.caller(context).await
+    }
+}
+
+/// Revokes the existing credentials of a principal.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct RevokePrincipal {
+    pub asked: messages::RevokePrincipal,
+}
+
+impl ServiceRequest for RevokePrincipal {
+    const ACTION: Action = Action::RevokePrincipal;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<()>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.revoke_principal(context, &self.asked).await
+    }
+}
+
+/// Adds an externally issued credential to the deny list.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct RefuseCredential {
+    pub asked: messages::RefuseCredential,
+}
+
+impl ServiceRequest for RefuseCredential {
+    const ACTION: Action = Action::RefuseCredential;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<()>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.refuse_credential(context, &self.asked).await
+    }
+}

@@ -1,0 +1,277 @@
+//! Requests that manage the cluster's KEK, CA, operators, recovery kits and settings.
+
+use cluster_service::{
+    AuthorityView, ClusterSettings, ClusterSettingsPatch, Forbidding, KitView, OperatorsView,
+};
+use model::KekEpoch;
+use model_types::{Action, KitId, Span};
+use pipeline::{Changed, Error, Invocation, Page, Seen};
+use serde::{Deserialize, Serialize};
+use trust::KitStatement;
+
+use super::execute::ServiceRequest;
+use crate::node::RequestKind;
+use crate::services::Services;
+
+/// Starts a new KEK epoch.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct RotateKek {}
+
+impl ServiceRequest for RotateKek {
+    const ACTION: Action = Action::RotateKek;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<KekEpoch>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.cluster.kek.rotate(context).await
+    }
+}
+
+/// Reads the cluster's CA certificates.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct ShowCa {}
+
+impl ServiceRequest for ShowCa {
+    const ACTION: Action = Action::ShowCa;
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = Seen<AuthorityView>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.cluster.authorities.show(context).await
+    }
+}
+
+/// Starts a rotation of the cluster's CA.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct RotateCa {
+    pub after: Span,
+}
+
+impl ServiceRequest for RotateCa {
+    const ACTION: Action = Action::RotateCa;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<()>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.cluster.authorities.rotate(context, self.after).await
+    }
+}
+
+/// Drops the previous CA after a rotation.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct DropFormerCa {}
+
+impl ServiceRequest for DropFormerCa {
+    const ACTION: Action = Action::DropFormerCa;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<()>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.cluster.authorities.drop_former(context).await
+    }
+}
+
+/// Reads the cluster operators.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct ShowOperators {}
+
+impl ServiceRequest for ShowOperators {
+    const ACTION: Action = Action::ShowOperators;
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = Seen<OperatorsView>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.cluster.operators.show(context).await
+    }
+}
+
+/// Replaces the set of operator keys with a statement that the operators signed.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct RotateOperators {
+    pub statement: Vec<u8>,
+    /// The operators' signatures over `statement`, 64 bytes each, concatenated.
+    pub signatures: Vec<u8>,
+}
+
+impl ServiceRequest for RotateOperators {
+    const ACTION: Action = Action::RotateOperators;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<()>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.cluster.operators.rotate(context, self.statement.clone(), &self.signatures).await
+    }
+}
+
+/// Lists the recovery kits.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct ListRecoveryKits {}
+
+impl ServiceRequest for ListRecoveryKits {
+    const ACTION: Action = Action::ListRecoveryKits;
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = Seen<Vec<KitView>>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.cluster.kits.list(context).await
+    }
+}
+
+/// Registers a recovery kit with a statement that the operators signed.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct PinRecoveryKit {
+    pub statement: Vec<u8>,
+    /// The operators' signatures over `statement`, 64 bytes each, concatenated.
+    pub signatures: Vec<u8>,
+}
+
+impl ServiceRequest for PinRecoveryKit {
+    const ACTION: Action = Action::PinRecoveryKit;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<KitStatement>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.cluster.kits.pin(context, self.statement.clone(), &self.signatures).await
+    }
+}
+
+/// Drops a recovery kit.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct DropRecoveryKit {
+    pub id: KitId,
+}
+
+impl ServiceRequest for DropRecoveryKit {
+    const ACTION: Action = Action::DropRecoveryKit;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<KitStatement>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.cluster.kits.unpin(context, self.id).await
+    }
+}
+
+/// Takes a Raft snapshot on the leader.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct MakeSnapshot {}
+
+impl ServiceRequest for MakeSnapshot {
+    const ACTION: Action = Action::MakeSnapshot;
+    const KIND: RequestKind = RequestKind::Once;
+    type Response = Seen<u64>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.cluster.state.snapshot(context).await
+    }
+}
+
+/// Lists the disabled and destroyed keys that restoring a backup must not bring back.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct ListTombstones {
+    pub page: Page,
+}
+
+impl ServiceRequest for ListTombstones {
+    const ACTION: Action = Action::ListTombstones;
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = Seen<Forbidding>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.cluster.state.tombstones(context, self.page.clone()).await
+    }
+}
+
+/// Reads the cluster settings.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct ShowSettings {}
+
+impl ServiceRequest for ShowSettings {
+    const ACTION: Action = Action::ShowSettings;
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = Seen<ClusterSettings>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.cluster.settings.show(context).await
+    }
+}
+
+/// Updates the cluster settings.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct UpdateSettings {
+    pub patch: ClusterSettingsPatch,
+}
+
+impl ServiceRequest for UpdateSettings {
+    const ACTION: Action = Action::UpdateSettings;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<ClusterSettings>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.cluster.settings.patch(context, self.patch.clone()).await
+    }
+}

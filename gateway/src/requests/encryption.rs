@@ -1,0 +1,227 @@
+//! Requests that encrypt, decrypt, and generate data keys and random bytes.
+
+use key_service::{DecryptItem, EncryptItem, ReencryptItem};
+use model_types::{Action, Algorithm, KeyName, Version};
+use pipeline::{About, Error, Invocation};
+use serde::{Deserialize, Serialize};
+
+use super::execute::ServiceRequest;
+use super::sealing::{
+    self, BatchResults, Recipient, Secret, Used, all_sealed, batch_errors, jobs, perform_batch,
+    to_batch_results,
+};
+use crate::node::RequestKind;
+use crate::services::Services;
+
+/// Encrypts a batch of plaintexts with one key.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Encrypt {
+    pub name: KeyName,
+    pub items: Vec<EncryptItem>,
+}
+
+impl ServiceRequest for Encrypt {
+    const ACTION: Action = Action::Encrypt;
+    const KIND: RequestKind = RequestKind::Use;
+    type Response = BatchResults;
+
+    fn about(&self) -> About {
+        About::from(&self.name)
+    }
+
+    fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
+        batch_errors(response)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        perform_batch(&services.keys, context, &self.name, jobs(&self.items)).await
+    }
+}
+
+/// Decrypts a batch of ciphertexts. `recipients` has one entry per item, in the same order.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Decrypt {
+    pub name: KeyName,
+    pub items: Vec<DecryptItem>,
+    pub recipients: Vec<Option<Recipient>>,
+}
+
+impl ServiceRequest for Decrypt {
+    const ACTION: Action = Action::Decrypt;
+    const KIND: RequestKind = RequestKind::Use;
+    type Response = BatchResults;
+
+    fn about(&self) -> About {
+        About::from(&self.name).sealed(all_sealed(self.items.len(), &self.recipients))
+    }
+
+    fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
+        batch_errors(response)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        sealing::decrypt(&services.keys, context, Some(&self.name), &self.items, &self.recipients)
+            .await
+    }
+}
+
+/// Decrypts a batch of ciphertexts with the keys that their headers identify.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct DecryptAny {
+    pub items: Vec<DecryptItem>,
+    pub recipients: Vec<Option<Recipient>>,
+}
+
+impl ServiceRequest for DecryptAny {
+    const ACTION: Action = Action::DecryptAny;
+    const KIND: RequestKind = RequestKind::Use;
+    type Response = BatchResults;
+
+    fn about(&self) -> About {
+        About::default().sealed(all_sealed(self.items.len(), &self.recipients))
+    }
+
+    fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
+        batch_errors(response)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        sealing::decrypt(&services.keys, context, None, &self.items, &self.recipients).await
+    }
+}
+
+/// Decrypts ciphertexts and encrypts them again without returning the plaintexts.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Reencrypt {
+    pub name: KeyName,
+    pub items: Vec<ReencryptItem>,
+}
+
+impl ServiceRequest for Reencrypt {
+    const ACTION: Action = Action::Reencrypt;
+    const KIND: RequestKind = RequestKind::Use;
+    type Response = BatchResults;
+
+    fn about(&self) -> About {
+        About::from(&self.name)
+    }
+
+    fn item_errors(response: &mut BatchResults) -> Vec<&mut Error> {
+        batch_errors(response)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        to_batch_results(
+            services.keys.reencrypt(context, &self.name, &self.items).await?,
+            &[],
+            context,
+        )
+    }
+}
+
+/// Generates a symmetric data key and encrypts it under the named key.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct MakeDataKey {
+    pub name: KeyName,
+    pub bits: u16,
+    pub aad: Vec<u8>,
+    pub recipient: Option<Recipient>,
+    pub wrapped_only: bool,
+}
+
+impl ServiceRequest for MakeDataKey {
+    const ACTION: Action = Action::MakeDataKey;
+    const KIND: RequestKind = RequestKind::Use;
+    type Response = Used;
+
+    fn about(&self) -> About {
+        About::from(&self.name).sealed(self.wrapped_only || self.recipient.is_some())
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
+        let made = services.keys.data_key(context, &self.name, self.bits, &self.aad).await?;
+        sealing::data_key(made, self.recipient.as_ref(), self.wrapped_only, context)
+    }
+}
+
+/// Generates a key pair and encrypts its private key under the named key.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct MakeDataKeyPair {
+    pub name: KeyName,
+    pub algorithm: Algorithm,
+    pub aad: Vec<u8>,
+    pub recipient: Option<Recipient>,
+    pub wrapped_only: bool,
+}
+
+impl ServiceRequest for MakeDataKeyPair {
+    const ACTION: Action = Action::MakeDataKeyPair;
+    const KIND: RequestKind = RequestKind::Use;
+    type Response = Used;
+
+    fn about(&self) -> About {
+        About::from(&self.name).sealed(self.wrapped_only || self.recipient.is_some())
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
+        let made =
+            services.keys.data_key_pair(context, &self.name, self.algorithm, &self.aad).await?;
+        sealing::data_key(made, self.recipient.as_ref(), self.wrapped_only, context)
+    }
+}
+
+/// Generates random bytes.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct DrawRandom {
+    pub bytes: usize,
+    pub recipient: Option<Recipient>,
+}
+
+impl ServiceRequest for DrawRandom {
+    const ACTION: Action = Action::DrawRandom;
+    const KIND: RequestKind = RequestKind::Use;
+    type Response = Secret;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
+        let drawn = services.keys.random(context, self.bytes).await?;
+        sealing::seal_secret(drawn, self.recipient.as_ref(), context, ("", Version(0)))
+    }
+}

@@ -1,0 +1,116 @@
+//! Runs a request against the services: retries it on conflicts, then writes its audit record.
+
+use model_types::Action;
+use pipeline::{About, ConflictRetry, Error, Invocation};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use crate::metadata::Credential;
+use crate::node::{RequestKind, ResponseFuture, TypedRequest};
+use crate::services::Services;
+
+/// A request that a service handles. See [`TypedRequest`] for the items that both traits have.
+///
+/// This trait is not exported, so other crates cannot call `handle` and skip the audit record.
+pub trait ServiceRequest: DeserializeOwned + Serialize + Send + Sync {
+    const ACTION: Action;
+    const KIND: RequestKind;
+    type Response: DeserializeOwned + Serialize + Send;
+
+    fn about(&self) -> About {
+        About::default()
+    }
+
+    fn login_credential(&self, _connection: &Credential) -> Option<pipeline::Credential> {
+        None
+    }
+
+    fn item_errors(_response: &mut Self::Response) -> Vec<&mut Error> {
+        Vec::new()
+    }
+
+    /// Calls the service once.
+    fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> impl Future<Output = Result<Self::Response, Error>> + Send;
+}
+
+impl<R: ServiceRequest> TypedRequest<Services> for R {
+    const ACTION: Action = R::ACTION;
+    const KIND: RequestKind = R::KIND;
+    type Response = R::Response;
+
+    fn about(&self) -> About {
+        ServiceRequest::about(self)
+    }
+
+    fn login_credential(&self, connection: &Credential) -> Option<pipeline::Credential> {
+        ServiceRequest::login_credential(self, connection)
+    }
+
+    fn item_errors(response: &mut R::Response) -> Vec<&mut Error> {
+        <R as ServiceRequest>::item_errors(response)
+    }
+
+    /// This is the only loop that retries a request whose read set changed before it committed.
+    fn serve<'a>(
+        &'a self,
+        services: &'a Services,
+        context: &'a mut Invocation,
+    ) -> ResponseFuture<'a, R::Response> {
+        Box::pin(async move {
+            let mut retries =
+                Retries { conflicts: ConflictRetry::begin(context), has_refreshed_issuer: false };
+            let result = loop {
+                let result = self.handle(services, context).await;
+                let Some(error) = result.as_ref().err() else { break result };
+                if !retries.should_retry(services, context, error).await? {
+                    break result;
+                }
+            };
+            // Release the lock that a conflicting request may hold before waiting for the audit log.
+            drop(retries);
+            record_response(services, context, <R as ServiceRequest>::KIND, result.as_ref().err())
+                .await?;
+            result
+        })
+    }
+}
+
+struct Retries {
+    conflicts: ConflictRetry,
+    has_refreshed_issuer: bool,
+}
+
+impl Retries {
+    /// Whether to call the service again: after a conflict, or once after fetching new signing keys
+    /// from the issuer of a rejected JWT.
+    fn should_retry<'a>(
+        &'a mut self,
+        services: &'a Services,
+        context: &'a mut Invocation,
+        error: &'a Error,
+    ) -> ResponseFuture<'a, bool> {
+        Box::pin(async move {
+            if self.conflicts.should_retry(&services.requests, context, error).await? {
+                return Ok(true);
+            }
+            Ok(*error == Error::Unauthenticated
+                && !std::mem::replace(&mut self.has_refreshed_issuer, true)
+                && services.refresh_issuer_keys(context).await)
+        })
+    }
+}
+
+/// Writes the audit record of a response. Boxed, so that it is compiled once for all request types.
+fn record_response<'a>(
+    services: &'a Services,
+    context: &'a mut Invocation,
+    kind: RequestKind,
+    error: Option<&'a Error>,
+) -> ResponseFuture<'a, ()> {
+    let audit_kind = kind.nature(context.action);
+    Box::pin(services.recorder.record_response(context, audit_kind, error))
+}

@@ -1,0 +1,166 @@
+//! Requests that manage machine identities and their secrets.
+
+use access_service::{Listed, messages};
+use model_types::{Action, Name, TokenId};
+use pipeline::{About, Changed, Error, Invocation, Page, Place, Seen};
+use serde::{Deserialize, Serialize};
+
+use super::execute::ServiceRequest;
+use super::sealing::{self, Recipient, Secret};
+use crate::node::RequestKind;
+use crate::services::Services;
+
+/// Creates a machine.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct CreateMachine {
+    pub new: messages::CreateMachine,
+}
+
+impl ServiceRequest for CreateMachine {
+    const ACTION: Action = Action::CreateMachine;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<messages::Machine>;
+
+    fn about(&self) -> About {
+        About::from(Place::Namespace)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.create_machine(context, &self.new).await
+    }
+}
+
+/// Lists the machines.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct ListMachines {
+    pub page: Page,
+}
+
+impl ServiceRequest for ListMachines {
+    const ACTION: Action = Action::ListMachines;
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = Listed<messages::Machine>;
+
+    fn about(&self) -> About {
+        About::from(Place::Namespace)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.machines(context, &self.page).await
+    }
+}
+
+/// Reads a machine.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct ShowMachine {
+    pub name: Name,
+}
+
+impl ServiceRequest for ShowMachine {
+    const ACTION: Action = Action::ShowMachine;
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = Seen<messages::Machine>;
+
+    fn about(&self) -> About {
+        About::from(Place::Namespace)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.machine(context, &self.name).await
+    }
+}
+
+/// Revokes a machine.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct RevokeMachine {
+    pub name: Name,
+}
+
+impl ServiceRequest for RevokeMachine {
+    const ACTION: Action = Action::RevokeMachine;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<()>;
+
+    fn about(&self) -> About {
+        About::from(Place::Namespace)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.revoke_machine(context, &self.name).await
+    }
+}
+
+/// Creates a machine secret.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct CreateMachineSecret {
+    pub name: Name,
+    pub new: messages::CreateMachineSecret,
+    pub recipient: Option<Recipient>,
+}
+
+impl ServiceRequest for CreateMachineSecret {
+    const ACTION: Action = Action::CreateMachineSecret;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<(TokenId, Secret)>;
+
+    fn about(&self) -> About {
+        About::from(Place::Namespace)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        sealing::check_recipient(&services.keys, self.recipient.as_ref())?;
+        let made = services.access.create_secret(context, &self.name, &self.new).await?;
+        sealing::seal_credential(made, self.recipient.as_ref(), context)
+    }
+}
+
+/// Revokes a machine secret.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct RevokeMachineSecret {
+    pub name: Name,
+    pub id: TokenId,
+}
+
+impl ServiceRequest for RevokeMachineSecret {
+    const ACTION: Action = Action::RevokeMachineSecret;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<()>;
+
+    fn about(&self) -> About {
+        About::from(Place::Namespace)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.revoke_secret(context, &self.name, self.id).await
+    }
+}

@@ -1,0 +1,31 @@
+//! The request with which the operators regain access after all admin credentials are lost.
+
+use model_types::{Action, Span, TokenId};
+use pipeline::{Consent, Invocation};
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use crate::node::{RequestKind, ResponseFuture, TypedRequest};
+use crate::services::Services;
+
+/// The signatures of the operators stand in the place of a credential. No door asks it.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RecoverAccess {
+    pub(crate) consent: Consent,
+    pub(crate) ttl: Span,
+}
+
+impl TypedRequest<Services> for RecoverAccess {
+    const ACTION: Action = Action::RecoverAccess;
+    const KIND: RequestKind = RequestKind::Once;
+    type Response = (TokenId, Zeroizing<String>);
+
+    fn serve<'a>(
+        &'a self,
+        node: &'a Services,
+        context: &'a mut Invocation,
+    ) -> ResponseFuture<'a, Self::Response> {
+        Box::pin(node.access.recover(context, &self.consent, self.ttl))
+    }
+}

@@ -1,0 +1,75 @@
+//! Maps each action to its request type. An action that is missing here fails to compile.
+
+use model_types::Action;
+use pipeline::Invocation;
+
+use super::recovery::RecoverAccess;
+#[allow(clippy::wildcard_imports, reason = "the list below names every request")]
+use super::*;
+use crate::forwarding::encoding::Decoder;
+use crate::forwarding::envelope;
+use crate::node::{CatchUp, EncodedFuture, Record, RequestKind, TypedRequest};
+use crate::services::Services;
+
+macro_rules! registry {
+    (public: [$($public:ident,)*] local: [$($local:ident,)*] leader: [$($request:ident,)*]) => {
+        /// Returns where requests for `action` are served, and whether they may be retried.
+        pub const fn kind(action: Action) -> RequestKind {
+            match action {
+                $(Action::$public)|* => RequestKind::Public,
+                $(Action::$local)|* => RequestKind::Local,
+                $(Action::$request => <$request as TypedRequest<Services>>::KIND,)*
+            }
+        }
+
+        /// Decodes and serves a forwarded request, whose type follows from its action.
+        pub(crate) fn serve<'a>(
+            node: &'a Services,
+            body: Decoder<'a>,
+            context: Invocation,
+        ) -> EncodedFuture<'a> {
+            match context.action {
+                $(Action::$public)|* | $(Action::$local)|* => Box::pin(async { None }),
+                $(Action::$request => Box::pin(envelope::serve::<_, $request>(node, body, context)),)*
+            }
+        }
+
+        #[cfg(test)]
+        pub(crate) fn add_to_golden_test(requests: &mut envelope::golden_tests::Requests) {
+            $(requests.add::<$request>();)*
+        }
+    };
+}
+
+registry! {
+    public: [
+        ListLoginIssuers, Live, Ready, Settled, Health, Openapi, ShowJwks,
+    ]
+    local: [
+        MakeBackup, ShowAudit, SearchAudit, ShowAuditEntry, ProveAuditEntry, TailAudit,
+        ShowCheckpoint, ShowTile, ProveConsistency, ShowAuditSigners, TagText,
+    ]
+    leader: [
+        Authenticate, CreateKey, ListKeys, ShowKey, UpdateKey, RotateKey, SetPrimary, ActivateKey,
+        SuspendKey, DisableKey, EnableKey, DeactivateKey, CancelKeyDestruction, CompromiseKey,
+        ScheduleKeyDestruction, ListVersions, ActivateVersion, SuspendVersion, DisableVersion,
+        EnableVersion, DeactivateVersion, CancelVersionDestruction, CompromiseVersion,
+        ScheduleVersionDestruction, Encrypt, Decrypt, DecryptAny, Reencrypt, MakeDataKey,
+        MakeDataKeyPair, DrawRandom, Hash, Sign, Verify, Mac, VerifyMac, Agree, Decapsulate, Derive,
+        Unwrap, Wrap, Encapsulate, ShowPublicKey, MakeCsr, SignCertificate, StoreCertificate,
+        ListCertificates, MakeImportParameters, ImportKey, ExportKey, BackUpKey, RestoreKey,
+        ShowBackupRecipient, CreateToken, ListTokens, ListSeenTokens, RevokeToken, RenewToken,
+        Login, Logout, ShowSelf, RevokePrincipal, RefuseCredential, PutIssuer, ListIssuers,
+        ShowIssuer, CheckIssuer, RefreshIssuer, DeleteIssuer, CreateMachine, ListMachines,
+        ShowMachine, RevokeMachine, CreateMachineSecret, RevokeMachineSecret, CreateBinding,
+        ListBindings, DeleteBinding, PutPolicy, ListPolicies, ShowPolicy, DeletePolicy,
+        ShowPolicySchema, TestPolicy, Explain, WhoCan, CreateNamespace, ListNamespaces,
+        ShowNamespace, UpdateNamespace, FreezeNamespace, ThawNamespace, DeleteNamespace,
+        ShowCluster, CreateJoinToken, ListJoinTokens, RevokeJoinToken, GrantJoins, ListJoins,
+        ApproveJoin, RemoveNode, ListExposedVersions, CordonNode, UncordonNode, TransferLeader,
+        RotateKek, ShowCa, RotateCa, DropFormerCa, ShowOperators, RotateOperators, ListRecoveryKits,
+        PinRecoveryKit, DropRecoveryKit, MakeSnapshot, ListTombstones, ShowSettings, UpdateSettings,
+        CreateSink, ListSinks, ShowSink, UpdateSink, DeleteSink, ListWitnesses, UpdateWitnesses,
+        PruneAudit, Record, CatchUp, RecoverAccess,
+    ]
+}

@@ -1,0 +1,228 @@
+//! What a use answers. Its secret leaves in the clear, or sealed to the recipient that the caller named. It is
+//! sealed on the leader, so that no other node sees it.
+
+use crypto::SecretBytes;
+use crypto::seal::{recipient_algorithm, seal};
+use key_service::{Job, Keys, Output, Performed};
+use model_types::{KeyName, Scheme, Version, sealing_info};
+use pipeline::{About, Changed, Error, Invocation};
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+/// Whom a secret is for: a raw public key, and the digest of the additional data that it came with.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Recipient {
+    pub public: Vec<u8>,
+    pub aad_digest: [u8; 32],
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+pub enum Secret {
+    Plain(#[serde(with = "crypto::between_members")] SecretBytes),
+    Sealed(Vec<u8>),
+}
+
+/// The answer to one item. Which fields say something depends on the use: see [`Output`].
+#[derive(Debug, Deserialize, Serialize)]
+pub struct Used {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<Secret>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub bytes: Vec<u8>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub public_key: Vec<u8>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheme: Option<Scheme>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_invalid: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_compromised: bool,
+    /// The key's name.
+    pub key: String,
+    pub version: Version,
+}
+
+pub(crate) type BatchResults = Vec<Result<Used, Error>>;
+
+pub(crate) fn batch_errors(results: &mut BatchResults) -> Vec<&mut Error> {
+    results.iter_mut().filter_map(|result| result.as_mut().err()).collect()
+}
+
+impl Recipient {
+    pub fn new(public: Vec<u8>, aad: &[u8]) -> Self {
+        Self { public, aad_digest: crypto::sha256(aad) }
+    }
+}
+
+/// Before anything is used or counted.
+pub(crate) fn check_recipient(keys: &Keys, recipient: Option<&Recipient>) -> Result<(), Error> {
+    check_drafts(keys, recipient)?;
+    recipient.map_or(Ok(()), |it| seal(&it.public, &[], &[]).map(drop).map_err(|_| invalid()))
+}
+
+fn invalid() -> Error {
+    Error::Invalid("`recipient` is no valid public key".into())
+}
+
+fn check_drafts<'r>(
+    keys: &Keys,
+    recipients: impl IntoIterator<Item = &'r Recipient>,
+) -> Result<(), Error> {
+    let mut algorithms =
+        recipients.into_iter().filter_map(|it| recipient_algorithm(it.public.len()));
+    algorithms.try_for_each(|algorithm| keys.check_draft(algorithm))
+}
+
+pub(crate) fn seal_secret(
+    secret: SecretBytes,
+    recipient: Option<&Recipient>,
+    context: &Invocation,
+    (key, version): (&str, Version),
+) -> Result<Secret, Error> {
+    let Some(recipient) = recipient else { return Ok(Secret::Plain(secret)) };
+    let info = sealing_info(&context.request_id, key, version.0, &recipient.aad_digest);
+    let sealed = secret.expose(|secret| seal(&recipient.public, &info, secret));
+    sealed.map(Secret::Sealed).map_err(|_| invalid())
+}
+
+/// A token or the secret of a machine.
+pub(crate) fn seal_credential<T>(
+    made: Changed<(T, Zeroizing<String>)>,
+    recipient: Option<&Recipient>,
+    context: &Invocation,
+) -> Result<Changed<(T, Secret)>, Error> {
+    made.try_map(|(value, text)| {
+        let text = SecretBytes::from_zeroizing(text.as_bytes().to_vec().into());
+        Ok((value, seal_secret(text, recipient, context, ("", Version(0)))?))
+    })
+}
+
+pub(crate) fn for_recipient(name: &KeyName, recipient: Option<&Recipient>) -> About {
+    About::from(name).sealed(recipient.is_some())
+}
+
+pub(crate) fn all_sealed(items: usize, recipients: &[Option<Recipient>]) -> bool {
+    recipients.len() >= items && recipients.iter().all(Option::is_some)
+}
+
+pub(crate) fn to_result(
+    Performed { output, key, version, is_compromised }: Performed,
+    recipient: Option<&Recipient>,
+    context: &Invocation,
+) -> Result<Used, Error> {
+    let Output { secret: plain, bytes, public_key, scheme, is_invalid } = output;
+    let secret =
+        plain.map(|it| seal_secret(it, recipient, context, (&key, version))).transpose()?;
+    Ok(Used { secret, bytes, public_key, scheme, is_invalid, is_compromised, key, version })
+}
+
+/// `recipients` are those of the items, in order.
+pub(crate) fn to_batch_results(
+    results: Vec<Result<Performed, Error>>,
+    recipients: &[Option<Recipient>],
+    context: &Invocation,
+) -> Result<BatchResults, Error> {
+    let recipients = recipients.iter().map(Option::as_ref).chain(std::iter::repeat(None));
+    let each = results.into_iter().zip(recipients);
+    hoist_request_errors(
+        each.map(|(result, recipient)| to_result(result?, recipient, context)).collect(),
+    )
+}
+
+pub(crate) fn jobs<J: Job>(items: &[J]) -> Vec<&dyn Job> {
+    items.iter().map(|item| item as &dyn Job).collect()
+}
+
+/// For items whose answers have no secret.
+pub(crate) async fn perform_batch(
+    keys: &Keys,
+    context: &mut Invocation,
+    name: &KeyName,
+    jobs: Vec<&dyn Job>,
+) -> Result<BatchResults, Error> {
+    to_batch_results(keys.perform(context, name, &jobs).await?, &[], context)
+}
+
+pub(crate) async fn perform_one(
+    keys: &Keys,
+    context: &mut Invocation,
+    name: &KeyName,
+    job: &dyn Job,
+    recipient: Option<&Recipient>,
+) -> Result<Used, Error> {
+    check_recipient(keys, recipient)?;
+    to_result(keys.perform(context, name, &[job]).await?.remove(0)?, recipient, context)
+}
+
+pub(crate) async fn decrypt(
+    keys: &Keys,
+    context: &mut Invocation,
+    name: Option<&KeyName>,
+    items: &[key_service::DecryptItem],
+    recipients: &[Option<Recipient>],
+) -> Result<BatchResults, Error> {
+    // A bad recipient fails its item alone, and no limit counts a decryption.
+    check_drafts(keys, recipients.iter().flatten())?;
+    to_batch_results(keys.decrypt(context, name, items).await?, recipients, context)
+}
+
+/// For a caller who may want the ciphertext alone.
+pub(crate) fn data_key(
+    mut made: Performed,
+    recipient: Option<&Recipient>,
+    wrapped_only: bool,
+    context: &Invocation,
+) -> Result<Used, Error> {
+    made.output.secret.take_if(|_| wrapped_only);
+    to_result(made, recipient, context)
+}
+
+/// The failure of one item stands in its place. Whether to go elsewhere is decided for all of them.
+fn hoist_request_errors<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Error>>, Error> {
+    let elsewhere = results.iter().find_map(|result| match result {
+        Err(error @ (Error::DryRun | Error::NotLeader { .. } | Error::OutcomeUnknown)) => {
+            Some(error.clone())
+        }
+        Ok(_) | Err(_) => None,
+    });
+    elsewhere.map_or(Ok(results), Err)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn context() -> Invocation {
+        crate::tests::request().context(model_types::Action::Decrypt, model_types::NodeId(1))
+    }
+
+    #[test]
+    fn only_the_recipient_opens_what_was_sealed_for_it() {
+        let ours = crypto::seal::Recipient::generate().unwrap();
+        let recipient = Recipient::new(ours.public().to_vec(), b"aad");
+        let secret = SecretBytes::from_zeroizing(b"hello".to_vec().into());
+        let result = seal_secret(secret, Some(&recipient), &context(), ("a", Version(2))).unwrap();
+        let Secret::Sealed(sealed) = result else { panic!("{result:?}") };
+        let info = sealing_info("r-1", "a", 2, &crypto::sha256(b"aad"));
+        ours.open(&info, &sealed).unwrap().expose(|bytes| assert_eq!(bytes, b"hello"));
+        let other = sealing_info("r-1", "a", 3, &crypto::sha256(b"aad"));
+        assert!(ours.open(&other, &sealed).is_err());
+    }
+
+    #[test]
+    fn a_recipient_of_small_order_is_refused() {
+        let zero = Recipient::new(vec![0; 32], b"");
+        let secret = SecretBytes::random(4).unwrap();
+        let refused = seal_secret(secret, Some(&zero), &context(), ("a", Version(1)));
+        assert!(matches!(refused, Err(Error::Invalid(_))), "{refused:?}");
+    }
+
+    #[test]
+    fn one_failure_of_many_stands_in_its_place() {
+        let many = hoist_request_errors(vec![Ok(1), Err(Error::Cryptographic)]).unwrap();
+        assert_eq!(many, [Ok(1), Err(Error::Cryptographic)]);
+        let moved = Error::NotLeader { leader: None };
+        assert_eq!(hoist_request_errors(vec![Ok(1), Err(moved.clone())]), Err(moved));
+    }
+}

@@ -1,0 +1,205 @@
+use std::fmt::Debug;
+
+use access_service::{Shown, messages};
+use cluster_service::{ClusterSettingsPatch, NewJoinToken};
+use key_service::{DecryptItem, KeyFilter, NewKey, ReencryptItem};
+use model::{KekPolicyPatch, KeyPatch, LifePatch, SettingsPatch, Traits};
+use model_types::{Algorithm, KeyName, Label, MemberRole, Name, Purpose, Span, TokenRole};
+use pipeline::{Page, Place};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+
+use super::*;
+use crate::{Recipient, TypedRequest};
+
+/// A leader of an older release would do what it understands of a request, and say that all of it was done.
+fn assert_rejects_unknown_fields<A: DeserializeOwned + Serialize + Debug>(typed: &A) {
+    let response = serde_json::to_value(typed).unwrap();
+    let read: A = serde_json::from_value(response.clone()).unwrap();
+    assert_eq!(serde_json::to_value(&read).unwrap(), response);
+    let mut places = Vec::new();
+    objects(&response, String::new(), &mut places);
+    for place in places {
+        let mut newer = response.clone();
+        newer.pointer_mut(&place).unwrap()["of_a_later_release"] = json!(true);
+        assert!(
+            serde_json::from_value::<A>(newer).is_err(),
+            "{typed:?} takes anything at {place:?}"
+        );
+    }
+}
+
+/// Where a field could be added. In labels any name is one of the caller's.
+fn objects(value: &Value, place: String, found: &mut Vec<String>) {
+    if let Value::Object(fields) = value {
+        for (name, value) in fields.iter().filter(|(name, _)| *name != "labels") {
+            objects(value, format!("{place}/{name}"), found);
+        }
+        found.push(place);
+    } else if let Value::Array(items) = value {
+        for (number, item) in items.iter().enumerate() {
+            objects(item, format!("{place}/{number}"), found);
+        }
+    }
+}
+
+#[test]
+fn a_field_of_a_later_release_is_refused_wherever_it_is() {
+    let name = || KeyName::new("k").unwrap();
+    let page = || Page { size: 10, after: None };
+    assert_rejects_unknown_fields(&CreateKey {
+        new: NewKey {
+            name: name(),
+            algorithm: Algorithm::Aes256Gcm,
+            purpose: Purpose::EncryptDecrypt,
+            description: String::new(),
+            labels: [(Label::name("a").unwrap(), Label::value("b").unwrap())].into(),
+            rotation_period: None,
+            traits: Traits::default(),
+            deletion_protection: false,
+            life: LifePatch { uses_max: model::Edit::Clear, ..LifePatch::default() },
+        },
+    });
+    assert_rejects_unknown_fields(&UpdateKey {
+        name: name(),
+        patch: KeyPatch::default(),
+        life: LifePatch::default(),
+        accept_exposure: None,
+    });
+    assert_rejects_unknown_fields(&ListKeys { filter: KeyFilter::default(), page: page() });
+    assert_rejects_unknown_fields(&DecryptAny {
+        items: vec![DecryptItem { ciphertext: vec![1], aad: vec![2], ..DecryptItem::default() }],
+        recipients: vec![Some(Recipient::new(vec![1; 32], b""))],
+    });
+    assert_rejects_unknown_fields(&Reencrypt {
+        name: name(),
+        items: vec![ReencryptItem { from: DecryptItem::default(), to_key: None, to_aad: None }],
+    });
+    assert_rejects_unknown_fields(&CreateJoinToken {
+        new: NewJoinToken {
+            name: None,
+            name_pattern: None,
+            zone: None,
+            role: MemberRole::Voter,
+            uses: 1,
+            ttl: Span::from_hours(1),
+        },
+    });
+    assert_rejects_unknown_fields(&UpdateSettings {
+        patch: ClusterSettingsPatch {
+            audit: None,
+            keys: Some(model::KeySettingsPatch::default()),
+            settings: SettingsPatch::default(),
+            kek: KekPolicyPatch::default(),
+            safeguards: model::SafeguardsPatch::default(),
+            minting: Some(model_types::Minting::Open),
+            consent: Some(pipeline::Consent { statement: vec![1], signatures: vec![2] }),
+        },
+    });
+}
+
+#[test]
+fn the_end_of_a_rotation_reaches_the_leader() {
+    for rotation_period in [None, Some(None), Some(Some(Span::from_hours(24)))] {
+        let patch = KeyPatch { rotation_period, ..KeyPatch::default() };
+        let typed = UpdateKey {
+            name: KeyName::new("k").unwrap(),
+            patch: patch.clone(),
+            life: LifePatch::default(),
+            accept_exposure: None,
+        };
+        let read: UpdateKey =
+            crate::forwarding::encoding::decode(&crate::forwarding::encoding::encode(&typed))
+                .unwrap();
+        assert_eq!(read.patch, patch);
+    }
+}
+
+fn read<T: DeserializeOwned>(body: Value) -> T {
+    serde_json::from_value(body).unwrap()
+}
+
+#[test]
+fn a_field_of_a_later_release_is_refused_in_what_gives_access() {
+    let name = || Name::new("n").unwrap();
+    let recipient = || Some(Recipient::new(vec![1; 32], b""));
+    assert_rejects_unknown_fields(&CreateToken {
+        new: read(json!({"name": "t", "ttl": "1h", "roles": ["admin"], "parent": "self"})),
+        is_confined: true,
+    });
+    let (method, text) = (values::LoginMethod::Machine, String::from("s").into());
+    assert_rejects_unknown_fields(&Login {
+        shown: Shown { method, text, of: None, ttl: None },
+        recipient: recipient(),
+    });
+    assert_rejects_unknown_fields(&PutIssuer {
+        options: read(json!({"require_groups": true})),
+        name: name(),
+        asked: read(json!({
+            "kind": "jwt", "subject": {"claim": "email"}, "groups": {"claim": "groups"},
+            "mfa": {"amr": ["otp"]}, "login": {"client_id": "cli"},
+        })),
+    });
+    assert_rejects_unknown_fields(&CreateMachineSecret {
+        name: name(),
+        new: read(json!({"uses": 1})),
+        recipient: recipient(),
+    });
+    assert_rejects_unknown_fields(&UpdateNamespace { patch: read(json!({"quotas": {"keys": 1}})) });
+}
+
+/// Bodies are made for JSON, and travel in another encoding.
+#[test]
+fn a_body_reaches_the_leader_as_it_came() {
+    fn travels<T: DeserializeOwned + Serialize + Debug + PartialEq>(body: Value) {
+        let sent: T = read(body);
+        assert_eq!(
+            crate::forwarding::encoding::decode::<T>(&crate::forwarding::encoding::encode(&sent))
+                .unwrap(),
+            sent
+        );
+    }
+    let at = "2027-01-31T12:00:00.000Z";
+    let jwk = json!({"kty": "OKP", "x5c": ["a"], "key_ops": [], "more": [null, -1, 0.5, true, {}]});
+    travels::<messages::PutIssuer>(json!({"kind": "jwt", "keys": [jwk], "max_age": "90m"}));
+    travels::<messages::CreateToken>(json!({"name": "t", "ttl": "1h", "source": ["10.0.0.0/8"]}));
+    travels::<messages::RefuseCredential>(json!({"sha256": "00", "until": at}));
+    travels::<messages::Explain>(
+        json!({"action": "sign", "groups": [], "context": {"now": at, "roles": []}}),
+    );
+    travels::<messages::UpdateNamespace>(json!({"labels": null, "quotas": null}));
+    travels::<messages::UpdateNamespace>(
+        json!({"labels": {"a": null, "b": "c"}, "quotas": {"keys": null, "tokens": 0}}),
+    );
+}
+
+#[test]
+fn policies_learn_that_an_answer_is_sealed_only_if_all_of_it_is() {
+    let recipient = || Some(Recipient::new(vec![1; 32], b""));
+    for (recipients, is_sealed) in [
+        (vec![recipient(), recipient()], true),
+        (vec![recipient(), None], false),
+        (vec![recipient()], false),
+        (vec![], false),
+    ] {
+        let items = || vec![DecryptItem::default(), DecryptItem::default()];
+        let name = KeyName::new("k").unwrap();
+        let about =
+            Decrypt { name: name.clone(), items: items(), recipients: recipients.clone() }.about();
+        assert_eq!((about.key(), about.is_sealed), (Some(&name), is_sealed), "{recipients:?}");
+        assert_eq!(DecryptAny { items: items(), recipients }.about().is_sealed, is_sealed);
+    }
+}
+
+#[test]
+fn policies_learn_which_roles_are_given_and_where() {
+    let new = read(json!({"name": "t", "roles": ["user", "admin"]}));
+    let about = CreateToken { new, is_confined: true }.about();
+    assert_eq!(about.place, Place::Namespace);
+    assert_eq!(about.giving, [TokenRole::User, TokenRole::Admin].into_iter().collect());
+    let new = read(json!({"subject": "group:corp/staff", "role": "operator"}));
+    let about = CreateBinding { place: Place::Cluster, new }.about();
+    assert_eq!(about.place, Place::Cluster);
+    assert_eq!(about.giving, [TokenRole::Operator].into_iter().collect());
+}

@@ -1,0 +1,137 @@
+//! Requests that manage access tokens.
+
+use access_service::{Listed, messages};
+use model_types::{Action, NodeId, TokenId};
+use pipeline::{About, Changed, Error, Invocation, Page, Place, Seen};
+use serde::{Deserialize, Serialize};
+use values::TokenKind;
+use zeroize::Zeroizing;
+
+use super::attributes::{grant_attributes, token_scope};
+use super::execute::ServiceRequest;
+use crate::node::RequestKind;
+use crate::services::Services;
+
+/// Creates a token. If `is_confined` is set, all its roles are bound to the request's namespace.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct CreateToken {
+    pub new: messages::CreateToken,
+    pub is_confined: bool,
+}
+
+impl ServiceRequest for CreateToken {
+    const ACTION: Action = Action::CreateToken;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<(TokenId, Zeroizing<String>)>;
+
+    fn about(&self) -> About {
+        grant_attributes(token_scope(&self.new, self.is_confined), &self.new.roles)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.create_token(context, &self.new, self.is_confined).await
+    }
+}
+
+/// Lists the tokens.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct ListTokens {
+    pub kind: TokenKind,
+    pub page: Page,
+}
+
+impl ServiceRequest for ListTokens {
+    const ACTION: Action = Action::ListTokens;
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = Listed<messages::Token>;
+
+    fn about(&self) -> About {
+        About::from(Place::Namespace)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.tokens(context, self.kind, &self.page).await
+    }
+}
+
+/// Lists the tokens that a node may have seen, so that they can be revoked if it is compromised.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct ListSeenTokens {
+    pub node: NodeId,
+}
+
+impl ServiceRequest for ListSeenTokens {
+    const ACTION: Action = Action::ListSeenTokens;
+    const KIND: RequestKind = RequestKind::Read;
+    type Response = Seen<Vec<messages::Token>>;
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.seen_by(context, self.node).await
+    }
+}
+
+/// Revokes a token.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct RevokeToken {
+    pub id: TokenId,
+}
+
+impl ServiceRequest for RevokeToken {
+    const ACTION: Action = Action::RevokeToken;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<()>;
+
+    fn about(&self) -> About {
+        About::from(Place::Namespace)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.revoke_token(context, self.id).await
+    }
+}
+
+/// Renews a token.
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct RenewToken {
+    pub id: TokenId,
+    pub ttl: Option<values::Span>,
+}
+
+impl ServiceRequest for RenewToken {
+    const ACTION: Action = Action::RenewToken;
+    const KIND: RequestKind = RequestKind::Change;
+    type Response = Changed<messages::Token>;
+
+    fn about(&self) -> About {
+        About::from(Place::Namespace)
+    }
+
+    async fn handle(
+        &self,
+        services: &Services,
+        context: &mut Invocation,
+    ) -> Result<Self::Response, Error> {
+        services.access.renew_token(context, self.id, self.ttl).await
+    }
+}

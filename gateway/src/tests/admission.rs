@@ -1,0 +1,93 @@
+//! Tests the checks that the gateway applies around any protocol's handler.
+
+use axum::body::Body;
+use model_types::{Action, KeyName};
+
+use super::*;
+use crate::http::HttpBody;
+use crate::listener::ClientInfo;
+use crate::requests::Encrypt;
+use crate::{
+    AdmittedRequest, CompletedRequest, IncomingRequest, LegacyMetadata, RequestError,
+    ScreenedRequest,
+};
+
+const PROTOCOL_ERROR: GatewayError = GatewayError::NotServed;
+
+async fn serve_failing(
+    cluster: &MockCluster,
+    token: &str,
+    error: fn() -> RequestError<GatewayError>,
+) -> CompletedRequest<(), GatewayError> {
+    let gateway = cluster.gateway(1);
+    let incoming = IncomingRequest {
+        action: Action::Encrypt,
+        ids: &gateway.request_ids(None),
+        client: &ClientInfo::default(),
+        credential: Ok(Credential::new(Some(token.as_bytes()), &[])),
+    };
+    gateway.serve(incoming, |_| async { Err(error()) }).await
+}
+
+#[tokio::test]
+async fn an_invalid_request_is_audited_only_for_an_authenticated_caller() {
+    let cluster = MockCluster::new(Some(2));
+    cluster.enable_audit();
+    let invalid = || RequestError::Invalid(PROTOCOL_ERROR, Box::default());
+    let known = serve_failing(&cluster, TOKEN, invalid).await;
+    assert_eq!((known.result, known.receipt), (Err(PROTOCOL_ERROR), Some(0)));
+    let unknown = serve_failing(&cluster, "guess", invalid).await;
+    assert_eq!((unknown.result, unknown.receipt), (Err(Error::Unauthenticated.into()), None));
+    assert_eq!(cluster.audit_log(), [(NodeId(2), Action::Encrypt)]);
+    assert_eq!(cluster.unauthenticated().len(), 1);
+}
+
+#[tokio::test]
+async fn a_forwarded_request_returns_the_leaders_receipt() {
+    let cluster = MockCluster::new(Some(2));
+    cluster.enable_audit();
+    let gateway = &cluster.gateway(1);
+    let incoming = IncomingRequest::<GatewayError> {
+        action: Action::Encrypt,
+        ids: &gateway.request_ids(None),
+        client: &ClientInfo::default(),
+        credential: Ok(request().credential),
+    };
+    let handler = |screened: ScreenedRequest| async move {
+        let (head, body) = axum::http::Request::new(Body::empty()).into_parts();
+        let (admitted, _) = screened.admit(gateway, HttpBody::new(&head, body), 0).await?;
+        let encrypt = Encrypt { name: KeyName::new("k").unwrap(), items: Vec::new() };
+        Ok(gateway.dispatcher().dispatch(&admitted, &encrypt).await?)
+    };
+    let completed = gateway.serve(incoming, handler).await;
+    assert_eq!((completed.result.map(drop), completed.receipt), (Ok(()), Some(0)));
+    assert_eq!(cluster.audit_log(), [(NodeId(2), Action::Encrypt)]);
+}
+
+#[tokio::test]
+async fn a_panic_in_a_handler_becomes_an_internal_error() {
+    let completed = serve_failing(&MockCluster::new(Some(2)), TOKEN, || panic!("a bug")).await;
+    assert!(matches!(completed.result, Err(GatewayError::Service(Error::Internal(_)))));
+}
+
+#[tokio::test]
+async fn admission_for_a_public_action_does_not_cover_other_actions() {
+    let cluster = MockCluster::new(Some(2));
+    for (action, is_covered) in [(Action::Live, false), (Action::Wrap, true)] {
+        let admitted = AdmittedRequest::for_tests(action, request());
+        assert_eq!(cluster.dispatcher(1).dispatch(&admitted, &Use {}).await.is_ok(), is_covered);
+    }
+}
+
+#[tokio::test]
+async fn legacy_requests_are_rejected_from_state_format_4() {
+    let cluster = MockCluster::new(Some(2));
+    cluster.inject_fault(1, Fault::Legacy);
+    for (node, is_served) in [(1, true), (2, false)] {
+        let RequestMetadata { credential, id, operation, deadline, .. } = request();
+        let metadata = LegacyMetadata { credential, id, operation, deadline };
+        let handler = |_| async { Ok::<_, GatewayError>(()) };
+        let result = cluster.gateway(node).serve_legacy(Action::Encrypt, metadata, handler).await;
+        assert_eq!(result.is_ok(), is_served);
+    }
+}

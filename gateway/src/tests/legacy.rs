@@ -1,0 +1,43 @@
+//! A leader whose program is older than format 4 is asked in the form that it knows.
+
+use super::*;
+use crate::LegacyEncoder;
+use crate::forwarding::legacy::{AttemptError, LegacyResponse};
+
+#[derive(Debug)]
+struct MockLegacyEncoder;
+
+impl LegacyEncoder for MockLegacyEncoder {
+    fn encode(&self, request: &RequestMetadata, remaining: Duration) -> Bytes {
+        assert_eq!(request.id, "r-1");
+        assert!(remaining > Duration::from_secs(4) && remaining < Duration::from_secs(5));
+        Bytes::from_static(b"please")
+    }
+
+    fn read(&self, response: Bytes) -> Result<LegacyResponse, AttemptError> {
+        Ok(LegacyResponse { is_rejection: false, response })
+    }
+}
+
+#[tokio::test]
+async fn an_older_leader_is_asked_in_its_own_words_until_it_is_upgraded() {
+    let cluster = MockCluster::new(Some(2));
+    cluster.inject_fault(2, Fault::Legacy);
+    cluster.set_legacy_handler(|_, request| {
+        assert_eq!(request, "please");
+        Box::pin(async { Ok(Bytes::from_static(b"done")) })
+    });
+    let request = RequestMetadata { legacy: Some(Arc::new(MockLegacyEncoder)), ..request() };
+    for _ in 0..2 {
+        let result = cluster.dispatcher(1).send(&request, &Change {}).await;
+        let response =
+            LegacyResponse { is_rejection: false, response: Bytes::from_static(b"done") };
+        assert_eq!(result, Err(GatewayError::LegacyResponse(response)));
+    }
+    assert_eq!(send(&cluster, 3, &Change {}).await, Err(GatewayError::NotServed), "no older words");
+
+    // Upgraded, with the last member, it refuses the older form.
+    cluster.heal();
+    assert_eq!(cluster.dispatcher(1).send(&request, &Change {}).await, Ok(NodeId(2)));
+    assert_eq!(cluster.done().len(), 1);
+}

@@ -1,0 +1,182 @@
+//! Leaders that change, die, and lose what they say.
+
+use super::*;
+
+const NO_LEADER: SendResult = Err(GatewayError::Service(Error::NotLeader { leader: None }));
+const UNKNOWN: SendResult = Err(GatewayError::Service(Error::OutcomeUnknown));
+
+fn dry() -> RequestMetadata {
+    RequestMetadata { dry_run: true, ..request() }
+}
+
+#[tokio::test]
+async fn any_node_serves_any_ask() {
+    let cluster = MockCluster::new(Some(2));
+    for node in 1..=3 {
+        assert_eq!(send(&cluster, node, &Change {}).await, Ok(NodeId(2)));
+        assert_eq!(send(&cluster, node, &Use {}).await, Ok(NodeId(2)));
+        assert_eq!(cluster.dispatcher(node).send(&dry(), &Use {}).await, Err(Error::DryRun.into()));
+    }
+    assert_eq!(cluster.done().len(), 6);
+}
+
+#[tokio::test]
+async fn what_the_leader_does_not_know_it_does_not_do() {
+    let cluster = MockCluster::new(Some(2));
+    assert_eq!(send(&cluster, 1, &UnknownToLeader {}).await, Err(GatewayError::NotServed));
+    assert!(cluster.done().is_empty());
+}
+
+#[tokio::test]
+async fn a_change_whose_answer_was_lost_is_repeated_as_the_same_operation() {
+    let cluster = MockCluster::new(Some(2));
+    cluster.inject_fault(2, Fault::DropsResponses);
+    let (result, ()) = tokio::join!(send(&cluster, 1, &Change {}), async {
+        wait_for_first_request(&cluster).await;
+        cluster.lead(3);
+    });
+    assert_eq!(result, Ok(NodeId(3)));
+    let done = cluster.done();
+    assert!(done.len() >= 2 && done.last().unwrap().0 == NodeId(3));
+    assert!(done.iter().all(|(_, operation)| *operation == done[0].1), "{done:?}");
+}
+
+#[tokio::test]
+async fn a_refusal_after_a_lost_answer_does_not_say_that_nothing_happened() {
+    async fn result(
+        request: RequestMetadata,
+        typed: impl TypedRequest<MockNode, Response = NodeId>,
+    ) -> (SendResult, SendResult) {
+        let cluster = MockCluster::new(Some(2));
+        cluster.inject_fault(2, Fault::DropsResponses);
+        let (first, ()) = tokio::join!(cluster.dispatcher(1).send(&request, &typed), async {
+            wait_for_first_request(&cluster).await;
+            cluster.lead(3);
+        });
+        (first, cluster.dispatcher(1).send(&request, &typed).await)
+    }
+    let unauthenticated: SendResult = Err(Error::Unauthenticated.into());
+    // Without a loss it is what it is.
+    assert_eq!(result(request(), RevokeOwnToken {}).await, (UNKNOWN, unauthenticated.clone()));
+    assert_eq!(result(dry(), RevokeOwnToken {}).await.0, unauthenticated);
+    let done: SendResult = Err(Error::AlreadyDone { id: "7f".into() }.into());
+    assert_eq!(result(request(), MakeSecret {}).await.0, done);
+}
+
+#[tokio::test]
+async fn a_panic_is_one_requests_failure_and_is_not_repeated() {
+    let cluster = MockCluster::new(Some(2));
+    for node in [1, 2] {
+        let result = send(&cluster, node, &Panics {}).await;
+        assert!(matches!(result, Err(GatewayError::Service(Error::Internal(_)))), "{result:?}");
+    }
+    assert_eq!(cluster.done().len(), 2);
+}
+
+#[tokio::test]
+async fn a_leader_that_appears_wakes_those_who_wait() {
+    let cluster = MockCluster::new(None);
+    let began = Instant::now();
+    let (result, ()) = tokio::join!(send(&cluster, 1, &Use {}), async { cluster.lead(3) });
+    assert_eq!(result, Ok(NodeId(3)));
+    assert!(began.elapsed() < LEADER_WAIT, "{:?}", began.elapsed());
+}
+
+#[tokio::test]
+async fn a_paused_leader_keeps_nobody_waiting_when_another_leads() {
+    let cluster = MockCluster::new(Some(2));
+    cluster.inject_fault(2, Fault::Paused);
+    let (result, ()) = tokio::join!(send(&cluster, 1, &Change {}), async {
+        tokio::task::yield_now().await;
+        cluster.lead(1);
+    });
+    assert_eq!(result, Ok(NodeId(1)));
+}
+
+#[tokio::test]
+async fn without_a_leader_the_answer_says_whether_it_may_have_happened() {
+    assert_eq!(send(&MockCluster::new(None), 1, &Change {}).await, NO_LEADER);
+
+    let dead = MockCluster::new(Some(2));
+    dead.inject_fault(2, Fault::Dead);
+    assert_eq!(send(&dead, 1, &Change {}).await, NO_LEADER);
+    assert!(dead.done().is_empty());
+
+    let mute = MockCluster::new(Some(2));
+    mute.inject_fault(2, Fault::DropsResponses);
+    assert_eq!(send(&mute, 1, &Change {}).await, UNKNOWN);
+    assert_eq!(send(&mute, 1, &Use {}).await, NO_LEADER);
+    assert_eq!(mute.dispatcher(1).send(&dry(), &Change {}).await, NO_LEADER);
+    let before = mute.done().len();
+    assert_eq!(send(&mute, 1, &Once {}).await, UNKNOWN);
+    assert_eq!(mute.done().len(), before + 1, "what would happen twice is told once");
+}
+
+#[tokio::test]
+async fn a_leader_that_is_cut_off_keeps_callers_no_longer_than_none() {
+    let cluster = MockCluster::new(Some(1));
+    let began = Instant::now();
+    assert_eq!(send(&cluster, 1, &CutOff {}).await, NO_LEADER);
+    assert!(began.elapsed() < LEADER_WAIT * 2, "{:?}", began.elapsed());
+}
+
+#[tokio::test]
+async fn a_caller_may_ask_where_the_leader_is() {
+    let cluster = MockCluster::new(Some(2));
+    let result = RequestMetadata { routing: Routing::Redirect, ..request() };
+    let address = "node-2:8443".to_owned();
+    assert_eq!(
+        cluster.dispatcher(1).send(&result, &Use {}).await,
+        Err(GatewayError::Redirect { address })
+    );
+    assert_eq!(cluster.dispatcher(2).send(&result, &Use {}).await, Ok(NodeId(2)));
+}
+
+#[tokio::test]
+async fn a_forwarded_request_goes_no_further() {
+    let cluster = MockCluster::new(Some(2));
+    let here = RequestMetadata { routing: Routing::Here, ..request() };
+    assert_eq!(cluster.dispatcher(1).send(&here, &Use {}).await, NO_LEADER);
+    assert!(cluster.done().is_empty());
+}
+
+/// Damaged payloads are refused, and never panic.
+#[tokio::test]
+async fn what_can_not_be_read_is_not_done() {
+    let cluster = MockCluster::new(Some(2));
+    let dispatcher = cluster.dispatcher(2);
+    let payload =
+        envelope::encode_request::<MockNode, _>(&request(), &Change {}, 1, Instant::now());
+    for cut in 0..payload.len() {
+        envelope::serve_forwarded(dispatcher.node(), NodeId(1), payload.slice(..cut)).await;
+    }
+    assert!(cluster.done().is_empty());
+    let not_served = envelope::decode_response::<NodeId>(
+        &envelope::serve_forwarded(dispatcher.node(), NodeId(1), Bytes::new()).await,
+        &mut None,
+        |_| Vec::new(),
+    );
+    assert_eq!(not_served.unwrap(), None);
+    envelope::serve_forwarded(dispatcher.node(), NodeId(1), payload).await;
+    assert_eq!(cluster.done().len(), 1);
+}
+
+/// What was revoked meanwhile is not in its state.
+#[tokio::test]
+async fn a_node_that_is_cut_off_answers_stale_reads_for_a_while_only() {
+    let cluster = MockCluster::new(Some(2));
+    let stale = RequestMetadata { stale: true, ..request() };
+    let seconds = |seconds| Some(Duration::from_secs(seconds));
+    let answered = Ok(NodeId(2));
+    for (ago, expected) in
+        [(seconds(9), answered.clone()), (seconds(10), NO_LEADER), (None, NO_LEADER)]
+    {
+        cluster.set_leader_contact_age(ago);
+        assert_eq!(cluster.dispatcher(2).send(&stale, &Read {}).await, expected, "{ago:?}");
+        assert_eq!(
+            cluster.dispatcher(2).send(&stale, &Status {}).await,
+            answered,
+            "who is cut off is asked why"
+        );
+    }
+}

@@ -1,0 +1,70 @@
+//! An address from which too many credentials were refused.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use tokio::task::JoinSet;
+
+use super::*;
+
+const THROTTLED: Option<IpAddr> = Some(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)));
+
+/// Node 2 leads, and node 1 takes no more failures from [`THROTTLED`].
+fn throttled_cluster() -> Arc<MockCluster> {
+    let cluster = MockCluster::new(Some(2));
+    let taken = (0..100)
+        .take_while(|_| cluster.dispatcher(1).count_failed_login(THROTTLED).is_ok())
+        .count();
+    assert_eq!(taken, 20);
+    cluster
+}
+
+async fn screen(
+    cluster: &MockCluster,
+    source: Option<IpAddr>,
+    token: &str,
+) -> Result<(), GatewayError> {
+    let credential = || pipeline::Credential::bearer(token.as_bytes());
+    cluster.dispatcher(1).screen(source, credential, request().deadline).await
+}
+
+#[tokio::test(start_paused = true)]
+async fn its_guesses_are_stopped_and_nobody_else_is() {
+    let cluster = throttled_cluster();
+    assert_eq!(screen(&cluster, THROTTLED, TOKEN).await, Ok(()));
+    assert_eq!(screen(&cluster, Some([192, 0, 2, 2].into()), "guess").await, Ok(()));
+    assert_eq!(cluster.barriers(), 0, "neither needs the leader");
+    assert_eq!(screen(&cluster, THROTTLED, "guess").await, Err(GatewayError::TooManyFailures));
+    tokio::time::advance(Duration::from_secs(1)).await;
+    assert_eq!(screen(&cluster, THROTTLED, "guess").await, Ok(()), "one a second goes on");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_token_passes_that_only_the_leader_knows_yet() {
+    let cluster = throttled_cluster();
+    // The second time, the node has caught up a moment before the token is made.
+    for barriers in 1..=2 {
+        cluster.lag(1);
+        assert_eq!(screen(&cluster, THROTTLED, TOKEN).await, Ok(()));
+        assert_eq!(cluster.barriers(), barriers);
+        tokio::time::advance(Duration::from_millis(1)).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn guesses_that_come_together_ask_the_leader_once() {
+    let (cluster, mut guesses) = (throttled_cluster(), JoinSet::new());
+    for _ in 0..50 {
+        let cluster = Arc::clone(&cluster);
+        guesses.spawn(async move { screen(&cluster, THROTTLED, "guess").await });
+    }
+    assert_eq!(guesses.join_all().await, vec![Err(GatewayError::TooManyFailures); 50]);
+    assert_eq!(cluster.barriers(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn without_a_leader_the_node_goes_by_what_it_knows() {
+    let cluster = throttled_cluster();
+    cluster.lose_leader();
+    assert_eq!(screen(&cluster, THROTTLED, TOKEN).await, Ok(()));
+    assert_eq!(screen(&cluster, THROTTLED, "guess").await, Err(GatewayError::TooManyFailures));
+}
