@@ -1,62 +1,65 @@
-//! Secrets that are agreed on, encapsulated or derived, and key pairs for callers.
+//! Key agreement, key encapsulation, key derivation and data key pairs.
 
 use model_types::Algorithm;
 use serde::{Deserialize, Serialize};
 
 use crate::{Bytes64, SecretBase64};
 
-/// The other party of a key agreement.
+/// A request to compute a shared secret with another party's public key.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Agree {
-    /// PEM, or base64 of the raw key or of its `SubjectPublicKeyInfo`.
+    /// The other party's public key: PEM, or the raw key or `SubjectPublicKeyInfo` in base64.
     pub public_key: String,
-    /// The primary version when absent.
+    /// The key version to use. Defaults to the primary version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// A raw public key of X25519, ML-KEM or X-Wing. The secret is `sealed` to it.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
+    /// returned in `sealed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
 
-/// A shared secret to create.
+/// A request to generate and encapsulate a shared secret.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Encapsulate {
-    /// A raw public key of X25519, ML-KEM or X-Wing. The secret is `sealed` to it.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
+    /// returned in `sealed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
 
-/// A ciphertext of a key encapsulation.
+/// A request to recover the shared secret from a key encapsulation ciphertext.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Decapsulate {
     pub ciphertext: Bytes64,
-    /// The primary version when absent.
+    /// The key version to use. Defaults to the primary version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// A raw public key of X25519, ML-KEM or X-Wing. The secret is `sealed` to it.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
+    /// returned in `sealed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
-    /// Allows a key or a version that is compromised.
+    /// Allows the operation even if the key or version is marked as compromised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_compromised: bool,
 }
 
-/// A shared secret. Pass that of `agree` through a key derivation function before you use it.
+/// A shared secret. Pass a secret from `agree` through a key derivation function before you use it.
 #[derive(Debug, Deserialize, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SharedSecret {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shared_secret: Option<SecretBase64>,
-    /// In place of the secret, when the request named a recipient.
+    /// The secret encrypted to the request's `recipient` key. Replaces the plaintext field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed: Option<Bytes64>,
-    /// From `encapsulate`: what `decapsulate` takes.
+    /// Returned by `encapsulate`. Pass this ciphertext to `decapsulate` to recover the secret.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ciphertext: Option<Bytes64>,
     /// The name of the key.
@@ -74,23 +77,24 @@ pub struct SharedSecret {
 pub struct Derive {
     /// The `info` of HKDF, at most 8 KiB.
     pub context: Bytes64,
-    /// A multiple of 8, up to 65,280.
+    /// The length of the derived key in bits. Must be a multiple of 8, up to 65,280.
     pub bits: u32,
-    /// The primary version when absent.
+    /// The key version to use. Defaults to the primary version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// A raw public key of X25519, ML-KEM or X-Wing. The secret is `sealed` to it.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
+    /// returned in `sealed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
 
-/// A derived key. The same version and context always give the same one.
+/// A derived key. The same key version and context always produce the same result.
 #[derive(Debug, Deserialize, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Derived {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub derived: Option<SecretBase64>,
-    /// In place of the secret, when the request named a recipient.
+    /// The secret encrypted to the request's `recipient` key. Replaces the plaintext field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed: Option<Bytes64>,
     /// The name of the key.
@@ -103,20 +107,21 @@ pub struct Derived {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DataKeyPairRequest {
-    /// One that has a public key.
+    /// The algorithm of the key pair. Must be asymmetric.
     pub algorithm: Algorithm,
     /// Additional authenticated data. Decryption needs the same bytes.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
-    /// Leaves `private_key` out of the answer.
+    /// Leaves `private_key` out of the response.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wrapped_only: bool,
-    /// A raw public key of X25519, ML-KEM or X-Wing. The secret is `sealed` to it.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
+    /// returned in `sealed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
 
-/// A key pair. The cluster does not keep it.
+/// A generated key pair. The cluster does not store it.
 #[derive(Debug, Deserialize, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DataKeyPair {
@@ -125,10 +130,10 @@ pub struct DataKeyPair {
     /// PKCS#8 in DER.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub private_key: Option<SecretBase64>,
-    /// In place of the secret, when the request named a recipient.
+    /// The secret encrypted to the request's `recipient` key. Replaces the plaintext field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed: Option<Bytes64>,
-    /// `decrypt` opens it.
+    /// The encrypted private key. Pass it to `decrypt` to recover the private key.
     pub wrapped_private_key: Bytes64,
     /// The name of the key.
     pub key: String,

@@ -1,83 +1,97 @@
-//! `/v1/audit`: the state of the audit log, proofs, tags, and who signs it.
+//! `/v1/audit`: the audit log's status, proofs, signers and settings.
 
 use model_types::Retention;
 use serde::{Deserialize, Serialize};
 
-use crate::{Bytes64, Patch, SinkProgress, Span, SpanError, Time, Witness};
+use crate::{AuditEntry, Bytes64, Patch, SinkProgress, Span, SpanError, Time, Witness};
 
-/// The audit log, and who has a copy of it.
+/// The status of the audit log and of each node's copy.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditStatus {
     pub origin: String,
     pub size: u64,
-    /// Leaves below this are pruned.
+    /// The index of the oldest retained record. Earlier records have been pruned.
     pub minimum: u64,
     pub checkpoint_size: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub checkpoint_at: Option<Time>,
-    /// Verifies checkpoints (c2sp.org/signed-note). Empty until a slot has made it.
+    /// The public key that verifies checkpoints (c2sp.org/signed-note). Empty until the key has
+    /// been generated.
     pub log_key: String,
-    /// `ok`, `degraded`, or `failing` while uses are refused.
+    /// `ok`, `degraded` or `failing`. Cryptographic operations are rejected while the log is
+    /// `failing`.
     pub state: String,
-    /// Why it is not `ok`.
+    /// Why `state` is not `ok`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// Nodes that answer and have all leaves.
+    /// The number of reachable nodes that have a complete copy of the audit log.
     pub copies: u64,
     pub nodes: Vec<AuditCopy>,
     pub witnesses: Vec<Witness>,
     pub sinks: Vec<SinkProgress>,
 }
 
-/// Gives up the oldest leaves.
+/// A page of audit records. A page can be empty even though `next_page_token` is present.
+#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
+#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
+pub struct AuditEntries {
+    pub entries: Vec<AuditEntry>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_page_token: Option<String>,
+}
+
+/// A request to delete the oldest audit records.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PruneAudit {
-    /// The first leaf that stays.
+    /// The index of the first record to keep.
     pub before: u64,
-    /// Of the export that has them, in hexadecimal. It is recorded, not checked.
+    /// The SHA-256 hash of an export of the pruned records, in hexadecimal. The hash is recorded
+    /// but not verified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archived_sha256: Option<String>,
-    /// For leaves younger than 90 days: what the operators signed. `strongroom audit prune` makes it.
+    /// The operator-signed statement that is required to prune records less than 90 days old.
+    /// `strongroom audit prune` creates it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub statement: Option<Bytes64>,
-    /// Their Ed25519 signatures, 64 bytes each, one after another.
+    /// The operators' Ed25519 signatures of `statement`, concatenated, 64 bytes each.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signatures: Option<Bytes64>,
 }
 
-/// The log after a prune.
+/// The result of pruning the audit log.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditPruned {
-    /// Leaves below this are pruned.
+    /// The index of the oldest retained record. Earlier records have been pruned.
     pub minimum: u64,
 }
 
-/// The copy of the audit log on a node, as the leader last heard.
+/// The status of a node's copy of the audit log, as last reported to the leader.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeAudit {
     pub complete: bool,
-    /// The oldest leaf that it should have.
+    /// The index of the oldest audit record that the node should have.
     pub from: u64,
     pub missing: Vec<AuditRange>,
 }
 
-/// What one node has of the audit log.
+/// The status of one node's copy of the audit log.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditCopy {
     pub id: u64,
-    /// False, with nothing `missing`, if the node does not answer.
+    /// Whether the node has all records. If the node is unreachable, this is false and `missing` is
+    /// empty.
     pub complete: bool,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<AuditRange>,
 }
 
-/// The leaves from `from` up to, and without, `to`.
+/// A range of audit record indexes, from `from` (inclusive) to `to` (exclusive).
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditRange {
@@ -91,7 +105,7 @@ impl From<&std::ops::Range<u64>> for AuditRange {
     }
 }
 
-/// Proves that the tree of size `to` begins with that of size `from` (RFC 6962).
+/// A proof that the Merkle tree of size `from` is a prefix of the tree of size `to` (RFC 6962).
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditConsistency {
@@ -100,7 +114,7 @@ pub struct AuditConsistency {
     pub hashes: Vec<Bytes64>,
 }
 
-/// A text whose tag is wanted.
+/// A request to compute the tag (keyed hash) that represents a text in audit records.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
@@ -108,28 +122,28 @@ pub struct AuditText {
     pub text: String,
 }
 
-/// What a text looks like in records.
+/// The tags (keyed hashes) that represent a text in audit records.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditTags {
     pub tags: Vec<String>,
 }
 
-/// What leads from the operators' keys to the members' signatures under checkpoints.
+/// The chain of trust from the operators' keys to the member keys that sign checkpoints.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditSigners {
     pub members: Vec<SignedStatement>,
-    /// The changes of the operators, from the first on.
+    /// Every replacement of the operator keys, oldest first.
     pub operators: Vec<SignedStatement>,
 }
 
-/// A statement of operators.
+/// A statement signed by operators.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SignedStatement {
     pub statement: Bytes64,
-    /// Each is a public key of 32 bytes, and its signature.
+    /// Each entry is an operator's 32-byte public key followed by their signature.
     pub signed_by: Vec<Bytes64>,
 }
 
@@ -141,7 +155,8 @@ pub struct AuditSettingsPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<AuditReads>))]
     pub reads: Patch<AuditReads>,
-    /// To shorten it takes `statement` and `signatures`.
+    /// How long audit records are kept. Shortening it requires the operators' `statement` and
+    /// `signatures`.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub retention: Patch<AuditRetention>,
@@ -161,23 +176,27 @@ pub struct AuditSettingsPatch {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditSettings {
     pub reads: AuditReads,
-    /// `disk`: while there is room; a duration: at most so long; `forever`: a full disk stops uses.
+    /// How long audit records are kept: `disk` (while there is space), a maximum duration, or
+    /// `forever` (a full disk then stops cryptographic operations).
     #[cfg_attr(feature = "openapi", schema(value_type = String))]
     pub retention: AuditRetention,
     pub checkpoint_interval: Span,
     pub cosign_interval: Span,
-    /// The log is `degraded` when fewer witnesses have followed it in the last hour.
+    /// The audit log is `degraded` if fewer than this many witnesses have kept up with it in the
+    /// last hour.
     pub witnesses_required: u32,
 }
 
 model_types::words! {
-    /// Whether each read gets a leaf, or one leaf a minute counts them.
+    /// Whether each read request gets its own audit record (`noted`), or one record per minute
+    /// counts them (`counted`).
     AuditReads {
         Noted = "noted",
         Counted = "counted",
     }
 }
 
+/// An audit retention setting, serialized as `disk`, `forever` or a duration.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct AuditRetention(pub Retention);

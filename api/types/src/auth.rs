@@ -1,23 +1,9 @@
-//! `/v1/auth`: sessions, and who a caller is. And the revocation of what others have issued.
+//! `/v1/auth`: logins, the caller's identity, and revocation of externally issued credentials.
 
-use model_types::{AuthMethod, words};
+use model_types::AuthMethod;
 use serde::{Deserialize, Serialize};
 
-use crate::{Binding, Bytes64, Span, Time, Word};
-
-words! {
-    /// What a login shows.
-    LoginMethod {
-        /// `jwt`.
-        Jwt = "jwt",
-        /// `jwt`, which is the token of a service account.
-        Kubernetes = "kubernetes",
-        /// `secret`.
-        Machine = "machine",
-        /// The client certificate of the connection.
-        Certificate = "certificate",
-    }
-}
+use crate::{Binding, Bytes64, LoginMethod, Span, Time, Word};
 
 /// A credential to exchange for a session.
 #[derive(Clone, Deserialize, Eq, PartialEq, Serialize)]
@@ -25,20 +11,21 @@ words! {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Login {
     pub method: LoginMethod,
-    /// The name of the issuer that must vouch for it; any when absent.
+    /// If set, the credential must come from the issuer with this name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub issuer: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jwt: Option<String>,
-    /// The name or the id of the machine that the secret must belong to; any when absent.
+    /// If set, the secret must belong to the machine with this name or id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<String>,
-    /// A shorter life than the session would have.
+    /// Shortens the session's lifetime to this duration.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Span>,
-    /// A raw public key. The answer has `sealed` in place of `token`.
+    /// A raw public key. If set, the response contains the token encrypted to this key in `sealed`,
+    /// instead of `token`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
@@ -49,7 +36,7 @@ impl std::fmt::Debug for Login {
     }
 }
 
-/// A new session. This is the only answer that contains its token.
+/// A new session. This is the only response that contains its token.
 #[derive(Clone, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Session {
@@ -69,7 +56,7 @@ impl std::fmt::Debug for Session {
     }
 }
 
-/// Who the caller is.
+/// The identity and roles of the authenticated caller.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Caller {
@@ -80,28 +67,29 @@ pub struct Caller {
     pub groups: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
-    /// Its own, and those of its groups.
+    /// The role bindings of the caller and of the caller's groups.
     pub bindings: Vec<Binding>,
 }
 
-/// Ends all credentials and sessions that a principal got before a time.
+/// Revokes all credentials and sessions that were issued to a principal before a given time.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RevokePrincipal {
     pub principal: String,
-    /// The present when absent. It never moves back.
+    /// Credentials issued before this time are rejected. Defaults to now. An existing cutoff never
+    /// moves to an earlier time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_before: Option<Time>,
 }
 
-/// Ends one JWT or certificate, and the sessions that were made from it.
+/// Revokes one JWT or certificate, and all sessions created from it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RefuseCredential {
-    /// In hexadecimal: of the text of the JWT, or of the certificate in DER.
+    /// The SHA-256 hash of the JWT text or of the DER certificate, in hexadecimal.
     pub sha256: String,
-    /// When it ends by itself.
+    /// The credential's own expiry time.
     pub until: Time,
 }

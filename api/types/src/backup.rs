@@ -1,11 +1,11 @@
-//! Backups, and the tombstones that keep forbidden keys out of a restored cluster.
+//! Backups, and the tombstones that stop a restore from reviving disabled or destroyed keys.
 
 use model_types::words;
 use serde::{Deserialize, Serialize};
 
 use crate::{Compromise, NodeId, Time};
 
-/// Whom to encrypt a backup for.
+/// A request to create an encrypted backup.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -21,7 +21,7 @@ pub struct BackupStatus {
     /// When the newest backup was written and read back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_verified_at: Option<Time>,
-    /// The last log entry in the newest backup.
+    /// The index of the last Raft log entry in the newest backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub index: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -42,21 +42,22 @@ pub struct BackupStatus {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Tombstones {
-    /// 2 if the list records compromises, deactivations and suspensions. Absent in version 1.
+    /// The format version of the list: 2 if it records compromises, deactivations and suspensions.
+    /// Absent in version 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// The list is complete up to this log entry.
+    /// The list includes all changes up to this Raft log index.
     pub index: u64,
     pub cluster_id: String,
     pub lineage_id: String,
     pub tombstones: Vec<Tombstone>,
-    /// Present when more follow: the `page_token` of the next page.
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
 }
 
 impl Tombstones {
-    /// The newest version of the list.
+    /// The newest format version of the tombstone list.
     pub const VERSION: u32 = 2;
 }
 
@@ -65,7 +66,7 @@ impl Tombstones {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Tombstone {
     pub key_id: String,
-    /// The whole key when absent.
+    /// The affected key version. Absent if the tombstone applies to the whole key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
     pub state: TombstoneState,
@@ -75,7 +76,9 @@ pub struct Tombstone {
     pub compromised: Option<Compromise>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deactivated: bool,
-    /// It is only compromised, deactivated or else suspended: `state` is `disabled` for readers of version 1.
+    /// Whether the key or version can still decrypt and verify, because it is only compromised,
+    /// deactivated or suspended. `state` is then `disabled` for the sake of readers of format
+    /// version 1.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub still_processes: bool,
 }

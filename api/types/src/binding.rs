@@ -1,11 +1,11 @@
-//! `/v1/bindings` and `/v1/cluster/bindings`: who holds which role.
+//! `/v1/bindings` and `/v1/cluster/bindings`: role bindings.
 
 use model_types::TokenRole;
 use serde::{Deserialize, Serialize};
 
 use crate::{Time, Word};
 
-/// A role to give.
+/// A request to grant a role to a principal or group.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -13,7 +13,7 @@ pub struct CreateBinding {
     /// `token:<id>`, `user:<issuer>/<subject>`, `service:<issuer>/<subject>`, `machine:<id or name>` or
     /// `group:<issuer>/<name>`.
     pub subject: String,
-    /// `operator` is bound at the cluster only.
+    /// The role to grant. `operator` can only be granted at cluster scope.
     pub role: TokenRole,
 }
 
@@ -27,7 +27,8 @@ pub struct Binding {
     pub role: Word<TokenRole>,
     /// `cluster` or `namespace:<name>`.
     pub scope: String,
-    /// The upgrade made it, for a token of an operator who could give every role until then.
+    /// Whether an upgrade created this binding, so that an operator token kept its ability to grant
+    /// every role.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub inherited: bool,
     pub created_at: Time,
@@ -39,7 +40,7 @@ pub struct Binding {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Bindings {
     pub bindings: Vec<Binding>,
-    /// Present when more follow: the `page_token` of the next page.
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
 }

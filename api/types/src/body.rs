@@ -1,5 +1,5 @@
-//! Bodies in JSON. What is wrong with one is named by its place, and never echoed: any value may be a secret
-//! in the wrong place.
+//! Parses JSON request bodies. Errors name the invalid field but never repeat its value, which
+//! could be a misplaced secret.
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -7,35 +7,37 @@ use serde_json::value::RawValue;
 
 use crate::{Input, Items};
 
-/// What is wrong with a body, for its sender.
+/// Explains to the client why a request body is invalid.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Malformed(pub String);
 
-/// Some editors and shells begin a file with it; it says nothing that JSON does not.
+/// Some editors and shells write this UTF-8 prefix at the start of a file. The parser ignores it.
 const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
+/// Parses a request body, which must be a JSON object in UTF-8.
 pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Malformed> {
     let body = body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(body);
     if matches!(body, [0xff, 0xfe, ..] | [0xfe, 0xff, ..] | [_, 0, ..] | [0, _, ..]) {
         return Err(Malformed("the body is UTF-16: send it as UTF-8".into()));
     }
-    // serde reads an array as a struct's fields in order; the contract has objects only.
+    // serde would also accept an array as a struct, but the API only allows objects.
     if body.trim_ascii_start().first() != Some(&b'{') {
         return Err(Malformed("the body must be a JSON object".into()));
     }
     serde_json::from_slice(body).map_err(|_| {
-        // Parsed a second time for the path of what is wrong, which costs too much for good bodies.
+        // Parse again to find the path of the invalid field. Tracking paths is too slow to do for
+        // valid bodies.
         let mut deserializer = serde_json::Deserializer::from_slice(body);
         let detail = match serde_path_to_error::deserialize::<_, T>(&mut deserializer) {
             Err(error) => explain(&error.path().to_string(), &error.inner().to_string()),
-            Ok(_) => "something follows the JSON object".to_owned(),
+            Ok(_) => "unexpected data follows the JSON object".to_owned(),
         };
         Malformed(detail)
     })
 }
 
-/// One item or many. What is wrong with one of many is a problem of that item.
+/// Parses a single item or a batch. An invalid item in a batch does not fail the other items.
 pub fn parse_items<T: DeserializeOwned>(
     body: &[u8],
 ) -> Result<Input<Result<T, Malformed>>, Malformed> {
@@ -46,7 +48,8 @@ pub fn parse_items<T: DeserializeOwned>(
         }
         Err(malformed) => malformed,
     };
-    // Read a second time, item by item, which costs too much for good bodies.
+    // Parse again item by item to isolate the invalid items. This is too slow to do for valid
+    // bodies.
     let body = body.strip_prefix(BYTE_ORDER_MARK).unwrap_or(body);
     let Ok(Batch { batch: Items(batch) }) = serde_json::from_slice(body) else {
         return Err(malformed);
@@ -55,7 +58,7 @@ pub fn parse_items<T: DeserializeOwned>(
         let at = format!("batch[{index}]");
         let item = item.get();
         if !item.starts_with('{') {
-            return Err(Malformed(format!("`{at}` is a JSON object")));
+            return Err(Malformed(format!("`{at}` must be a JSON object")));
         }
         let mut deserializer = serde_json::Deserializer::from_str(item);
         serde_path_to_error::deserialize::<_, T>(&mut deserializer).map_err(|error| {
@@ -74,7 +77,7 @@ struct Batch<'a> {
     batch: Items<&'a RawValue>,
 }
 
-/// serde's message without the value it complains of, and with the place.
+/// Removes the offending value from serde's error message, and adds the path of the field.
 fn explain(path: &str, message: &str) -> String {
     let message = ["invalid type: ", "invalid value: ", "invalid length ", "unknown variant "]
         .iter()
@@ -85,7 +88,7 @@ fn explain(path: &str, message: &str) -> String {
     if path == "." { message } else { format!("`{path}`: {message}") }
 }
 
-/// Without the names of our types.
+/// Replaces Rust type names in an error message with plain descriptions.
 fn in_words(message: &str) -> String {
     let Some((before, expected)) = message.split_once("expected ") else {
         return message.to_owned();

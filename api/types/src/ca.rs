@@ -8,23 +8,24 @@ use crate::{Span, Time};
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ClusterCa {
-    /// CA certificates in PEM. The one that issues now is the first.
+    /// The CA certificates in PEM. The currently issuing CA comes first.
     pub bundle: String,
-    /// During a rotation: when the next CA begins to issue.
+    /// When the new CA starts issuing certificates. Present only during a CA rotation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_issues_from: Option<Time>,
-    /// After a rotation: when the former CA leaves the bundle at the latest.
+    /// The latest time at which the previous CA is removed from the bundle. Present only after a CA
+    /// rotation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub former_until: Option<Time>,
 }
 
-/// When the new CA begins to issue certificates.
+/// A request to replace the cluster's CA.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RotateCa {
-    /// How long callers have to install the new bundle before the new CA issues; one day when
-    /// absent.
+    /// How long clients have to install the new bundle before the new CA starts issuing
+    /// certificates. Defaults to one day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Span>,
 }

@@ -1,17 +1,17 @@
-//! X.509: requests and certificates that a key signs, and chains that are stored with it.
+//! X.509 signing requests, self-signed certificates, and certificate chains stored with a key.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{Span, Time};
 
-/// A certificate signing request to make for the primary version.
+/// A request to create a certificate signing request for the key's primary version.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CsrRequest {
-    /// Such as `CN=shop,O=Example`.
+    /// The subject's distinguished name, such as `CN=shop,O=Example`.
     pub subject: String,
-    /// Alternative names. Each begins with `dns:`, `ip:`, `uri:` or `email:`.
+    /// Subject alternative names. Each begins with `dns:`, `ip:`, `uri:` or `email:`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub san: Vec<String>,
 }
@@ -20,58 +20,60 @@ pub struct CsrRequest {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Csr {
-    /// PEM.
+    /// The certificate signing request in PEM.
     pub csr: String,
     /// The name of the key.
     pub key: String,
     pub version: u32,
 }
 
-/// One of two things. `self_signed` is a use of the key, needs the role `user`, and stores nothing.
+/// Set either `self_signed` to sign a certificate, or `pem` to store a chain. `self_signed` is a
+/// cryptographic operation: it requires the `user` role and stores nothing.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CertificateRequest {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub self_signed: Option<SelfSigned>,
-    /// A chain to store, in place of an earlier one, with the version whose certificate comes first in it.
+    /// A PEM certificate chain to store with the key version that matches its first certificate.
+    /// Replaces that version's previous chain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pem: Option<String>,
 }
 
-/// A certificate that the primary version signs for itself.
+/// The parameters of a self-signed certificate for the key's primary version.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SelfSigned {
-    /// Such as `CN=shop,O=Example`.
+    /// The subject's distinguished name, such as `CN=shop,O=Example`.
     pub subject: String,
-    /// Alternative names. Each begins with `dns:`, `ip:`, `uri:` or `email:`.
+    /// Subject alternative names. Each begins with `dns:`, `ip:`, `uri:` or `email:`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub san: Vec<String>,
     pub ttl: Span,
-    /// Whether it may sign certificates.
+    /// Whether to create a CA certificate, which can sign other certificates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub ca: bool,
 }
 
-/// The certificate of a version, and those that follow it in its chain.
+/// The certificate chain of a key version.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Certificate {
-    /// PEM.
+    /// The certificate and the rest of its chain, in PEM.
     pub certificate: String,
     pub version: u32,
     pub subject: String,
     pub not_after: Time,
 }
 
-/// A page of the chains that are stored with a key, by version.
+/// A page of chains that are stored with a key, by version.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Certificates {
     pub certificates: Vec<Certificate>,
-    /// Present when more follow: the `page_token` of the next page.
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
 }

@@ -7,59 +7,64 @@ use crate::{
     RecoveryKitStatus, Span, Succession,
 };
 
-/// The cluster, its nodes, and what it can lose.
+/// The status of the cluster and its nodes, and how many failures it can tolerate.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ClusterStatus {
     pub cluster_id: String,
     pub lineage_id: String,
-    /// With `consistency=stale`: how long ago the node that answers last heard from a leader. What changed since
-    /// then is missing.
+    /// With `consistency=stale`, how long ago the responding node last heard from a leader. Later
+    /// changes are not included.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub age: Option<Span>,
-    /// `null` during an election.
+    /// The id of the leader, or `null` during an election.
     #[cfg_attr(feature = "openapi", schema(required = true))]
     pub leader: Option<NodeId>,
     pub term: u64,
     pub commit_index: u64,
-    /// The format of the state that is in force.
+    /// The state format (storage version) that the cluster currently uses.
     pub format: u32,
-    /// The next format and the members that delay the switch. Absent when no newer format is known.
+    /// The pending upgrade of the state format. Absent if no newer format is known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format_switch: Option<FormatSwitch>,
     pub kek: Kek,
     pub nodes: Vec<NodeStatus>,
     pub survives: Survives,
-    /// Nodes that have the whole audit log. Absent where there is no log, or no leader to ask them.
+    /// The number of nodes that have a complete audit log. Absent if there is no audit log or no
+    /// leader.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit_copies: Option<u32>,
     /// The recovery kits, and whether the active epoch of the KEK is wrapped to each.
     #[serde(default)]
     pub recovery_kits: Vec<RecoveryKitStatus>,
-    /// The cluster that this one replaced. Absent when it was neither restored nor recovered.
+    /// The cluster from which this cluster was restored or recovered, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succession: Option<Succession>,
     /// Absent when no node is configured to make backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backups: Option<BackupStatus>,
-    /// Lost HSMs, and how many versions each of them can still open.
+    /// Lost HSMs, and how many key versions each can still decrypt.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exposures: Vec<Exposure>,
-    /// Absent when a person founded the cluster with `strongroom init`.
+    /// The status of auto-bootstrap. Absent if the cluster was created manually with `strongroom
+    /// init`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub installation: Option<Installation>,
-    /// Up to 100 keys that the rotation after a restore or a lost HSM left to their owners.
+    /// Up to 100 keys that their owners must rotate, because the automatic rotation after a restore
+    /// or a lost HSM skipped them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keys_to_rotate: Vec<KeyToRotate>,
-    /// Up to 100 keys that a lost HSM exposes, and that their owners must mark compromised or accept.
+    /// Up to 100 keys exposed by a lost HSM. Their owners must mark them as compromised or accept
+    /// the exposure.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exposed_keys: Vec<KeyToRotate>,
-    /// Absent when nothing was destroyed in format 4 or later.
+    /// The most recent destruction of key material. Absent if there has been none since the upgrade
+    /// to state format 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_destruction: Option<LastDestruction>,
 }
 
-/// A key that the cluster left to its owner after a restore, a recovery or a lost HSM.
+/// A key that needs action from its owner after a restore, a recovery or the loss of an HSM.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyToRotate {
@@ -67,7 +72,7 @@ pub struct KeyToRotate {
     pub name: String,
 }
 
-/// How many nodes and how many zones the cluster can lose at once, from now, and still serve.
+/// How many more nodes, or zones, can fail at the same time without making the cluster unavailable.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Survives {
@@ -75,12 +80,12 @@ pub struct Survives {
     pub zones: u32,
 }
 
-/// The node that is to lead; in the answer, the node that leads.
+/// In a request, the node that should become leader. In the response, the new leader.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct TransferLeader {
-    /// The next leader; any healthy node when absent.
+    /// The next leader. Defaults to any healthy node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<NodeId>,
 }
@@ -89,6 +94,6 @@ pub struct TransferLeader {
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Snapshot {
-    /// The last log entry in the snapshot.
+    /// The index of the last Raft log entry in the snapshot.
     pub index: u64,
 }

@@ -1,7 +1,7 @@
-//! Objects of a request in which each name has one value.
+//! Deserializes JSON objects, rejecting duplicate keys that have different values.
 //!
-//! JSON leaves open what two values of one name mean, and most readers take the last one. Whoever checked the
-//! request on its way here may have read the other.
+//! JSON does not define which duplicate wins. Most parsers take the last, but a proxy that
+//! inspected the request may have seen the first.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -10,9 +10,9 @@ use std::marker::PhantomData;
 
 use serde::de::{Deserialize, Deserializer, Error, MapAccess, Visitor};
 
-use crate::patch::Patch;
+use crate::Patch;
 
-/// For `#[serde(deserialize_with)]`: `null` is none.
+/// Deserializes an optional map without conflicting duplicate keys. `null` becomes `None`.
 pub(crate) fn optional<'de, D, V>(deserializer: D) -> Result<Option<BTreeMap<String, V>>, D::Error>
 where
     D: Deserializer<'de>,
@@ -21,7 +21,7 @@ where
     Ok(Option::<Distinct<V>>::deserialize(deserializer)?.map(|Distinct(map)| map))
 }
 
-/// For `#[serde(deserialize_with)]`.
+/// Deserializes a map patch without conflicting duplicate keys. `null` becomes `Patch::Clear`.
 pub(crate) fn patch<'de, D, V>(deserializer: D) -> Result<Patch<BTreeMap<String, V>>, D::Error>
 where
     D: Deserializer<'de>,

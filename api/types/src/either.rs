@@ -1,4 +1,4 @@
-//! JSON objects with one of two shapes, told apart by their first field.
+//! Deserializes JSON objects that have one of two shapes, distinguished by their first field.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -7,7 +7,7 @@ use std::marker::PhantomData;
 use serde::de::value::{CowStrDeserializer, MapAccessDeserializer};
 use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, Visitor};
 
-/// `{"<name>": T}`, or the fields of `U`.
+/// Either a single-field object `{"<name>": T}`, or an object with the fields of `U`.
 pub(crate) enum Either<T, U> {
     Named(T),
     Fields(U),
@@ -51,14 +51,14 @@ impl<'de, T: Deserialize<'de>, U: Deserialize<'de>> Visitor<'de> for Shape<T, U>
         match map.next_key::<Cow<'de, str>>()? {
             None => Ok(Either::Named(value)),
             Some(other) => Err(A::Error::custom(format_args!(
-                "unknown field `{other}`, `{}` stands alone",
+                "unknown field `{other}`, `{}` must be the only field",
                 self.name
             ))),
         }
     }
 }
 
-/// Puts the field name that was read ahead back in front of its map.
+/// A `MapAccess` that yields an already consumed first key, followed by the rest of the map.
 struct Prepend<'de, A> {
     first: Option<Cow<'de, str>>,
     rest: A,

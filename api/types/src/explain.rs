@@ -1,22 +1,23 @@
-//! `/v1/explain` and `/v1/who-can`: why something is permitted, and to whom.
+//! `/v1/explain` and `/v1/who-can`: why a request is allowed or denied, and who may make it.
 
 use model_types::{Algorithm, AuthMethod, Export, Purpose, TokenRole};
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
 
-/// A call that is decided and not made.
+/// A hypothetical request whose authorization is evaluated without performing it.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Explain {
-    /// The caller when absent.
+    /// The principal to evaluate. Defaults to the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub principal: Option<String>,
-    /// `group:<issuer>/<name>`. When absent, those with which the principal was last seen.
+    /// The principal's groups, each as `group:<issuer>/<name>`. Defaults to the groups last
+    /// recorded for the principal.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub groups: Option<Vec<String>>,
-    /// An action of the schema.
+    /// The name of an action in the policy schema.
     pub action: String,
     /// The name of the key, for an action on a key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -25,7 +26,7 @@ pub struct Explain {
     pub context: Option<CallContext>,
 }
 
-/// What policies may know of a call.
+/// The attributes of a request that policy conditions can read.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -34,15 +35,15 @@ pub struct CallContext {
     pub method: Option<AuthMethod>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mfa: Option<bool>,
-    /// An IP address.
+    /// The IP address that the request comes from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub source: Option<String>,
-    /// The present when absent.
+    /// The time of the request. Defaults to now.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub now: Option<Time>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forwarded: Option<bool>,
-    /// As text.
+    /// The additional authenticated data, as plain text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub aad: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -59,25 +60,26 @@ pub struct CallContext {
     pub roles: Option<Vec<TokenRole>>,
 }
 
-/// A decision and its reasons.
+/// An authorization decision and its reasons.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Explanation {
     /// `allow` or `deny`.
     pub decision: String,
-    /// What decided: the forbids where there are any, else the bindings and policies that permit.
+    /// The matching `forbid` policies if there are any, otherwise the role bindings and policies
+    /// that permit the request.
     pub by: Vec<Reason>,
     pub forbids: Vec<Reason>,
-    /// Always empty: there are no grants yet.
+    /// Reserved for future use. Always empty.
     pub grants: Vec<String>,
-    /// What a policy asks for that `context` left out. The decision may depend on it.
+    /// Attributes that a policy reads but that `context` omits. The decision may depend on them.
     pub missing_context: Vec<String>,
-    /// What denies besides policies, such as a frozen namespace.
+    /// A reason for denial other than a policy, such as a frozen namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
 }
 
-/// A policy or a binding that matches.
+/// A policy or role binding that matches the request.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Reason {
@@ -85,18 +87,19 @@ pub struct Reason {
     pub scope: String,
     /// `permit` or `forbid`.
     pub effect: String,
-    /// Of a binding.
+    /// The granted role, if the match is a role binding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
-    /// Of a policy, for those who may read it.
+    /// The policy text, if the match is a policy that the caller may read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
-    /// Its evaluation failed. Such a forbid forbids.
+    /// Whether evaluating the policy failed. A `forbid` policy that fails to evaluate denies the
+    /// request.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub erred: bool,
 }
 
-/// An action for which those are listed who may do it.
+/// A request to list the principals and groups that may perform an action.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -104,38 +107,41 @@ pub struct WhoCan {
     pub action: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// With it, conditions on what it says are evaluated.
+    /// If set, policy conditions on these request attributes are evaluated.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub context: Option<CallContext>,
-    /// Also list the principals that were seen in these groups within 90 days.
+    /// Also list the principals that authenticated as members of a permitted group in the last 90
+    /// days.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub seen: bool,
 }
 
-/// Those who may.
+/// The principals and groups that may perform an action.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Permitted {
     pub subjects: Vec<PermittedSubject>,
-    /// There are more than the 10,000 that are listed.
+    /// Whether the list was truncated to 10,000 entries.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_cut: bool,
 }
 
-/// One way in which somebody may.
+/// A principal or group, with the role binding or policy that grants it access.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PermittedSubject {
-    /// A principal, a group, `*` for everybody, or `token:*`, `user:*`, `service:*` for all of a kind.
+    /// A principal, a group, `*` for all principals, or `token:*`, `user:*` or `service:*` for all
+    /// principals of one type.
     pub subject: String,
-    /// `binding`, `policy`, or the group in which the principal was seen.
+    /// How the subject gets access: `binding`, `policy`, or the name of a group that the principal
+    /// belongs to.
     pub via: String,
     /// The id of the binding or the policy.
     pub by: String,
     pub scope: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
-    /// It depends on a condition of this policy, or on a forbid that may match.
+    /// Whether access depends on a policy condition, or on a `forbid` policy that may match.
     pub conditional: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,

@@ -16,7 +16,8 @@ pub trait Extension: Default + PartialEq {
     /// The member's name in JSON.
     const FIELD: &'static str;
 
-    /// The member is then omitted, so older servers accept the request.
+    /// Whether the extension has its default value. It is then omitted from the JSON, so that older
+    /// servers accept the request.
     fn is_default(&self) -> bool {
         *self == Self::default()
     }
@@ -69,7 +70,7 @@ impl<'de, T: Deserialize<'de>, E: Extension + Deserialize<'de>> Visitor<'de>
     }
 }
 
-/// Passes on all members except the extension, which it keeps.
+/// A `MapAccess` that extracts the extension member and yields all other members.
 struct BaseFields<A, E> {
     map: A,
     extension: Option<E>,

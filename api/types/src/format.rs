@@ -1,21 +1,21 @@
-//! The switch to a newer format of the state.
+//! The status of an upgrade to a newer state format.
 
 use serde::{Deserialize, Serialize};
 
 use crate::NodeId;
 use model_types::words;
 
-/// The switch to a newer format of the stored state.
+/// A pending upgrade of the format in which the cluster stores its state.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct FormatSwitch {
-    /// The next format.
+    /// The state format that the cluster will upgrade to.
     pub to: u32,
-    /// The members that delay the switch. Empty when the switch is about to happen.
+    /// The members that block the format upgrade. Empty if the upgrade is about to happen.
     pub waits_for: Vec<FormatWait>,
 }
 
-/// A member that delays the switch.
+/// A member that blocks the upgrade of the state format.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct FormatWait {
@@ -24,11 +24,11 @@ pub struct FormatWait {
 }
 
 words! {
-    /// Why a member delays the switch.
+    /// Why a member blocks the upgrade of the state format.
     FormatWaitReason {
-        /// The member does not answer the leader.
+        /// The member does not respond to the leader.
         NoAnswer = "no_answer",
-        /// The member reads older formats only.
+        /// The member runs a release that does not support the new state format.
         ReadsOlder = "reads_older",
         ..Unknown
     }

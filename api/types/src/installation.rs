@@ -1,24 +1,25 @@
-//! How a cluster that its nodes founded admits members, and what an operator still has to do.
+//! The status of auto-bootstrap, in which nodes form a cluster without an operator.
 
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
 
-/// The state of a cluster that its nodes founded by themselves.
+/// The status of a cluster that its nodes bootstrapped automatically.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Installation {
-    /// The founding node made the operator key. Anyone with the shared secret has this key until
-    /// `strongroom init` replaces it.
+    /// Whether the operator key is the one generated during bootstrap. Anyone with the shared
+    /// secret has this key until `strongroom init` replaces it.
     pub operator_key_made: bool,
-    /// The first token is unused: `strongroom init` prints it.
+    /// Whether the cluster's initial token is still unused. `strongroom init` prints the token.
     pub first_token_waits: bool,
-    /// The grant that admits expected members without an operator. Absent when it has ended.
+    /// The grant that lets the expected nodes join without operator approval. Absent once it has
+    /// ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grant: Option<InstallationGrant>,
 }
 
-/// The grant that admits the expected members of a cluster that founded itself.
+/// The grant that lets the expected nodes join an automatically bootstrapped cluster.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct InstallationGrant {

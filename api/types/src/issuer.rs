@@ -1,4 +1,4 @@
-//! `/v1/issuers`: those who vouch for callers.
+//! `/v1/issuers`: the identity providers and CAs whose credentials the cluster accepts.
 
 use std::collections::BTreeMap;
 
@@ -7,35 +7,37 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Extension, SecretText, Span, Time, Word};
 
-/// An issuer to create or to replace. A change ends the sessions that it vouched for.
+/// An issuer to create or replace. Changing an issuer ends all sessions created from its
+/// credentials.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PutIssuer {
     pub kind: IssuerKind,
-    /// The `iss` of its JWTs. Keys are found from it by OpenID Connect discovery.
+    /// The `iss` claim of the issuer's JWTs. Signing keys are fetched from this URL by OpenID
+    /// Connect discovery.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
-    /// Where its keys are, if that is on another host.
+    /// The URL of the issuer's JWKS, if it is on a different host than `url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jwks_url: Option<String>,
-    /// A JWT must name one of them in `aud`.
+    /// The accepted audiences. A JWT's `aud` claim must contain one of them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub audiences: Vec<String>,
-    /// Public keys as JWKs. With them nothing is fetched.
+    /// The issuer's public keys as JWKs. If set, no keys are fetched.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Vec<Object>>))]
     pub keys: Option<Vec<serde_json::Value>>,
-    /// How often keys are fetched; `15m` when absent.
+    /// How often keys are fetched. Defaults to `15m`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub refresh: Option<Span>,
-    /// How long fetched keys stay in force while fetching fails; `24h` when absent.
+    /// How long fetched keys remain valid while refreshing them fails. Defaults to `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stale_for: Option<Span>,
-    /// How long after its `iat` a JWT is accepted, however late it expires; `1h` when absent.
+    /// How long after its `iat` time a JWT is accepted, even if it expires later. Defaults to `1h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub max_age: Option<Span>,
-    /// All when absent.
+    /// The accepted signature algorithms. Defaults to all supported algorithms.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub algorithms: Vec<JwtAlgorithm>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -44,38 +46,42 @@ pub struct PutIssuer {
     pub groups: Option<IssuerGroups>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mfa: Option<IssuerMfa>,
-    /// The authorities of client certificates.
+    /// The root CAs that client certificates must chain to, in PEM.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roots_pem: Option<String>,
-    /// Client certificates are SPIFFE SVIDs of this domain.
+    /// If set, client certificates must be SPIFFE SVIDs of this trust domain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub trust_domain: Option<String>,
-    /// The authorities to trust when keys are fetched, in place of the system's.
+    /// The CAs to trust when fetching keys, in PEM. Replaces the system trust store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_pem: Option<String>,
-    /// Its tokens are good for a login only, at which Kubernetes is asked about them.
+    /// If true, the issuer's tokens can only be used to log in, and each login is verified with a
+    /// Kubernetes TokenReview.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub review: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login: Option<IssuerLogin>,
 }
 
-/// Further settings of an issuer of JWTs.
+/// Additional settings of a JWT issuer.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct IssuerOptions {
-    /// Rejects a JWT that lacks `groups.claim`. Set it if a policy forbids something to one of the groups.
+    /// Rejects JWTs that lack the claim named by `groups.claim`. Set this if a `forbid` policy
+    /// refers to one of the issuer's groups.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub require_groups: bool,
-    /// Only claimed groups that match one of these patterns count; `*` matches any text. All count when absent.
+    /// If set, groups in the JWT are ignored unless they match one of these patterns. `*` matches
+    /// any text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub groups_filter: Vec<String>,
     /// If `subject.claim` is `email`: whether a JWT must have `email_verified`. When absent, it is true for a new
     /// issuer, and an existing one keeps its value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub require_verified_email: Option<bool>,
-    /// For providers that require a secret from the public client of `login`. Anyone can read it.
+    /// The OAuth client secret for `login`, for providers that require one from public clients.
+    /// Anyone can read it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_secret: Option<String>,
 }
@@ -97,19 +103,19 @@ pub struct CheckCredential {
     pub certificate_pem: Option<String>,
 }
 
-/// Whether an issuer accepts a credential now, and as whom.
+/// Whether an issuer currently accepts a credential, and which principal the credential identifies.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CredentialCheck {
     pub accepted: bool,
-    /// Why it is rejected, for people. The text may change.
+    /// A human-readable reason why the credential is rejected. The wording may change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub principal: Option<String>,
     pub groups: Vec<String>,
     pub mfa: bool,
-    /// When it stops being accepted.
+    /// When the credential stops being accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
     /// Why an accepted credential may not have the expected rights.
@@ -117,36 +123,38 @@ pub struct CredentialCheck {
     pub warnings: Vec<String>,
 }
 
-/// How an issuer's credentials name a principal.
+/// Selects the part of a credential that names the principal.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct IssuerSubject {
-    /// When absent: `user` for `jwt` and for e-mail addresses, else `service`.
+    /// The principal type. Defaults to `user` for `jwt` issuers and for email addresses, otherwise
+    /// `service`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub r#type: Option<SubjectType>,
-    /// Of a JWT: a name, a path such as `a.b`, or a JSON pointer; `sub` when absent.
+    /// The JWT claim that names the principal: a name, a path such as `a.b`, or a JSON pointer.
+    /// Defaults to `sub`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<String>,
-    /// Of a certificate; `uri` when absent.
+    /// The certificate field that names the principal. Defaults to `uri`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<SubjectSource>,
 }
 
-/// How an issuer's credentials name groups.
+/// Maps a credential's claims or subject to groups.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct IssuerGroups {
-    /// Of a JWT: a name, a path such as `a.b`, or a JSON pointer.
+    /// The JWT claim that lists the groups: a name, a path such as `a.b`, or a JSON pointer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim: Option<String>,
-    /// From a pattern of subjects, in which `*` stands for any text, to their group.
+    /// Maps subject patterns to group names. In a pattern, `*` matches any text.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub patterns: BTreeMap<String, String>,
 }
 
-/// What in a JWT means a second factor.
+/// The `amr` and `acr` claim values that indicate multi-factor authentication.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -157,19 +165,19 @@ pub struct IssuerMfa {
     pub acr: Vec<String>,
 }
 
-/// How `strongroom login` asks an issuer for a JWT.
+/// The OAuth client that `strongroom login` uses to get a JWT from the issuer.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct IssuerLogin {
-    /// Of a public client.
+    /// The id of a public OAuth client.
     pub client_id: String,
-    /// `openid` when absent.
+    /// The OAuth scopes to request. Defaults to `openid`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scopes: Vec<String>,
 }
 
-/// Somebody who vouches for callers.
+/// An identity provider or CA whose credentials the cluster accepts.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Issuer {
@@ -182,11 +190,11 @@ pub struct Issuer {
     pub jwks_url: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub audiences: Vec<String>,
-    /// Those in force, as JWKs.
+    /// The issuer's current signing keys, as JWKs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[cfg_attr(feature = "openapi", schema(value_type = Vec<Object>))]
     pub keys: Vec<serde_json::Value>,
-    /// Present where keys are fetched.
+    /// The result of the latest key fetch. Absent if the issuer's keys are not fetched.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys_state: Option<KeysState>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -215,22 +223,23 @@ pub struct Issuer {
     pub login: Option<IssuerLogin>,
     #[serde(default, skip_serializing_if = "Extension::is_default")]
     pub options: IssuerOptions,
-    /// Unsafe or ineffective settings, skipped keys and failing token reviews, for people.
+    /// Human-readable warnings about unsafe or ineffective settings, skipped keys and failing token
+    /// reviews.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     pub revision: u64,
 }
 
-/// How fetching the keys of an issuer went.
+/// The result of the latest attempt to fetch an issuer's signing keys.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeysState {
-    /// The last success.
+    /// When the keys were last fetched successfully.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fetched_at: Option<Time>,
-    /// The node that tried last.
+    /// The id of the node that last tried to fetch the keys.
     pub by: u64,
-    /// Why that failed.
+    /// Why the last fetch failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
@@ -240,12 +249,12 @@ pub struct KeysState {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Issuers {
     pub issuers: Vec<Issuer>,
-    /// Present when more follow: the `page_token` of the next page.
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
 }
 
-/// An issuer at which people can log in.
+/// An issuer that supports interactive login.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LoginIssuer {
@@ -254,13 +263,13 @@ pub struct LoginIssuer {
     pub kind: Word<IssuerKind>,
     pub url: String,
     pub client_id: String,
-    /// Some providers require it even from a public client.
+    /// The OAuth client secret, which some providers require even from a public client.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub client_secret: Option<String>,
     pub scopes: Vec<String>,
 }
 
-/// The issuers that have `login`.
+/// The issuers that support interactive login.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LoginIssuers(pub Vec<LoginIssuer>);

@@ -5,25 +5,25 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Bytes64, NodeId, Time, Word};
 
-/// The nodes that wait for an approval.
+/// The nodes that are waiting for approval to join the cluster.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Joins {
     pub joins: Vec<Join>,
 }
 
-/// A node that waits for its approval.
+/// A node that is waiting for approval to join the cluster.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Join {
-    /// The number that the node will have.
+    /// The node id that the node will get.
     pub id: String,
     pub name: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
     #[cfg_attr(feature = "openapi", schema(value_type = MemberRole))]
     pub role: Word<MemberRole>,
-    /// Compare it with the fingerprint that the joining node printed.
+    /// The joining node's fingerprint. Compare it with the one that the node printed.
     pub fingerprint: String,
     /// The bytes that operators sign to admit the node.
     pub statement: Bytes64,
@@ -31,7 +31,8 @@ pub struct Join {
     /// The member of the same name that is removed when this node is admitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub replaces: Option<NodeId>,
-    /// The member that verified that the node's slot unwraps with its enrolment key.
+    /// The member that verified that the joining node's HSM can unwrap with the node's enrolment
+    /// key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proved_to: Option<NodeId>,
 }
@@ -41,9 +42,8 @@ pub struct Join {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Approve {
-    /// The `statement` of the join that is approved.
+    /// The `statement` field of the join request to approve.
     pub statement: Bytes64,
-    /// Ed25519 signatures of as many operators as must sign for a member, concatenated, 64 bytes
-    /// each.
+    /// Ed25519 signatures from the required number of operators, concatenated, 64 bytes each.
     pub signature: Bytes64,
 }

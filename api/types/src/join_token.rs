@@ -15,23 +15,24 @@ pub struct CreateJoinToken {
     /// A pattern for the node names that may use the token; `*` matches any characters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name_pattern: Option<String>,
-    /// The only zone that may use the token; any zone when absent.
+    /// The only zone that may use the token. Defaults to any zone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// `voter` when absent.
+    /// The Raft role of nodes that join with the token. Defaults to `voter`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<MemberRole>,
-    /// How many nodes may join with the token; one when absent.
+    /// How many nodes may join with the token. Defaults to one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uses: Option<u32>,
     /// How long the token is valid, at most `168h`.
     pub ttl: Span,
-    /// `true` is refused: create the token first, then send a signed grant for it.
+    /// Must not be `true`. To approve nodes automatically, create the token and then submit a
+    /// signed grant for it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub auto_approve: Option<bool>,
 }
 
-/// A new join token. This is the only answer that contains the token itself.
+/// A new join token. This is the only response that contains the token itself.
 #[derive(Clone, Deserialize, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct JoinToken {
@@ -71,14 +72,14 @@ pub struct JoinTokenStatus {
     pub auto_approve: bool,
 }
 
-/// A grant, signed by operators, with which a join token admits nodes.
+/// An operator-signed grant that lets nodes with a join token join without individual approval.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct GrantJoins {
-    /// The nodes that the token admits, and the public half of the key that admits them.
+    /// The signed statement. It describes the nodes that may join, and contains the public key that
+    /// verifies their admission.
     pub statement: Bytes64,
-    /// Ed25519 signatures of as many operators as must sign for a member, concatenated, 64 bytes
-    /// each.
+    /// Ed25519 signatures from the required number of operators, concatenated, 64 bytes each.
     pub signatures: Bytes64,
 }

@@ -5,54 +5,56 @@ use serde::{Deserialize, Serialize};
 
 use crate::{NodeId, Time};
 
-/// An epoch of the key-encryption key (KEK): the active one, or the one that a rotation began.
+/// An epoch (generation) of the key-encryption key (KEK): either the active epoch, or the new one
+/// during a rotation.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Kek {
     pub epoch: u32,
     pub state: KekState,
-    /// The number of slots that hold it.
+    /// The number of HSM slots that hold this KEK.
     pub copies: u32,
-    /// The number of zones that these slots are in.
+    /// The number of zones with an HSM slot that holds this KEK.
     pub sites: u32,
-    /// Wrapped blobs already under this epoch, of `total`.
+    /// How many of the `total` wrapped keys are already wrapped under this KEK.
     pub rewrapped: u64,
     pub total: u64,
-    /// All blobs ever wrapped under this epoch. Absent in the answer to a rotation.
+    /// How many times this KEK has wrapped a key. Absent in the response to a rotation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wraps: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub made_at: Option<Time>,
-    /// When the leader replaces it because of its age. Absent when no maximum age is set.
+    /// When the leader will rotate this KEK because of its age. Absent if no maximum age is set.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotates_at: Option<Time>,
-    /// Nodes whose slots do not hold it yet.
+    /// The nodes whose HSM slots do not hold this KEK yet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub absent: Vec<NodeId>,
-    /// Earlier epochs that are still needed.
+    /// Earlier KEK epochs that are still needed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outgoing: Vec<OutgoingEpoch>,
 }
 
-/// An earlier epoch: nothing new is wrapped under it, but something still needs it.
+/// An earlier KEK epoch that no longer wraps new keys, but is still needed.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct OutgoingEpoch {
     pub epoch: u32,
     pub state: KekState,
-    /// Blobs that are still wrapped under it.
+    /// The number of key versions that are still wrapped under this KEK.
     pub versions: u64,
-    /// How many of these blobs do not open. The epoch cannot retire until they are destroyed.
+    /// The number of key versions that fail to unwrap. The KEK cannot be retired until they are
+    /// destroyed.
     pub damaged: u64,
-    /// The number of slots that have received it.
+    /// The number of HSM slots that have received this KEK.
     pub slots: u32,
-    /// Nodes whose slots have not destroyed it yet.
+    /// The nodes whose HSM slots have not destroyed this KEK yet.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held_by: Vec<NodeId>,
-    /// Nodes that reported blobs under it in their log or snapshots.
+    /// The nodes whose Raft log or snapshots still contain keys wrapped under this KEK.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub kept_by: Vec<NodeId>,
-    /// Whether the last backup holds blobs under it.
+    /// Whether the latest backup contains keys wrapped under this KEK.
     #[serde(default)]
     pub in_backup: bool,
 }

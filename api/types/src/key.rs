@@ -10,7 +10,9 @@ use crate::{
 };
 
 words! {
-    /// The state of a key. Only an enabled key protects; a suspended, deactivated or compromised one still processes.
+    /// The state of a key. Only an enabled key can protect new data (such as encrypt or sign). A
+    /// suspended, deactivated or compromised key can still process existing data (such as decrypt
+    /// or verify).
     KeyState {
         Enabled = "enabled",
         Disabled = "disabled",
@@ -26,7 +28,8 @@ words! {
 }
 
 words! {
-    /// The state of a version. A use needs both the key and the version to allow it.
+    /// The state of a key version. An operation must be allowed by the states of both the key and
+    /// the version.
     VersionState {
         Enabled = "enabled",
         Disabled = "disabled",
@@ -46,14 +49,14 @@ words! {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Key {
     pub name: String,
-    /// 32 hexadecimal digits. Every ciphertext names the id of its key.
+    /// The key's id, as 32 hexadecimal digits. Ciphertexts contain the id of their key.
     pub id: String,
     #[cfg_attr(feature = "openapi", schema(value_type = Algorithm))]
     pub algorithm: Word<Algorithm>,
     #[cfg_attr(feature = "openapi", schema(value_type = Purpose))]
     pub purpose: Word<Purpose>,
     pub state: KeyState,
-    /// The version that protects.
+    /// The version that is used by default to encrypt or sign.
     pub primary_version: u32,
     pub created_at: Time,
     pub updated_at: Time,
@@ -61,67 +64,69 @@ pub struct Key {
     pub labels: BTreeMap<String, String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation: Option<Rotation>,
-    /// Whether the destruction of the key is refused.
+    /// Whether requests to destroy the key are rejected.
     pub deletion_protection: bool,
     /// When the scheduled destruction is due.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destroy_at: Option<Time>,
     pub exportable: bool,
-    /// Absent for `software`.
+    /// Where the key material is used. Absent if it is `software`.
     #[serde(default = "software", skip_serializing_if = "is_software")]
     #[cfg_attr(feature = "openapi", schema(value_type = Protection))]
     pub protection: Word<Protection>,
-    /// `exportable` is true unless this is `none`.
+    /// How the key may be exported. `exportable` is true unless this is `none`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Export>))]
     pub export: Option<Word<Export>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Origin>))]
     pub origin: Option<Word<Origin>>,
-    /// The principal that created it. Absent for keys from before format 4.
+    /// The principal that created the key. Absent for keys created before state format 4.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
     /// The newest version.
     #[serde(default)]
     pub latest_version: u32,
-    /// The oldest version that may process.
+    /// The oldest version that may process existing data, such as decrypting or verifying.
     #[serde(default)]
     pub decrypt_from: u32,
-    /// The oldest version that may protect.
+    /// The oldest version that may protect new data, such as encrypting or signing.
     #[serde(default)]
     pub protect_from: u32,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub activate_at: Option<Time>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deactivate_at: Option<Time>,
-    /// Then the key is destroyed; with deletion protection it is disabled.
+    /// When the key is destroyed automatically. A key with deletion protection is disabled instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
-    /// Of the primary version.
+    /// When the imported key material of the primary version is deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub material_expires_at: Option<Time>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compromised: Option<Compromise>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
-    /// What was used within this time is destroyed only with `force`.
+    /// Destroying the key or a version requires `force` if it was used within this period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destruction_unused_for: Option<Span>,
-    /// What is left of `limits`. It changes without a new revision.
+    /// The unused part of `limits`. Updates to this field do not change `revision`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits_left: Option<Limits>,
-    /// It changes without a new revision.
+    /// The key's usage counters. Updates to this field do not change `revision`.
     #[serde(default)]
     pub usage: Usage,
-    /// The last 16, the oldest first.
+    /// The last 16 state transitions, oldest first.
     #[serde(default)]
     pub transitions: Vec<Transition>,
-    /// Only where one destroyed key is read. It changes without a new revision.
+    /// Where wrapped copies of the key material still exist. Present only when you read a single
+    /// destroyed key. Updates to this field do not change `revision`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remains: Option<crate::Remains>,
     /// Increases with every change. The `ETag` is derived from it.
     pub revision: u64,
-    /// Only its own policies permit using and changing it. Roles still permit reading and revoking.
+    /// If true, only policies attached to this key can permit using or changing it. Roles still
+    /// permit reads and revocations.
     #[serde(default)]
     pub policy_only: bool,
 }
@@ -140,28 +145,30 @@ fn is_software(protection: &Word<Protection>) -> bool {
 pub struct Rotation {
     pub period: Span,
     pub next_at: Time,
-    /// Each rotation comes earlier by a random time up to this, which is less than `period`.
+    /// Each rotation happens early by a random duration up to this value. Must be less than
+    /// `period`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jitter: Option<Span>,
-    /// A version is disabled this long after it was replaced.
+    /// How long after a rotation the replaced version is disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retire_after: Option<Span>,
 }
 
-/// An automatic rotation to set up. The first one is a period from now.
+/// An automatic rotation schedule. The first rotation is due one `period` from now.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RotationRequest {
-    /// At least the setting `min_rotation_period`.
+    /// The time between rotations. Must be at least the `min_rotation_period` setting.
     pub period: Span,
-    /// Each rotation comes earlier by a random time up to this, which is less than `period`.
+    /// Each rotation happens early by a random duration up to this value. Must be less than
+    /// `period`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub jitter: Option<Span>,
-    /// A version is disabled this long after it was replaced.
+    /// How long after a rotation the replaced version is disabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retire_after: Option<Span>,
-    /// Follows from `period`. A request that sets it is refused.
+    /// Read-only, because it is computed from `period`. A request that sets it is rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_at: Option<Time>,
 }
@@ -171,7 +178,8 @@ pub struct RotationRequest {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RotationPatch {
-    /// At least the setting `min_rotation_period`. `null` ends the rotation.
+    /// The time between rotations. Must be at least the `min_rotation_period` setting. `null` turns
+    /// automatic rotation off.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
     pub period: Patch<Span>,
@@ -181,7 +189,7 @@ pub struct RotationPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
     pub retire_after: Patch<Span>,
-    /// Follows from `period`. A request that sets it is refused.
+    /// Read-only, because it is computed from `period`. A request that sets it is rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_at: Option<Time>,
 }
@@ -192,10 +200,10 @@ pub struct RotationPatch {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CreateKey {
     pub name: String,
-    /// `aes-256-gcm` when absent.
+    /// The key's algorithm. Defaults to `aes-256-gcm`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub algorithm: Option<Algorithm>,
-    /// The default of the algorithm when absent.
+    /// What the key is used for. The default depends on the algorithm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub purpose: Option<Purpose>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -208,32 +216,32 @@ pub struct CreateKey {
     pub labels: Option<BTreeMap<String, String>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotation: Option<RotationRequest>,
-    /// `true` means `export: sealed`.
+    /// Setting this to `true` is equivalent to setting `export` to `sealed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exportable: Option<bool>,
-    /// `software` when absent.
+    /// Where the key material is used. Defaults to `software`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub protection: Option<Protection>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deletion_protection: Option<bool>,
-    /// `none` when absent. It can not be changed later.
+    /// How the key may be exported. Defaults to `none`, and cannot be changed later.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub export: Option<Export>,
-    /// `generated` when absent.
+    /// Whether the key material is generated or imported. Defaults to `generated`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub origin: Option<Origin>,
-    /// Until then the key is `pre_active`.
+    /// When the key becomes usable. Until then its state is `pre_active`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub activate_at: Option<Time>,
-    /// From then on the key is `deactivated`.
+    /// When the key's state changes to `deactivated`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deactivate_at: Option<Time>,
-    /// Then the key is destroyed; with deletion protection it is disabled.
+    /// When the key is destroyed automatically. A key with deletion protection is disabled instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Time>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limits: Option<Limits>,
-    /// What was used within this time is destroyed only with `force`.
+    /// Destroying the key or a version requires `force` if it was used within this period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destruction_unused_for: Option<Span>,
 }
@@ -246,7 +254,7 @@ pub struct UpdateKey {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub description: Patch<String>,
-    /// A label that is `null` is removed. Labels that are not named stay.
+    /// The labels to change. `null` removes a label, and labels that you omit are kept.
     #[serde(default, skip_serializing_if = "Patch::is_keep", deserialize_with = "distinct::patch")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<BTreeMap<String, Option<String>>>))]
     pub labels: Patch<BTreeMap<String, Option<String>>>,
@@ -256,27 +264,29 @@ pub struct UpdateKey {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
     pub deletion_protection: Patch<bool>,
-    /// Only while the key is not activated. With `null` it waits for `activate`.
+    /// The activation time, which can only be changed before activation. With `null`, you must
+    /// activate the key manually.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Time>))]
     pub activate_at: Patch<Time>,
-    /// Only while the key is not deactivated.
+    /// The deactivation time, which can only be changed before deactivation.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Time>))]
     pub deactivate_at: Patch<Time>,
-    /// Only to a later time, or `null`.
+    /// The key's expiry time. You can only postpone it, or remove it with `null`.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Time>))]
     pub expires_at: Patch<Time>,
-    /// Of the primary version: only to a later time, or `null`.
+    /// When the primary version's imported material expires. You can only postpone it, or remove it
+    /// with `null`.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Time>))]
     pub material_expires_at: Patch<Time>,
-    /// The oldest version that may process: at most the primary one.
+    /// The oldest version that may decrypt or verify. Must not be newer than the primary version.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<u32>))]
     pub decrypt_from: Patch<u32>,
-    /// The oldest version that may protect: at most the primary one.
+    /// The oldest version that may encrypt or sign. Must not be newer than the primary version.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<u32>))]
     pub protect_from: Patch<u32>,
@@ -286,32 +296,34 @@ pub struct UpdateKey {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
     pub destruction_unused_for: Patch<Span>,
-    /// From then on only its own policies permit using and changing it, this field too.
+    /// If true, only policies attached to this key can permit using or changing it, which includes
+    /// resetting this field.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
     pub policy_only: Patch<bool>,
 }
 
-/// When a key or a version is to be destroyed.
+/// A request to schedule the destruction of a key or key version.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ScheduleDestruction {
-    /// How long the destruction can be cancelled: at least the setting `min_destruction_after`, which applies
-    /// when it is absent.
+    /// The waiting period during which you can cancel the destruction. The `min_destruction_after`
+    /// setting is both the minimum and the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Span>,
-    /// Also if it was used within `destruction_unused_for`.
+    /// Schedules the destruction even if the key or version was used within
+    /// `destruction_unused_for`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 }
 
-/// A page of the keys.
+/// A page of keys.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Keys {
     pub keys: Vec<Key>,
-    /// Present when more follow: the `page_token` of the next page.
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
 }
@@ -328,27 +340,28 @@ pub struct Version {
     pub destroy_at: Option<Time>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destroyed_at: Option<Time>,
-    /// Since when a lost HSM, together with a copy of the log, can open this version. In lists only.
+    /// Since when this version can be decrypted with a lost HSM and a copy of the Raft log. Only
+    /// included in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exposed_at: Option<Time>,
-    /// Then imported material is deleted.
+    /// When the version's imported key material is deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub material_expires_at: Option<Time>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub compromised: Option<Compromise>,
     #[serde(default)]
     pub usage: Usage,
-    /// As in `usage`.
+    /// The same value as `usage.last_used_at`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used_at: Option<Time>,
 }
 
-/// A page of the versions of a key.
+/// A page of versions of a key.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Versions {
     pub versions: Vec<Version>,
-    /// Present when more follow: the `page_token` of the next page.
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
 }

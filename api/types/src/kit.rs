@@ -1,5 +1,5 @@
-//! `/v1/cluster/recovery-kits`: key pairs, outside the cluster, that every epoch of the KEK is also
-//! wrapped to.
+//! `/v1/cluster/recovery-kits`: offline key pairs for disaster recovery. Every KEK is also wrapped
+//! to each kit's public key.
 
 use serde::{Deserialize, Serialize};
 
@@ -16,18 +16,19 @@ pub struct RecoveryKits {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RecoveryKit {
-    /// 32 hexadecimal digits.
+    /// The recovery kit's id, as 32 hexadecimal digits.
     pub id: String,
     pub name: String,
-    /// Covers the id and the public key. Compare it with the fingerprint that was printed when the kit
-    /// was made.
+    /// A hash of the kit's id and public key. Compare it with the fingerprint that was printed when
+    /// the kit was created.
     pub fingerprint: String,
-    /// How many shares restore the private key.
+    /// The number of secret shares needed to reconstruct the kit's private key.
     pub threshold: u16,
     pub shares: u16,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pinned_at: Option<Time>,
-    /// The epochs in use that are wrapped to the kit, oldest first. Empty right after the kit was pinned.
+    /// The KEKs in use that are wrapped to this kit, oldest first. Empty immediately after the kit
+    /// is registered.
     #[serde(default)]
     pub escrow: Vec<Escrow>,
 }
@@ -38,15 +39,15 @@ pub struct RecoveryKit {
 pub struct Escrow {
     pub epoch: u32,
     pub state: KekState,
-    /// 32 hexadecimal digits.
+    /// The KEK's id, as 32 hexadecimal digits.
     pub kek_id: String,
-    /// The wrapped KEK. Only the kit's private key opens it.
+    /// The wrapped KEK. Only the recovery kit's private key can unwrap it.
     pub share: Bytes64,
     /// A known value encrypted under the KEK. It proves that `share` holds the right KEK.
     pub canary: Bytes64,
 }
 
-/// A recovery kit to pin, signed by operators.
+/// An operator-signed request to register (pin) a recovery kit.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -65,6 +66,6 @@ pub struct RecoveryKitStatus {
     pub name: String,
     pub threshold: u16,
     pub shares: u16,
-    /// Whether the active epoch is wrapped to the kit, so that the kit can recover every key.
+    /// Whether the active KEK is wrapped to the kit, so that the kit can recover every key.
     pub escrowed: bool,
 }

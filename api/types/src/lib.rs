@@ -1,21 +1,20 @@
-//! Requests, answers and problem codes of the HTTP API.
+//! The requests, responses and error codes of the REST API.
 //!
-//! The types here are the contract of the API. They parse and print; they decide nothing. Their doc comments
-//! stand in the OpenAPI document, for callers; what only a reader of this code needs is in plain comments. A limit
-//! that depends on a setting (a size, a duration) is checked by the crate that knows the setting.
-//! Requests refuse unknown fields. Answers ignore them, and read a word that is new as `Unknown`, so that an
-//! older client works with a newer node.
+//! These types only parse and serialize. Limits that depend on a setting are checked by the crate
+//! that owns the setting. Doc comments appear in the OpenAPI document, so notes for maintainers
+//! belong in plain comments.
+//!
+//! Requests reject unknown fields. Responses ignore unknown fields and read new enum values as
+//! `Unknown`, so that an older client works with a newer server.
 
 #![forbid(unsafe_code)]
 
 mod agreement;
-mod audit_entry;
 mod audit_log;
 mod auth;
 mod backup;
 mod binding;
 pub mod body;
-mod bytes;
 mod ca;
 mod certificate;
 mod cluster;
@@ -39,7 +38,6 @@ mod node;
 mod operation;
 mod operators;
 mod page;
-mod patch;
 mod policy;
 mod problem;
 pub mod recipient;
@@ -49,19 +47,15 @@ mod signing;
 mod sink;
 mod succession;
 mod system;
-mod time;
 mod token;
 mod transfer;
 mod witness;
-mod word;
 
 pub use agreement::*;
-pub use audit_entry::*;
 pub use audit_log::*;
 pub use auth::*;
 pub use backup::{BackupStatus, MakeBackup, Tombstone, TombstoneState, Tombstones};
 pub use binding::*;
-pub use bytes::{Bytes64, NotBase64, SecretBase64};
 pub use ca::{ClusterCa, RotateCa};
 pub use certificate::*;
 pub use cluster::{ClusterStatus, KeyToRotate, Snapshot, Survives, TransferLeader};
@@ -97,7 +91,6 @@ pub use operation::{
 };
 pub use operators::{ClusterOperators, RotateOperators};
 pub use page::{Consistency, ListKeys, PAGE_SIZE_DEFAULT, Page};
-pub use patch::Patch;
 pub use policy::*;
 pub use problem::{Code, Problem};
 pub use remains::{LastDestruction, Remains};
@@ -108,11 +101,14 @@ pub use succession::{Succession, SuccessionCause};
 pub use system::{
     Health, HsmKind, HsmSlot, HsmState, Live, Phase, Ready, Role, Settled, Storage, StorageState,
 };
-pub use time::{Span, SpanError, Time, TimeError};
 pub use token::*;
 pub use transfer::*;
+pub use values::{
+    AuditAnchor, AuditEntry, AuditKey, Bytes64, JSON_LINES, LoginMethod, NamespaceState, NotBase64,
+    Patch, SecretBase64, SecretText, SinkKind, Span, SpanError, SyslogFraming, Time, TimeError,
+    TokenKind, TokenParent, Word,
+};
 pub use witness::*;
-pub use word::Word;
 
 /// Names of the headers that the API reads and writes, in lower case as HTTP/2 requires.
 pub mod header {
@@ -128,11 +124,8 @@ pub mod header {
 /// The media type of a backup.
 pub const OCTETS: &str = "application/octet-stream";
 
-/// The media type of the tail of the audit log.
-pub const JSON_LINES: &str = "application/jsonl";
-
 /// The media type of a [`Problem`].
 pub const PROBLEM_JSON: &str = "application/problem+json";
 
-/// The number that the cluster gave to a node. No number is given twice.
+/// The id that the cluster assigned to a node. Ids are never reused.
 pub type NodeId = u64;

@@ -1,30 +1,30 @@
-//! What a key has been through, and how much it may be used.
+//! A key's state transitions, compromise reports, usage counters and usage limits.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{KeyState, Patch, Time};
 
-/// A key or a version got into a state.
+/// A state change of a key or key version.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Transition {
     pub state: KeyState,
     pub at: Time,
-    /// A principal, or `cluster` where a date came.
+    /// The principal that made the change, or `cluster` for a scheduled change.
     pub by: String,
-    /// Absent for the key itself.
+    /// The version whose state changed. Absent if the state of the whole key changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
 }
 
-/// Somebody may know the material. This is final.
+/// Reports that key material may have been disclosed. This cannot be undone.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CompromiseRequest {
-    /// One line of at most 256 bytes.
+    /// Why the key is considered compromised, as one line of at most 256 bytes.
     pub reason: String,
-    /// Since when, if that is known.
+    /// When the compromise occurred, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub occurred_at: Option<Time>,
 }
@@ -33,14 +33,15 @@ pub struct CompromiseRequest {
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Compromise {
-    /// When it was reported.
+    /// When the compromise was reported.
     pub at: Time,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub occurred_at: Option<Time>,
     pub reason: String,
 }
 
-/// Keeps a key as it is, despite every lost HSM, restore and recovery so far.
+/// Accepts the risk to a key from all HSM losses, restores and recoveries so far, and keeps the key
+/// unchanged.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -59,7 +60,7 @@ pub struct RotateKey {
     pub stage: bool,
 }
 
-/// The version that is to protect.
+/// A request to make a version the key's primary version.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -67,7 +68,8 @@ pub struct SetPrimary {
     pub version: u32,
 }
 
-/// How much all versions of a key together may protect. A batch counts by its items.
+/// Limits on operations that protect new data, such as encrypt and sign, summed over all versions
+/// of a key. Each item of a batch counts.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -78,7 +80,7 @@ pub struct Limits {
     pub bytes: Option<u64>,
 }
 
-/// A merge patch for limits: `null` takes one away.
+/// A merge patch for usage limits. `null` removes a limit.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -91,7 +93,7 @@ pub struct LimitsPatch {
     pub bytes: Patch<u64>,
 }
 
-/// What was released, on all nodes together: protecting and processing.
+/// Counts the successful cryptographic operations of all kinds, across all nodes.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Usage {

@@ -4,16 +4,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Bytes64, Span, Time};
 
-/// A machine to create. Bindings and policies give it its rights.
+/// A machine identity to create. It gets its permissions from role bindings and policies.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CreateMachine {
     pub name: String,
-    /// How long its sessions last: `1h` at most, and when absent.
+    /// The lifetime of the machine's sessions. The default and maximum is `1h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub session_ttl: Option<Span>,
-    /// The networks from which it may call; any when absent.
+    /// The networks from which the machine may connect. Defaults to any network.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<String>,
 }
@@ -25,12 +25,12 @@ pub struct Machine {
     pub id: String,
     pub name: String,
     pub namespace: String,
-    /// `machine:<id>`. In policies it is `Service::"machine/<id>"`.
+    /// The machine's principal, `machine:<id>`. Policies refer to it as `Service::"machine/<id>"`.
     pub principal: String,
     pub session_ttl: Span,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<String>,
-    /// Those that are not used up. Only the answer about one machine has them.
+    /// The machine's secrets that have logins left. Omitted in lists of machines.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub secrets: Vec<MachineSecret>,
     pub created_at: Time,
@@ -42,31 +42,32 @@ pub struct Machine {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Machines {
     pub machines: Vec<Machine>,
-    /// Present when more follow: the `page_token` of the next page.
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
 }
 
-/// A secret to create.
+/// A request to create a login secret for a machine.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CreateMachineSecret {
-    /// `24h` when absent.
+    /// The lifetime of the secret. Defaults to `24h`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Span>,
-    /// Logins that it is good for; any number when absent.
+    /// How many logins the secret allows. Unlimited by default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uses: Option<u32>,
-    /// The networks from which it may be used, within those of its machine.
+    /// The networks from which the secret may be used. The machine's own restriction also applies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<String>,
-    /// A raw public key. The answer has `sealed` in place of `secret`.
+    /// A raw public key. If set, the response contains the secret encrypted to this key in
+    /// `sealed`, instead of `secret`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
 
-/// A new secret. This is the only answer that contains it.
+/// A new secret. This is the only response that contains it.
 #[derive(Clone, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CreatedMachineSecret {
@@ -83,7 +84,7 @@ impl std::fmt::Debug for CreatedMachineSecret {
     }
 }
 
-/// A secret of a machine, without its text.
+/// The metadata of a machine's login secret.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MachineSecret {

@@ -1,11 +1,10 @@
-//! `/v1/namespaces`: tenants.
+//! `/v1/namespaces`: namespaces, which isolate tenants from each other.
 
 use std::collections::BTreeMap;
 
-use model_types::words;
 use serde::{Deserialize, Serialize};
 
-use crate::{Patch, Time};
+use crate::{NamespaceState, Patch, Time};
 
 /// A namespace to create.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
@@ -19,12 +18,12 @@ pub struct CreateNamespace {
     pub quotas: Option<Quotas>,
 }
 
-/// The most that a namespace may have or do. What is absent has no quota.
+/// The resource and rate limits of a namespace. An absent field means that there is no quota.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Quotas {
-    /// That are not destroyed.
+    /// The maximum number of keys, not counting destroyed keys.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub keys: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -35,18 +34,19 @@ pub struct Quotas {
     pub machines: Option<u32>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub policies: Option<u32>,
-    /// Besides those that came with tokens.
+    /// The maximum number of role bindings, not counting those created together with a token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bindings: Option<u32>,
-    /// Requests; a batch is one.
+    /// The maximum rate of cryptographic requests. A batch counts as one request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uses_per_second: Option<u32>,
-    /// Revocations are not counted.
+    /// The maximum rate of changes. Revocations do not count.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changes_per_second: Option<u32>,
 }
 
-/// A merge patch (RFC 7396): an absent field keeps its value, `null` takes it away.
+/// A merge patch (RFC 7396) for a namespace. An absent field keeps its value, and `null` removes
+/// it.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -54,13 +54,13 @@ pub struct UpdateNamespace {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<BTreeMap<String, Option<String>>>))]
     pub labels: Patch<BTreeMap<String, Option<String>>>,
-    /// To change them takes the right at the cluster.
+    /// The quotas to change. Changing quotas requires permission at cluster scope.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<QuotasPatch>))]
     pub quotas: Patch<QuotasPatch>,
 }
 
-/// An absent quota stays, `null` takes it away.
+/// A merge patch for quotas. An absent quota is unchanged, and `null` removes a quota.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -104,7 +104,7 @@ pub struct Namespace {
     pub revision: u64,
 }
 
-/// What a namespace has, as its quotas count it.
+/// The number of resources that count against each quota of a namespace.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NamespaceCounts {
@@ -115,22 +115,12 @@ pub struct NamespaceCounts {
     pub bindings: u32,
 }
 
-words! {
-    /// Whether a namespace is in service.
-    NamespaceState {
-        Active = "active",
-        /// Nothing is used or changed in it. Reading and revoking go on.
-        Frozen = "frozen",
-        ..Unknown
-    }
-}
-
 /// A page of namespaces.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Namespaces {
     pub namespaces: Vec<Namespace>,
-    /// Present when more follow: the `page_token` of the next page.
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
 }

@@ -11,75 +11,75 @@ use crate::{HsmKind, HsmState, NodeId, Phase, Role, Storage, Time};
 pub struct NodeStatus {
     pub id: NodeId,
     pub name: String,
-    /// The address of its API.
+    /// The address of the node's API.
     pub address: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub zone: Option<String>,
-    /// Absent when the leader has no report from the node.
+    /// The node's Raft role. Absent if the leader has no status report from the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<Role>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<Phase>,
-    /// A cordoned node serves but does not lead.
+    /// A cordoned node serves requests but does not become leader.
     #[serde(default)]
     pub cordoned: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hsm: Option<NodeHsm>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_index: Option<u64>,
-    /// Log entries behind the commit index.
+    /// How many Raft log entries the node is behind the commit index.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<u64>,
-    /// When the node that reports this last heard from it.
+    /// When the reporting node last heard from this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_contact: Option<Time>,
-    /// Why it does not answer the node that reports this. Absent when it answers.
+    /// Why the reporting node cannot reach this node. Absent if it is reachable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub no_answer: Option<String>,
-    /// Settings of the node that do not work, and stop nothing.
+    /// Non-fatal problems with the node's configuration.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state_digest: Option<StateDigest>,
-    /// Absent when the leader has no report from the node.
+    /// The node's disk status. Absent if the leader has no status report from the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
-    /// The newest format of the state that it reads. Absent when the leader has no report from the
-    /// node.
+    /// The newest state format that the node supports. Absent if the leader has no status report
+    /// from the node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format_max: Option<u32>,
-    /// Absent when the leader has no report from the node, or when the node's version does not
-    /// report it.
+    /// How the node loaded its state at startup. Absent if the leader has no status report from the
+    /// node, or if the node's release does not report this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovery: Option<NodeRecovery>,
-    /// Present after `strongroom drain`.
+    /// The progress of a graceful shutdown. Present after `strongroom drain`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub leaving: Option<NodeLeaving>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit: Option<crate::NodeAudit>,
 }
 
-/// A node that is about to stop. It serves until the cluster can spare it.
+/// A node that is draining. It keeps serving until the cluster can tolerate its shutdown.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeLeaving {
-    /// The nodes that must serve first. Empty when the node may stop.
+    /// The nodes that must be serving before this node may stop. Empty if it may stop now.
     #[serde(default)]
     pub waits_for: Vec<NodeId>,
-    /// Why it has to wait, and how to end that.
+    /// Why the node cannot stop yet, and how to resolve that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
 }
 
-/// How a node found its state at its last start.
+/// How a node loaded its state at its last startup.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct NodeRecovery {
     pub path: RecoveryPath,
-    /// Why the former state was put into the quarantine.
+    /// Why the node's previous state was moved to the quarantine directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
-    /// The present content of the quarantine. Only a person removes it.
+    /// The contents of the quarantine directory. They are never deleted automatically.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub quarantine: Vec<String>,
 }
@@ -87,13 +87,13 @@ pub struct NodeRecovery {
 words! {
     /// Where a node got its state from at its last start.
     RecoveryPath {
-        /// There was no state.
+        /// The node had no stored state and created an empty one.
         Created = "created",
         /// The state was intact.
         Whole = "whole",
-        /// Rebuilt from a snapshot of the node itself.
+        /// The state was rebuilt from a local snapshot.
         FromSnapshot = "from_snapshot",
-        /// Rebuilt from the whole log.
+        /// The state was rebuilt by replaying the whole Raft log.
         FromLog = "from_log",
         /// Rebuilt from a snapshot of another member.
         FromPeer = "from_peer",
@@ -107,7 +107,7 @@ words! {
 pub struct NodeHsm {
     pub kind: HsmKind,
     pub state: HsmState,
-    /// Why it is unhealthy.
+    /// Why the HSM slot is unhealthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
     /// How strictly the device enforces the attributes of its keys.
@@ -119,6 +119,6 @@ pub struct NodeHsm {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct StateDigest {
     pub index: u64,
-    /// Hexadecimal.
+    /// The state digest in hexadecimal.
     pub value: String,
 }

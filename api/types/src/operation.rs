@@ -18,7 +18,7 @@ pub enum Input<T> {
     One(T),
 }
 
-/// An answer body: the result of one item, or `{"results": [...]}` in the order of the batch.
+/// A response body: the result of one item, or `{"results": [...]}` in the order of the batch.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -36,8 +36,8 @@ pub enum Outcome<T> {
     Done(T),
 }
 
-/// The items of a batch. Of one that is too long it has one item more than is served, and the rest is thrown
-/// away unread: a million of them must not fill the memory before they are refused.
+/// The items of a batch. Deserialization keeps at most `BATCH_MAX + 1` items and skips the rest, so
+/// that an oversized batch can be rejected without exhausting memory.
 #[derive(Debug)]
 pub struct Items<T>(pub Vec<T>);
 
@@ -123,10 +123,10 @@ pub struct Encrypt {
     /// Additional authenticated data, at most 8 KiB. Decryption needs the same bytes.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
-    /// For RSA keys, which take no `aad`: `rsa-oaep-sha256` when absent.
+    /// The padding scheme for RSA keys, which do not accept `aad`. Defaults to `rsa-oaep-sha256`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheme: Option<Scheme>,
-    /// For `aes-256-siv`: the primary version when absent.
+    /// The key version to use, for `aes-256-siv` keys only. Defaults to the primary version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
 }
@@ -147,7 +147,7 @@ pub struct Decrypt {
     pub accept_compromised: bool,
 }
 
-/// A ciphertext to encrypt anew.
+/// A ciphertext to decrypt and encrypt again, without returning the plaintext.
 #[derive(Clone, Debug, Default, DeriveDeserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -156,18 +156,19 @@ pub struct Reencrypt {
     /// The additional authenticated data of the ciphertext.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
-    /// The key to encrypt under; the same key when absent.
+    /// The key to encrypt under. Defaults to the same key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_key: Option<String>,
-    /// The aad of the new ciphertext; the same aad when absent.
+    /// The additional authenticated data for the new ciphertext. Defaults to `aad`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_aad: Option<Bytes64>,
-    /// Allows a key or a version that is compromised.
+    /// Allows the operation even if the key or version is marked as compromised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_compromised: bool,
 }
 
-/// An encrypted value. It names its key and version, so keep nothing else.
+/// An encrypted value. The ciphertext identifies its key and version, so you do not need to store
+/// them.
 #[derive(Clone, Debug, DeriveDeserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Ciphertext {
@@ -175,7 +176,7 @@ pub struct Ciphertext {
     /// The name of the key.
     pub key: String,
     pub version: u32,
-    /// From `reencrypt`: the key or the version of the old ciphertext is compromised.
+    /// Set by `reencrypt` if the key or version of the original ciphertext is compromised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub compromised: bool,
 }
@@ -198,16 +199,16 @@ pub struct Plaintext {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DataKeyRequest {
-    /// 128, 192, 256 or 512.
+    /// The length of the data key in bits: 128, 192, 256 or 512.
     pub bits: u32,
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
-    /// Leaves the plaintext out of the answer.
+    /// Leaves the plaintext out of the response.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wrapped_only: bool,
 }
 
-/// A data key. Store its ciphertext beside the data; decrypt opens it.
+/// A data key. Store `ciphertext` with your data, and pass it to `decrypt` to recover the key.
 #[derive(Debug, DeriveDeserialize, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DataKey {
@@ -219,12 +220,12 @@ pub struct DataKey {
     pub version: u32,
 }
 
-/// How many random bytes to draw.
+/// A request for random bytes.
 #[derive(Clone, Copy, Debug, DeriveDeserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RandomRequest {
-    /// 1 to 65,536.
+    /// The number of random bytes, from 1 to 65,536.
     pub bytes: u32,
 }
 
@@ -235,7 +236,7 @@ pub struct Random {
     pub random: SecretBase64,
 }
 
-/// The answer to `dry_run=true` when the request would succeed.
+/// The response to `dry_run=true` when the request would succeed.
 #[derive(Clone, Copy, Debug, DeriveDeserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DryRun {

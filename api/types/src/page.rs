@@ -1,4 +1,4 @@
-//! Query strings of reads and of lists.
+//! Query parameters for pagination, filtering and read consistency.
 
 use model_types::{KeyOrder, words};
 use serde::{Deserialize, Serialize};
@@ -7,7 +7,7 @@ use crate::{Algorithm, KeyState};
 
 pub const PAGE_SIZE_DEFAULT: u32 = 100;
 
-/// The query string of a list.
+/// The query parameters of a list request.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -35,7 +35,7 @@ pub struct ListKeys {
     pub state: Option<KeyState>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub algorithm: Option<Algorithm>,
-    /// `name:value`
+    /// Only list keys with this label, written as `name:value`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub label: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -49,7 +49,7 @@ words! {
     Consistency {
         /// The default: the read sees every change that was acknowledged before the request.
         Linearizable = "linearizable",
-        /// The node answers from its own state, which may be arbitrarily old.
+        /// The node responds from its local state, which may be arbitrarily old.
         Stale = "stale",
     }
 }

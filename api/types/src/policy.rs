@@ -25,12 +25,13 @@ pub struct Policy {
     pub text: String,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
-    /// This version can not read it. Its scope permits only revoking, and changing policies.
+    /// Whether this release fails to parse the policy. If so, only revocations and policy changes
+    /// are permitted in the policy's scope.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_unreadable: bool,
     pub revision: u64,
-    /// Parts of the text that match nothing, or that leave another way to a forbidden result open.
-    /// Lists of policies omit them.
+    /// Warnings about parts of the policy that match nothing, or whose `forbid` can be bypassed
+    /// through another action. Omitted in lists of policies.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<PolicyError>,
 }
@@ -40,49 +41,49 @@ pub struct Policy {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Policies {
     pub policies: Vec<Policy>,
-    /// Present when more follow: the `page_token` of the next page.
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
 }
 
-/// What is wrong with the text of a policy.
+/// A problem in the text of a policy.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PolicyError {
-    /// In bytes from its beginning.
+    /// The byte offset of the problem in the policy text.
     pub offset: u32,
     pub message: String,
 }
 
-/// What policies are validated against.
+/// The Cedar schema that policies are validated against, and the built-in roles.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PolicySchema {
-    /// In Cedar's schema language.
+    /// The schema in Cedar's schema language.
     pub schema: String,
-    /// The built-in roles, as templates.
+    /// The built-in roles, as Cedar policy templates.
     pub roles: String,
 }
 
-/// Changes of policies to try on calls that the audit log has recorded. Nothing is changed.
+/// Draft policy changes to evaluate against requests in the audit log. Nothing is stored.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct TestPolicy {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub put: Vec<DraftPolicy>,
-    /// Ids.
+    /// The ids of policies to treat as deleted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub delete: Vec<String>,
-    /// The newest calls to decide again; 1,000 when absent.
+    /// How many of the most recent requests to evaluate. Defaults to 1,000.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last: Option<u32>,
-    /// No call before this time.
+    /// Ignore requests made before this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
 }
 
-/// A policy that is only tried.
+/// A policy that is evaluated in a test but not stored.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -91,31 +92,32 @@ pub struct DraftPolicy {
     pub text: String,
 }
 
-/// How recorded calls are decided today, and how they would be.
+/// Compares the decisions of the current and the draft policies on recorded requests.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PolicyTest {
     pub decided: u32,
     pub changed: u32,
-    /// A policy depends on what no record has, such as `aad`.
+    /// The number of requests that cannot be evaluated, because a policy reads data that audit
+    /// records lack, such as `aad`.
     pub undecidable: u32,
-    /// The first 100 that change.
+    /// The first 100 requests whose decision would change.
     pub examples: Vec<ChangedCall>,
 }
 
-/// A recorded call that would be decided otherwise.
+/// A recorded request that the draft policies would decide differently.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ChangedCall {
-    /// Its leaf in the audit log.
+    /// The index of the request's record in the audit log.
     pub position: u64,
     pub principal: String,
     pub action: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// `allow` or `deny`.
+    /// The decision under the current policies: `allow` or `deny`.
     pub before: String,
     pub after: String,
-    /// The policies and roles that would decide.
+    /// The policies and roles that would determine the new decision.
     pub by: Vec<String>,
 }

@@ -1,35 +1,37 @@
-//! Problems (RFC 9457) and their stable codes.
+//! Error responses (RFC 9457 problem details) and their stable codes.
 
 use std::fmt;
 
 use model_types::words;
 use serde::{Deserialize, Serialize};
 
-/// Where a node has a page about each code.
+/// The URL path under which every node serves a help page for each error code.
 const PAGES: &str = "/problems/";
 
-/// Why a request failed (RFC 9457). The log of the node has the cause, under the request id.
+/// Why a request failed (RFC 9457). To find the underlying cause, search the node's log for the
+/// request id.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Problem {
-    /// A page about the `code`, relative to the address of the node.
+    /// The URL of a help page for `code`, relative to the node's address.
     pub r#type: String,
     pub title: String,
     pub status: u16,
-    /// What is wrong with this request, for people. The text may change.
+    /// A human-readable explanation of the error. The wording may change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detail: Option<String>,
-    /// For programs.
+    /// The stable, machine-readable error code.
     pub code: Code,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request_id: Option<String>,
     /// With `already_done`: the id of the resource that the first request created.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
-    /// With `wrong_state`, where a destruction needs `force`.
+    /// When the key was last used. Present in a `wrong_state` error if a destruction requires
+    /// `force`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used_at: Option<crate::Time>,
-    /// With `invalid_policy`.
+    /// The problems in the policy text. Present in an `invalid_policy` error.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<crate::PolicyError>,
 }
@@ -61,7 +63,8 @@ impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let said = self.detail.as_deref().unwrap_or(&self.title);
         match self.r#type.strip_prefix(PAGES) {
-            // The code of a newer server stands in the address of its page.
+            // This version does not know the server's error code, so take its name from the `type`
+            // URL.
             Some(code) if self.code == Code::Unknown => {
                 write!(f, "{}: {said}", code.replace('-', "_"))
             }
@@ -115,7 +118,7 @@ impl Code {
         self.line().1
     }
 
-    /// Whether the same request may succeed a moment later. Such an answer has `Retry-After`.
+    /// Whether the same request may succeed shortly. Such responses have a `Retry-After` header.
     pub const fn is_retryable(self) -> bool {
         matches!(self.status(), 429 | 503)
     }
@@ -131,9 +134,10 @@ impl Code {
             Self::MethodNotAllowed => (405, "The path does not support this method"),
             Self::AlreadyExists => (409, "The name is already in use"),
             Self::WrongState => (409, "The resource is in the wrong state for this request"),
-            Self::AlreadyDone => (409, "The request was already done, and its answer contained a secret that is not stored"),
+            Self::AlreadyDone => (409, "The request already succeeded, but its response contained a secret that is not \
+                 stored"),
             Self::ApprovalRequired => (409, "Other people must approve the request first"),
-            Self::LimitReached => (409, "The key may not be used any more often"),
+            Self::LimitReached => (409, "The key has reached its usage limit"),
             Self::RevisionMismatch => (412, "The resource has changed since it was read"),
             Self::TooLarge => (413, "The request body is too large"),
             Self::UnsupportedMediaType => (415, "The request body must be application/json"),
@@ -153,7 +157,7 @@ impl Code {
             Self::Frozen => (403, "The namespace is frozen"),
             Self::InvalidPolicy => (422, "The policy is not valid"),
             Self::QuotaExceeded => (422, "A quota is used up"),
-            Self::Unknown => (500, "This version does not know the problem"),
+            Self::Unknown => (500, "This version does not recognize the error code"),
         }
     }
 }

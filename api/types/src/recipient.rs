@@ -1,10 +1,11 @@
-//! Plaintexts that are sealed to a recipient: `recipient` in a request, `sealed` in its answer.
+//! Requests and responses whose secrets can be encrypted (sealed) to a recipient's public key.
 //!
-//! These are the requests and answers as the server reads and writes them. A client that sends no
-//! recipient can use the types of the same names in the crate root.
+//! The server uses these types. A client that sends no `recipient` can use the types with the same
+//! names in the crate root.
 //!
-//! Sealing protects against a hop that reads the traffic, not against one that changes it: such a hop
-//! can replace the recipient in the request, and HPKE base mode does not authenticate the sender.
+//! Sealing protects against an intermediary that reads the traffic, but not one that modifies it.
+//! Such an intermediary can replace the recipient key, and HPKE base mode does not authenticate the
+//! sender.
 
 use serde::{Deserialize, Serialize};
 
@@ -21,16 +22,17 @@ pub struct Decrypt {
     /// The additional authenticated data that the value was encrypted with.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
-    /// A raw public key of X25519, ML-KEM or X-Wing. The answer is `sealed` to it.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
+    /// returned in `sealed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
-    /// For RSA keys: `rsa-oaep-sha256` when absent.
+    /// The padding scheme, for RSA keys only. Defaults to `rsa-oaep-sha256`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheme: Option<Scheme>,
-    /// For RSA keys. When absent, every version that may process is tried, the newest first.
+    /// The key version, for RSA keys only. By default, all usable versions are tried, newest first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// Allows a key or a version that is compromised.
+    /// Allows the operation even if the key or version is marked as compromised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_compromised: bool,
 }
@@ -45,22 +47,24 @@ pub struct DataKeyRequest {
     /// Additional authenticated data. Decryption needs the same bytes.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub aad: Bytes64,
-    /// Leaves the plaintext out of the answer.
+    /// Leaves the plaintext out of the response.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub wrapped_only: bool,
-    /// A raw public key of X25519, ML-KEM or X-Wing. The plaintext is `sealed` to it.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
+    /// returned in `sealed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
 
-/// How many random bytes to draw.
+/// A request for random bytes.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RandomRequest {
-    /// 1 to 65,536.
+    /// The number of random bytes, from 1 to 65,536.
     pub bytes: u32,
-    /// A raw public key of X25519, ML-KEM or X-Wing. The answer is `sealed` to it.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
+    /// returned in `sealed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
@@ -79,6 +83,7 @@ pub struct Plaintext {
     pub compromised: bool,
 }
 
+/// A secret in a response, either in the clear or encrypted to the request's recipient.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PlaintextOrSealed {
@@ -86,8 +91,8 @@ pub enum PlaintextOrSealed {
     Sealed(Bytes64),
 }
 
-/// A data key: `plaintext`, or `sealed` when the request named a recipient, or neither after `wrapped_only`.
-/// Store `ciphertext` beside the data; decrypt opens it.
+/// A data key in `plaintext`, or in `sealed` if the request has a recipient. Both are absent with
+/// `wrapped_only`. Store `ciphertext` with your data, and pass it to `decrypt` to recover the key.
 #[derive(Debug, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct DataKey {
@@ -100,7 +105,7 @@ pub struct DataKey {
     pub version: u32,
 }
 
-/// The answer to random, with either `random` or `sealed`.
+/// Random bytes, either in the clear or encrypted to the request's recipient.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Random {
@@ -108,7 +113,8 @@ pub enum Random {
     Sealed(Bytes64),
 }
 
-/// One of two fields, as an object that may have each: generators of clients lose an `allOf` over a `oneOf`.
+/// Describes each two-variant enum as an object with two optional fields, because OpenAPI client
+/// generators mishandle an `allOf` that contains a `oneOf`.
 #[cfg(feature = "openapi")]
 mod schema {
     use std::borrow::Cow;
@@ -125,7 +131,8 @@ mod schema {
             #[expect(dead_code, reason = "only its schema is used")]
             struct $name {
                 $plain: Option<SecretBase64>,
-                /// HPKE (RFC 9180), base mode, with X25519, HKDF-SHA256 and AES-256-GCM.
+                /// The secret, encrypted to the recipient with HPKE (RFC 9180) in base mode, using
+                /// X25519, HKDF-SHA256 and AES-256-GCM.
                 sealed: Option<Bytes64>,
             }
 
@@ -148,21 +155,21 @@ mod schema {
     }
 
     one_of! {
-        /// Bytes as they are, or sealed to the recipient that the request named.
+        /// A secret, either in the clear or encrypted to the request's recipient.
         PlaintextOrSealed { plaintext }
         /// Random bytes: `random`, or `sealed` when the request named a recipient.
         Random { random }
     }
 }
 
-/// Any of these answers, as a client reads it when it sent a recipient.
+/// The client's view of any response whose secret is encrypted to a recipient.
 #[derive(Clone, Debug, Deserialize)]
 pub struct Sealed {
     pub sealed: Bytes64,
-    /// In the answer to data-key only.
+    /// The wrapped data key. Present only in data key responses.
     #[serde(default)]
     pub ciphertext: Option<Bytes64>,
-    /// The name of the key; empty in the answer to random, which has no key.
+    /// The name of the key. Empty in a response with random bytes, which involves no key.
     #[serde(default)]
     pub key: String,
     #[serde(default)]

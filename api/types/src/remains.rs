@@ -1,22 +1,24 @@
-//! Destroyed material outside the state.
+//! Reports where wrapped copies of destroyed keys still exist.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{NodeId, Time};
 
-/// Where destroyed material still is, wrapped. Older backups keep it for good.
+/// Where wrapped copies of destroyed key material still exist. Older backups keep their copies
+/// permanently.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Remains {
-    /// Members whose Raft log and snapshots have it.
+    /// The members whose Raft log or snapshots still contain the destroyed key material.
     pub kept_by: Vec<NodeId>,
-    /// Members that do not answer.
+    /// The members that did not respond, and so may still have the key material.
     pub unknown: Vec<NodeId>,
-    /// Whether the last scheduled backup has it.
+    /// Whether the latest scheduled backup contains the destroyed key material.
     pub in_backup: bool,
 }
 
-/// When material was last destroyed. Once that is gone, all earlier material is.
+/// The most recent destruction of key material. Once its copies are gone, so are the copies from
+/// all earlier destructions.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct LastDestruction {

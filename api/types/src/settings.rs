@@ -8,34 +8,36 @@ use crate::{AuditSettings, AuditSettingsPatch, Bytes64, Minting, Patch, Span};
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Settings {
-    /// The shortest time between scheduling a destruction and destroying, and the default time.
+    /// The minimum and default waiting period before a scheduled destruction takes place.
     pub min_destruction_after: Span,
     /// How long the cluster remembers an `Idempotency-Key`.
     pub idempotency_window: Span,
-    /// The leader rotates the KEK when its epoch is this old; `0s`: never because of its age.
+    /// The leader rotates the KEK when it reaches this age. `0s` disables rotation by age.
     #[serde(default = "Settings::default_kek_rotation_period")]
     pub kek_rotation_period: Span,
-    /// The leader rotates the KEK when this many blobs were wrapped under its epoch.
+    /// The leader rotates the KEK after it has wrapped this many keys.
     #[serde(default = "Settings::default_kek_wraps_max")]
     pub kek_wraps_max: u64,
-    /// How many blobs a second move to a new epoch; 0: no limit.
+    /// How many key versions per second are rewrapped after a KEK rotation. 0 means no limit.
     #[serde(default = "Settings::default_rewrap_rate")]
     pub rewrap_rate: u32,
     /// DNS names and IP addresses that every node may have in its certificate from the cluster's CA.
     #[serde(default)]
     pub certificate_names: Vec<String>,
-    /// The cluster keeps nothing of value, so no setting needs the signatures of the operators.
+    /// Marks a development cluster, in which settings can be changed without operator signatures.
     #[serde(default)]
     pub development: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit: Option<AuditSettings>,
-    /// The shortest period of an automatic rotation: `1h`, and `1s` in a cluster for development.
+    /// The minimum period for automatic key rotation. Defaults to `1h`, or `1s` in a development
+    /// cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub min_rotation_period: Option<Span>,
-    /// A key or a version that was used within this time is destroyed only with `force`.
+    /// Destroying a key or version requires `force` if it was used within this period.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destruction_unused_for: Option<Span>,
-    /// Whether algorithms that follow a draft (`x-wing`) are allowed for new keys and as recipients.
+    /// Whether algorithms based on a draft standard (`x-wing`) are allowed for new keys and
+    /// recipient keys.
     #[serde(default)]
     pub draft_algorithms: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -80,7 +82,8 @@ impl Default for Settings {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SettingsPatch {
-    /// To lower it to less than 24 hours takes `statement` and `signatures`.
+    /// The minimum waiting period before a destruction. Lowering it below 24 hours requires the
+    /// operators' `statement` and `signatures`.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Span>))]
     pub min_destruction_after: Patch<Span>,
@@ -96,11 +99,11 @@ pub struct SettingsPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<u32>))]
     pub rewrap_rate: Patch<u32>,
-    /// Replaces the whole list.
+    /// The names that every node may have in its certificate. Replaces the whole list.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Vec<String>>))]
     pub certificate_names: Patch<Vec<String>>,
-    /// To turn it on takes `statement` and `signatures`.
+    /// Turning development mode on requires the operators' `statement` and `signatures`.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
     pub development: Patch<bool>,
@@ -116,14 +119,15 @@ pub struct SettingsPatch {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
     pub draft_algorithms: Patch<bool>,
-    /// To change it takes `statement` and `signatures`.
+    /// Changing the `minting` setting requires the operators' `statement` and `signatures`.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<Minting>))]
     pub minting: Patch<Minting>,
-    /// What the operators signed; `strongroom cluster settings` makes it.
+    /// The statement that the operators signed to approve this change. `strongroom cluster
+    /// settings` creates it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub statement: Option<Bytes64>,
-    /// Their Ed25519 signatures, 64 bytes each, one after another.
+    /// The operators' Ed25519 signatures of `statement`, concatenated, 64 bytes each.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signatures: Option<Bytes64>,
 }

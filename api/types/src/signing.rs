@@ -12,19 +12,20 @@ use crate::{Bytes64, Word};
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Sign {
-    /// At most 64 KiB. Sign the digest of more.
+    /// The message to sign, at most 64 KiB. For a larger message, send its `digest` instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<Bytes64>,
-    /// By the hash of the scheme. `ed25519` and `ml-dsa` take none.
+    /// The message digest, computed with the scheme's hash function. Not supported by `ed25519` and
+    /// `ml-dsa`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<Bytes64>,
-    /// The default of the algorithm when absent.
+    /// The signature scheme. The default depends on the key's algorithm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheme: Option<Scheme>,
-    /// `der` for ECDSA and `raw` for all others when absent.
+    /// The signature encoding. Defaults to `der` for ECDSA, otherwise `raw`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encoding: Option<Encoding>,
-    /// At most 255 bytes, for `ml-dsa` and `ed25519ph`.
+    /// The context string for `ml-dsa` and `ed25519ph`, at most 255 bytes.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub context: Bytes64,
 }
@@ -43,22 +44,24 @@ impl Sign {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema), schema(as = Sign))]
 pub struct SignRequest {
-    /// At most 64 KiB. Sign the digest of more.
+    /// The message to sign, at most 64 KiB. For a larger message, send its `digest` instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<Bytes64>,
-    /// By the hash of the scheme. `ed25519` and `ml-dsa` take none.
+    /// The message digest, computed with the scheme's hash function. Not supported by `ed25519` and
+    /// `ml-dsa`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<Bytes64>,
-    /// The default of the algorithm when absent.
+    /// The signature scheme. The default depends on the key's algorithm.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheme: Option<Scheme>,
-    /// `der` for ECDSA and `raw` for all others when absent.
+    /// The signature encoding. Defaults to `der` for ECDSA, otherwise `raw`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encoding: Option<Encoding>,
-    /// At most 255 bytes, for `ml-dsa` and `ed25519ph`.
+    /// The context string for `ml-dsa` and `ed25519ph`, at most 255 bytes.
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub context: Bytes64,
-    /// The version that signs; the primary one when absent. It must be allowed to sign.
+    /// The key version to sign with, which must be allowed to sign. Defaults to the primary
+    /// version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
 }
@@ -76,7 +79,7 @@ pub struct Signature {
     pub scheme: Word<Scheme>,
 }
 
-/// A signature to check, with all that it was made of.
+/// A signature to verify, with the message or digest and the parameters that it was created with.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -85,7 +88,7 @@ pub struct Verify {
     pub message: Option<Bytes64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub digest: Option<Bytes64>,
-    /// As `sign` answered it.
+    /// The signature, encoded as `sign` returned it.
     pub signature: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheme: Option<Scheme>,
@@ -93,10 +96,10 @@ pub struct Verify {
     pub encoding: Option<Encoding>,
     #[serde(default, skip_serializing_if = "Bytes64::is_empty")]
     pub context: Bytes64,
-    /// When absent, every version that may process is tried, the newest first.
+    /// The key version to use. By default, all usable versions are tried, newest first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// Allows a key or a version that is compromised.
+    /// Allows the operation even if the key or version is marked as compromised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_compromised: bool,
 }
@@ -108,7 +111,7 @@ pub struct Verified {
     pub valid: bool,
     /// The name of the key.
     pub key: String,
-    /// The version that made it; absent when none did.
+    /// The key version that created the signature or MAC. Absent if it is invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
     /// The key or the version is compromised: do not trust the result.
@@ -121,14 +124,14 @@ pub struct Verified {
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct MakeMac {
-    /// At most 64 KiB.
+    /// The message to authenticate, at most 64 KiB.
     pub message: Bytes64,
-    /// The primary version when absent.
+    /// The key version to use. Defaults to the primary version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
 }
 
-/// A message authentication code, as long as a digest of its hash.
+/// A message authentication code. Its length is the output size of the key's hash function.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Mac {
@@ -145,10 +148,10 @@ pub struct Mac {
 pub struct VerifyMac {
     pub message: Bytes64,
     pub mac: Bytes64,
-    /// When absent, every version that may process is tried, the newest first.
+    /// The key version to use. By default, all usable versions are tried, newest first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// Allows a key or a version that is compromised.
+    /// Allows the operation even if the key or version is marked as compromised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_compromised: bool,
 }
@@ -159,7 +162,7 @@ pub struct VerifyMac {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct HashRequest {
     pub message: Bytes64,
-    /// `sha-256` when absent.
+    /// The hash algorithm. Defaults to `sha-256`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub algorithm: Option<HashAlgorithm>,
 }
@@ -171,16 +174,17 @@ pub struct Digest {
     pub digest: Bytes64,
 }
 
-/// The public key of a version, in three forms.
+/// The public key of a key version, as PEM, raw bytes and JWK.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct PublicKey {
     pub version: u32,
     #[cfg_attr(feature = "openapi", schema(value_type = Algorithm))]
     pub algorithm: Word<Algorithm>,
-    /// `SubjectPublicKeyInfo`.
+    /// The `SubjectPublicKeyInfo` in PEM.
     pub pem: String,
-    /// PKCS#1 DER for RSA, the uncompressed point for ECDSA and ECDH, else the bytes of the standard.
+    /// PKCS#1 DER for RSA, the uncompressed point for ECDSA and ECDH, and the algorithm's standard
+    /// encoding otherwise.
     pub raw: Bytes64,
     /// A JSON Web Key. Its `kid` is `name:version`.
     pub jwk: BTreeMap<String, String>,

@@ -1,42 +1,15 @@
 //! `/v1/audit/sinks`: where the records of the audit log are sent.
 
-use std::fmt;
-
 use serde::{Deserialize, Serialize};
-use zeroize::Zeroizing;
 
-use crate::{Extension, Patch};
-
-model_types::words! {
-    /// How a sink gets the records.
-    SinkKind {
-        /// JSON lines, written by every node.
-        File = "file",
-        /// RFC 5424 over TCP or TLS.
-        Syslog = "syslog",
-        /// JSON lines in a signed POST.
-        Webhook = "webhook",
-        /// OpenTelemetry logs, as JSON over HTTP.
-        Otlp = "otlp",
-    }
-}
-
-model_types::words! {
-    /// How syslog messages are separated (RFC 6587, section 3.4).
-    SyslogFraming {
-        /// Each message follows its length.
-        OctetCounting = "octet-counting",
-        /// Each message ends with a line feed.
-        Newline = "newline",
-    }
-}
+use crate::{Extension, Patch, SecretText, SinkKind, SyslogFraming};
 
 /// Protocol details that depend on the receiver. In an update, an absent field keeps its value.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SinkTransport {
-    /// For `syslog`; default: `octet-counting`.
+    /// The message framing of a `syslog` sink. Defaults to `octet-counting`.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<SyslogFraming>))]
     pub framing: Patch<SyslogFraming>,
@@ -61,16 +34,16 @@ pub struct Sink {
     pub transport: SinkTransport,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub filter: Option<SinkFilter>,
-    /// The first leaf that it has not got yet.
+    /// The index of the next audit record to deliver.
     pub position: u64,
-    /// Leaves from there to the end of the log.
+    /// The number of audit records from `position` to the end of the log.
     pub lag: u64,
-    /// Why the last attempt failed.
+    /// Why the last delivery attempt failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
 }
 
-/// A page of the sinks.
+/// A page of sinks.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Sinks {
@@ -79,7 +52,7 @@ pub struct Sinks {
     pub next_page_token: Option<String>,
 }
 
-/// How far a sink has got.
+/// The delivery progress of an audit sink.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SinkProgress {
@@ -90,7 +63,7 @@ pub struct SinkProgress {
     pub failure: Option<String>,
 }
 
-/// Where a sink is. Its secret is never shown.
+/// The destination of an audit sink. Secrets are never returned.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct SinkOptions {
@@ -110,12 +83,13 @@ pub struct SinkOptions {
     pub keep: Option<u32>,
 }
 
-/// Only records that have all that is given. Each field is one word, or several with commas between them.
+/// Selects the audit records to deliver. A record must match every field that is set. Each field is
+/// a comma-separated list of accepted values.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SinkFilter {
-    /// Names or ids.
+    /// A comma-separated list of key names or key ids.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub key: Patch<String>,
@@ -130,12 +104,12 @@ pub struct SinkFilter {
     pub outcome: Patch<String>,
 }
 
-/// A new sink.
+/// An audit sink to create.
 #[derive(Debug, Deserialize, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CreateSink {
-    /// A random one when absent.
+    /// The sink's id. Defaults to a random id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     pub kind: SinkKind,
@@ -143,7 +117,7 @@ pub struct CreateSink {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<SinkFilter>))]
     pub filter: Patch<SinkFilter>,
-    /// The first leaf to send; default: that of this request.
+    /// The index of the first audit record to deliver. Defaults to the record of this request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<u64>,
 }
@@ -158,71 +132,54 @@ pub struct UpdateSink {
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<SinkFilter>))]
     pub filter: Patch<SinkFilter>,
-    /// Sends again from this leaf on, or skips to it.
+    /// Rewinds or skips delivery to the audit record with this index.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<u64>,
 }
 
-/// Where a sink is. Each kind takes its own fields only.
+/// The destination and secrets of an audit sink. Fields that do not apply to the sink's kind are
+/// rejected.
 #[derive(Debug, Default, Deserialize, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SinkOptionsPatch {
-    /// Of `webhook` and `otlp`. Plain HTTP with a secret goes to loopback only.
+    /// The URL of a `webhook` or `otlp` sink. A sink with a secret must use HTTPS, except on
+    /// loopback.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub url: Patch<String>,
-    /// Of `syslog`: `host:port`.
+    /// The `host:port` of a `syslog` sink.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub address: Patch<String>,
-    /// Of `syslog`; default: false.
+    /// Whether a `syslog` sink uses TLS. Defaults to false.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<bool>))]
     pub tls: Patch<bool>,
-    /// The authorities to trust in place of the system's, in PEM.
+    /// The CAs to trust, in PEM. Replaces the system trust store.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub ca: Patch<String>,
-    /// Of `file`: below the folder that `[audit] files` names on each node.
+    /// The path of a `file` sink. Must be inside the directory configured as `[audit] files` on
+    /// each node.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub path: Patch<String>,
-    /// Of `file`: the size at which it is renamed to `<path>.1`; default: 100 MiB.
+    /// The size at which a `file` sink renames its file to `<path>.1`. Defaults to 100 MiB.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<u64>))]
     pub rotate_bytes: Patch<u64>,
-    /// Of `file`: how many rotated files stay; default: 5.
+    /// How many rotated files a `file` sink keeps. Defaults to 5.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<u32>))]
     pub keep: Patch<u32>,
-    /// Of `webhook`: the key of the HMAC in `X-Strongroom-Signature`.
+    /// The HMAC key with which a `webhook` sink computes the `X-Strongroom-Signature` header.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub secret: Patch<SecretText>,
-    /// Of `webhook` and `otlp`: the value of the header `Authorization`, or of `transport.header`.
+    /// The value that a `webhook` or `otlp` sink sends in the `Authorization` header, or in the
+    /// header named by `transport.header`.
     #[serde(default, skip_serializing_if = "Patch::is_keep")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<String>))]
     pub authorization: Patch<SecretText>,
-}
-
-/// Wiped when it is dropped, and never printed.
-#[derive(Deserialize, Serialize)]
-#[serde(transparent)]
-pub struct SecretText(Zeroizing<String>);
-
-impl SecretText {
-    pub fn new(text: &str) -> Self {
-        Self(text.to_owned().into())
-    }
-
-    pub fn expose(&self) -> &str {
-        &self.0
-    }
-}
-
-impl fmt::Debug for SecretText {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SecretText(..)")
-    }
 }

@@ -1,4 +1,4 @@
-//! The cluster that a restored or recovered cluster replaced.
+//! Describes the original cluster from which this cluster was restored or recovered.
 
 use serde::{Deserialize, Serialize};
 
@@ -6,31 +6,31 @@ use crate::Time;
 use model_types::words;
 
 words! {
-    /// How a cluster replaced another one.
+    /// How a cluster was created from an earlier cluster.
     SuccessionCause {
-        /// From a backup.
+        /// The cluster was restored from a backup.
         Restored = "restored",
-        /// From one member, after the quorum was lost.
+        /// The cluster was recovered from a single member after quorum was lost.
         Recovered = "recovered",
         ..Unknown
     }
 }
 
-/// The cluster that this one replaced.
+/// The original cluster from which this cluster was restored or recovered.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Succession {
     pub cause: SuccessionCause,
     pub from_cluster_id: String,
-    /// The last log entry of the former cluster that this cluster has.
+    /// The last Raft log index of the original cluster that this cluster includes.
     pub from_index: u64,
     pub at: Time,
     pub reason: String,
-    /// The number of keys at the succession.
+    /// The number of keys at the time of the restore or recovery.
     pub keys: u64,
-    /// How many of these keys the leader has checked, and rotated where necessary.
+    /// How many keys the leader has checked so far, and rotated where necessary.
     pub rotated: u64,
-    /// When the leader finished. It skips the keys in `keys_to_rotate`.
+    /// When the leader finished rotating keys. Keys that it skipped are listed in `keys_to_rotate`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rotated_at: Option<Time>,
 }

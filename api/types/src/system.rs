@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::NodeId;
 
-/// The process answers.
+/// The response to a liveness probe.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Live {
@@ -19,14 +19,14 @@ pub struct Ready {
     pub ready: bool,
 }
 
-/// Whether a rollout may go on to the next node.
+/// Whether a rolling update may continue with the next node.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Settled {
     pub settled: bool,
 }
 
-/// What a node reports about itself.
+/// The health status that a node reports about itself.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Health {
@@ -45,12 +45,12 @@ pub struct Health {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<StorageState>,
     pub version: String,
-    /// `true`: the node was a member of a cluster, and was removed from it.
+    /// Whether the node has been removed from its cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub removed: bool,
 }
 
-/// The disk under a node's data directory.
+/// The status of the disk that holds a node's data directory.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Storage {
@@ -59,12 +59,13 @@ pub struct Storage {
 }
 
 words! {
-    /// Whether the disk has room for changes. Reads and uses of keys continue in every state.
+    /// Whether the disk has space for changes. Reads and cryptographic operations continue in every
+    /// state.
     StorageState {
         Ok = "ok",
         /// The node accepts only revocations and changes of the membership.
         Low = "low",
-        /// The node accepts no change.
+        /// The disk is full, so the node rejects all changes.
         Full = "full",
         ..Unknown
     }
@@ -79,7 +80,7 @@ pub struct HsmSlot {
 }
 
 words! {
-    /// The phase between the start and the end of a node.
+    /// The lifecycle phase of a node, from startup to shutdown.
     Phase {
         Uninitialised = "uninitialised",
         Joining = "joining",
@@ -92,10 +93,11 @@ words! {
 }
 
 words! {
-    /// The present role of a node.
+    /// The current Raft role of a node.
     Role {
         Leader = "leader",
-        /// Leads without a usable HSM slot: keys can not be used, revocations work.
+        /// The node is the leader but has no usable HSM slot. Cryptographic operations fail, but
+        /// revocations work.
         Caretaker = "caretaker",
         Follower = "follower",
         Learner = "learner",
@@ -113,7 +115,7 @@ words! {
 }
 
 words! {
-    /// How a node reaches its HSM slot.
+    /// Whether a node uses the embedded software HSM or a PKCS#11 device.
     HsmKind {
         Embedded = "embedded",
         Pkcs11 = "pkcs11",

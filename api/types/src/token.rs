@@ -1,9 +1,9 @@
 //! `/v1/tokens`: bearer tokens.
 
-use model_types::{TokenRole, words};
+use model_types::TokenRole;
 use serde::{Deserialize, Deserializer, Serialize};
 
-use crate::{Binding, Span, Time, Word};
+use crate::{Binding, Span, Time, TokenKind, TokenParent, Word};
 
 /// A bearer token to create.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
@@ -11,15 +11,16 @@ use crate::{Binding, Span, Time, Word};
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CreateToken {
     pub name: String,
-    /// The token never expires when it is absent, or `never`.
+    /// The token's lifetime. If absent or `never`, the token does not expire.
     #[serde(deserialize_with = "span_or_never")]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Span>,
-    /// Without any it may only what policies permit it. `/v1/tokens` binds `officer` and `user` to the namespace
-    /// `default` and the others to the cluster; the path of a namespace binds all to that namespace.
+    /// The roles to grant. A token without roles can only do what policies permit. `/v1/tokens`
+    /// grants `officer` and `user` in the `default` namespace, and other roles at cluster scope. A
+    /// namespaced path grants all roles in that namespace.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub roles: Vec<TokenRole>,
-    /// The networks from which it may be used; any when absent.
+    /// The networks from which the token may be used. Defaults to any network.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -31,34 +32,18 @@ fn span_or_never<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Sp
     text.map(|text| text.parse().map_err(serde::de::Error::custom)).transpose()
 }
 
-words! {
-    /// Whose child a token is.
-    TokenParent {
-        /// The token of the request. The child may nothing that its parent may not, and ends with it.
-        Caller = "self",
-    }
-}
-
-words! {
-    /// How a bearer token came to be.
-    TokenKind {
-        Token = "token",
-        /// A login made it.
-        Session = "session",
-    }
-}
-
-/// How much longer a token lasts.
+/// A request to extend a token's lifetime.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RenewToken {
-    /// From now on: at most what it was created with, and that when absent.
+    /// The new lifetime, counted from now. The token's original lifetime is both the default and
+    /// the maximum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ttl: Option<Span>,
 }
 
-/// A new bearer token. This is the only answer that contains the token itself.
+/// A new bearer token. This is the only response that contains the token itself.
 #[derive(Clone, Deserialize, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct CreatedToken {
@@ -88,30 +73,30 @@ pub struct Token {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[cfg_attr(feature = "openapi", schema(value_type = Option<TokenKind>))]
     pub kind: Option<Word<TokenKind>>,
-    /// As whom its holder acts.
+    /// The principal that the token authenticates as.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub principal: Option<String>,
-    /// Who made it.
+    /// The principal that created the token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
-    /// The id of the token whose child it is.
+    /// The id of the parent token, if this is a child token.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<String>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub source: Vec<String>,
-    /// All its roles. `roles` never has `admin`.
+    /// All role bindings of the token. Unlike `roles`, this includes `admin`.
     #[serde(default)]
     pub bindings: Vec<Binding>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used_at: Option<Time>,
 }
 
-/// A page of the bearer tokens.
+/// A page of bearer tokens.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Tokens {
     pub tokens: Vec<Token>,
-    /// Present when more follow: the `page_token` of the next page.
+    /// Pass this as `page_token` to get the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_page_token: Option<String>,
 }

@@ -1,25 +1,27 @@
-//! Key material on its way in and out: wrap, import, export, and the backup of one key.
+//! Wrapping, importing, exporting, backing up and restoring individual keys.
 
 use model_types::{KeyFormat, Scheme};
 use serde::{Deserialize, Serialize};
 
 use crate::{Bytes64, SecretBase64, Time, Word};
 
-/// What to wrap: `key_material` of the caller, or a `key` of the cluster.
+/// A request to wrap either your own `key_material` or a `key` stored in the cluster.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Wrap {
-    /// At most 8 KiB.
+    /// The key material to wrap, at most 8 KiB.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_material: Option<SecretBase64>,
-    /// The name of a key. That is an export of its primary version, and needs the same rights.
+    /// The name of a key whose primary version to wrap. This counts as an export and requires the
+    /// same permissions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key: Option<String>,
-    /// `raw` when absent; for a `key` that has a public key, `pkcs8`.
+    /// The format of the key material. Defaults to `pkcs8` for an asymmetric `key`, otherwise
+    /// `raw`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<KeyFormat>,
-    /// The default of the wrapping key when absent.
+    /// The wrapping scheme. The default depends on the wrapping key.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheme: Option<Scheme>,
 }
@@ -40,19 +42,20 @@ pub struct Wrapped {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Unwrap {
     pub wrapped: Bytes64,
-    /// What was wrapped. It is returned as it is.
+    /// The format of the wrapped key material. The material is returned without conversion.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<KeyFormat>,
-    /// When absent, the one that fits the key and the length.
+    /// The wrapping scheme. By default, it is inferred from the key and the length of `wrapped`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheme: Option<Scheme>,
-    /// When absent, every version that may process is tried, the newest first.
+    /// The key version to use. By default, all usable versions are tried, newest first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// A raw public key of X25519, ML-KEM or X-Wing. The secret is `sealed` to it.
+    /// A raw X25519, ML-KEM or X-Wing public key. If set, the secret is encrypted to this key and
+    /// returned in `sealed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
-    /// Allows a key or a version that is compromised.
+    /// Allows the operation even if the key or version is marked as compromised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_compromised: bool,
 }
@@ -63,7 +66,7 @@ pub struct Unwrap {
 pub struct KeyMaterial {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_material: Option<SecretBase64>,
-    /// In place of the secret, when the request named a recipient.
+    /// The secret encrypted to the request's `recipient` key. Replaces the plaintext field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed: Option<Bytes64>,
     /// The name of the key.
@@ -74,45 +77,47 @@ pub struct KeyMaterial {
     pub compromised: bool,
 }
 
-/// A version to export.
+/// A request to export a key version.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ExportRequest {
-    /// A raw public key of X25519, ML-KEM or X-Wing. It may be absent only where the key's `export` is `plaintext`.
+    /// The raw X25519, ML-KEM or X-Wing public key to encrypt the export to. Required unless the
+    /// key's `export` is `plaintext`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
-    /// The primary version when absent.
+    /// The key version to use. Defaults to the primary version.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<u32>,
-    /// When absent, `pkcs8` for a key that has a public key, else `raw`.
+    /// The export format. Defaults to `pkcs8` for asymmetric keys, otherwise `raw`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub format: Option<KeyFormat>,
-    /// Allows a key or a version that is compromised.
+    /// Allows the operation even if the key or version is marked as compromised.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub accept_compromised: bool,
 }
 
-/// How key material will be sent.
+/// A request for a public key with which to encrypt key material for import.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ImportParametersRequest {
-    /// `hpke-x25519` (when absent), `rsa-oaep-sha256` or `rsa-aes-kwp`.
+    /// The encryption scheme for the import: `hpke-x25519` (the default), `rsa-oaep-sha256` or
+    /// `rsa-aes-kwp`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scheme: Option<Scheme>,
 }
 
-/// A public key to seal key material to. It is good for one import into one key.
+/// A public key with which to encrypt key material. It is valid for one import into one key.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct ImportParameters {
     pub import_id: String,
     #[cfg_attr(feature = "openapi", schema(value_type = Scheme))]
     pub scheme: Word<Scheme>,
-    /// Raw X25519, or the `SubjectPublicKeyInfo` of RSA in DER.
+    /// A raw X25519 public key, or an RSA `SubjectPublicKeyInfo` in DER.
     pub public_key: Bytes64,
-    /// The `info` of HPKE.
+    /// The HPKE `info` value to use when encrypting the key material.
     pub info: Bytes64,
     pub expires_at: Time,
 }
@@ -123,22 +128,24 @@ pub struct ImportParameters {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Import {
     pub import_id: String,
-    /// Raw bytes, a seed or PKCS#8 DER, sealed as the import parameters say.
+    /// The key material (raw bytes, a seed or PKCS#8 DER), encrypted with the import parameters.
     pub sealed: Bytes64,
-    /// Then the material is deleted, until it is imported again.
+    /// When the cluster deletes the imported material. You can import it again afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub material_expires_at: Option<Time>,
-    /// Other bytes than before: they become the new primary version.
+    /// Imports different key material as a new primary version, instead of restoring the previous
+    /// material.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub new_version: bool,
 }
 
-/// A backup of one key to make.
+/// A request to back up one key.
 #[derive(Clone, Debug, Default, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(deny_unknown_fields)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct KeyBackupRequest {
-    /// The backup recipient of a cluster of another lineage. That is an export, so the key must allow one.
+    /// The backup recipient key of an unrelated cluster (one of another lineage). This counts as an
+    /// export, so the key must be exportable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipient: Option<Bytes64>,
 }
@@ -156,12 +163,12 @@ pub struct KeyBackup {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RestoreKey {
     pub backup: Bytes64,
-    /// The name in the backup when absent.
+    /// The name of the restored key. Defaults to the name in the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
 }
 
-/// The public key with which clusters of other lineages make backups of keys for this one.
+/// The public key to which unrelated clusters encrypt key backups that this cluster can restore.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct BackupRecipient {

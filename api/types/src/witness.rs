@@ -1,26 +1,26 @@
-//! `/v1/audit/witnesses`: who cosigns the audit log from outside.
+//! `/v1/audit/witnesses`: external services that cosign checkpoints of the audit log.
 
 use serde::{Deserialize, Serialize};
 
 use crate::Time;
 
-/// A witness (c2sp.org/tlog-witness).
+/// An external service that cosigns checkpoints of the audit log (c2sp.org/tlog-witness).
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Witness {
     pub name: String,
     pub url: String,
     pub vkey: String,
-    /// Of the last checkpoint that it cosigned; 0 before the first.
+    /// The log size of the last checkpoint that the witness cosigned, or 0 if there is none.
     pub size: u64,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<Time>,
-    /// Why the last attempt failed.
+    /// Why the last request to the witness failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,
 }
 
-/// All witnesses.
+/// All witnesses of the audit log.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct Witnesses {
@@ -35,16 +35,16 @@ pub struct UpdateWitnesses {
     pub witnesses: Vec<WitnessConfig>,
 }
 
-/// A witness that knows the origin and the key of this log.
+/// A witness to use. It must already be configured with this audit log's origin and public key.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[serde(deny_unknown_fields)]
 pub struct WitnessConfig {
-    /// Default: the name in its key.
+    /// The name of the witness. Defaults to the name in `vkey`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// What stands before `/add-checkpoint`.
+    /// The base URL of the witness, without `/add-checkpoint`.
     pub url: String,
-    /// Its verifier key, of type 0x04 (Ed25519) or 0x06 (ML-DSA-44).
+    /// The witness's verifier key, of type 0x04 (Ed25519) or 0x06 (ML-DSA-44).
     pub vkey: String,
 }

@@ -1,4 +1,4 @@
-//! The JSON of the contract, as callers write and read it.
+//! Tests the JSON encoding of the API's requests and responses.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -9,7 +9,7 @@ use wire::{
     SettingsPatch, TokenRole, TransferLeader, UpdateKey,
 };
 
-/// Parses and prints again; the two must be the same JSON.
+/// Deserializes `json` and asserts that serializing the result gives the same JSON.
 fn round<T: Serialize + DeserializeOwned>(json: &Value) -> T {
     let value: T =
         serde_json::from_str(&json.to_string()).unwrap_or_else(|e| panic!("{e}: {json}"));
@@ -72,15 +72,15 @@ fn answers_round_trip() {
     round::<ListKeys>(&json!({"state": "enabled", "algorithm": "ed25519", "page_size": 5}));
 }
 
-/// A newer server has words that this version does not know.
+/// A client must accept enum values that a newer server has added.
 #[test]
 fn answers_have_words_of_tomorrow() {
     macro_rules! unknown {
         ($($of:ident)*) => {$(
             let word: wire::$of = serde_json::from_str(r#""tomorrow""#).unwrap();
             assert_eq!(word, wire::$of::Unknown);
-            assert!(!wire::$of::ALL.contains(&word), "it is no word of its own");
-            assert!("unknown".parse::<wire::$of>().is_err(), "nobody can ask for it");
+            assert!(!wire::$of::ALL.contains(&word), "`Unknown` must not be in `ALL`");
+            assert!("unknown".parse::<wire::$of>().is_err(), "`unknown` must not parse");
         )*};
     }
     unknown! {

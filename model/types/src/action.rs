@@ -1,12 +1,12 @@
-//! The names of actions: what a caller may ask for, whatever protocol says it.
+//! Actions: the kinds of request that a caller can make, independent of the protocol.
 //!
-//! They are operation ids of the OpenAPI document and part of what an `Idempotency-Key` remembers, so a
-//! name is for ever. Commands store the places of the variants: new ones come last.
+//! An action's name must never change, because it is an OpenAPI operation id and is stored with
+//! each `Idempotency-Key`. Raft commands store the variant index, so add new variants at the end.
 
 use crate::words;
 
 words! {
-    /// One thing that can be asked of a node.
+    /// A kind of request that a node can serve.
     Action {
         Live = "live",
         Ready = "ready",
@@ -165,7 +165,7 @@ impl Action {
         if self as usize > Self::CatchUp as usize { Some(5) } else { None }
     }
 
-    /// Its name in the audit log, which does not tell the two ways to decrypt apart.
+    /// The action's name in the audit log, which records both decrypt routes as `decrypt`.
     #[expect(clippy::wildcard_enum_match_arm, reason = "all others keep their name")]
     pub const fn recorded(self) -> &'static str {
         match self {

@@ -1,4 +1,4 @@
-//! The catalogue of algorithms: one row each.
+//! The table of supported key algorithms and their properties.
 
 use crate::words;
 
@@ -17,7 +17,8 @@ words! {
 }
 
 impl Purpose {
-    /// Bound into wrapped blobs; never reuse a number.
+    /// The numeric id of the purpose. It is authenticated with each wrapped key, so never reuse a
+    /// number.
     pub const fn number(self) -> u8 {
         match self {
             Self::EncryptDecrypt => 1,
@@ -43,7 +44,7 @@ words! {
     }
 }
 
-/// What algorithms have in common that differ only in a size, a hash or a curve.
+/// A group of algorithms that differ only in key size, hash function or curve.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Family {
     Aead,
@@ -57,17 +58,18 @@ pub enum Family {
     Kem,
 }
 
-/// One row of the catalogue.
+/// The fixed properties of an algorithm's key material.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub struct Material {
     pub family: Family,
-    /// Bound into wrapped blobs; never reuse a number.
+    /// The numeric id of the algorithm. It is authenticated with each wrapped key, so never reuse a
+    /// number.
     pub number: u16,
-    /// Bytes of a new secret key, seed or scalar; for RSA, of the modulus.
+    /// The size in bytes of a new secret key, seed or scalar, or of the RSA modulus.
     pub bytes: u16,
-    /// The suite of its ciphertexts, where they have a header.
+    /// The cipher suite id in the ciphertext header, for algorithms whose ciphertexts have one.
     pub suite: Option<u8>,
-    /// The first format of the state that knows it.
+    /// The first state format that supports the algorithm.
     pub since_format: u16,
 }
 
@@ -94,7 +96,7 @@ macro_rules! catalogue {
     };
 }
 
-// The place of a row is stored: rows stay where they are.
+// Do not reorder the rows, because stored records identify an algorithm by its row index.
 #[rustfmt::skip]
 catalogue! {
     //                                       family  number  bytes   suite   since format
@@ -136,7 +138,7 @@ impl Algorithm {
         self.material().family
     }
 
-    /// What a key of this algorithm may be for. The first is the default.
+    /// The purposes that a key of this algorithm can have. The first is the default.
     pub const fn purposes(self) -> &'static [Purpose] {
         use Purpose::{
             Derive, Encapsulate, EncryptDecrypt, KeyAgreement, Mac, SignAndEncrypt, SignVerify,
@@ -154,6 +156,7 @@ impl Algorithm {
         }
     }
 
+    /// The default purpose for keys of this algorithm.
     pub const fn purpose(self) -> Purpose {
         self.purposes()[0]
     }
@@ -167,13 +170,13 @@ impl Algorithm {
         matches!(self, Self::Aes256Siv)
     }
 
-    /// Whether it follows a draft, which may still change.
+    /// Whether the algorithm is based on a draft standard that may still change.
     pub const fn is_draft(self) -> bool {
         matches!(self, Self::XWing)
     }
 
-    /// How many messages one version may encrypt, where its nonces are random and short: NIST SP 800-38D,
-    /// 8.3, and RFC 8452, 9.
+    /// How many messages one key version may encrypt, for algorithms with short random nonces. See
+    /// NIST SP 800-38D, section 8.3, and RFC 8452, section 9.
     pub const fn messages_max(self) -> Option<u64> {
         if matches!(self, Self::Aes128Gcm | Self::Aes192Gcm) {
             Some(1 << 32)
@@ -191,7 +194,7 @@ mod tests {
 
     use super::*;
 
-    /// Ciphertexts, wrapped blobs and records of released clusters hold these.
+    /// Existing ciphertexts, wrapped keys and stored records contain these algorithm numbers.
     #[test]
     fn what_is_stored_of_an_algorithm_never_changes() {
         let stored: Vec<_> = Algorithm::ALL
@@ -206,6 +209,6 @@ mod tests {
         ];
         assert_eq!(stored[..4], released);
         let numbers: BTreeSet<_> = stored.iter().map(|(_, number, _)| number).collect();
-        assert_eq!(numbers.len(), stored.len(), "no number is given twice");
+        assert_eq!(numbers.len(), stored.len(), "algorithm numbers must be unique");
     }
 }

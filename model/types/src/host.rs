@@ -1,10 +1,10 @@
-//! DNS names and IP addresses, as certificates have them.
+//! Validation of DNS names and IP addresses for use in certificates.
 
 use std::net::IpAddr;
 
 /// The longest DNS name (RFC 1035).
 pub const NAME_MAX: usize = 253;
-/// How many names the operators may list for all members.
+/// The maximum number of names in the cluster-wide `certificate_names` setting.
 pub const LISTED_MAX: usize = 64;
 
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
@@ -13,7 +13,8 @@ pub const LISTED_MAX: usize = 64;
 )]
 pub struct NoHost;
 
-/// The one spelling of a host. There are no wildcards: no member has any business under all names.
+/// Normalizes a DNS name or IP address. Wildcards are rejected, because no member should get a
+/// certificate for arbitrary names.
 pub fn canonical(text: &str) -> Result<String, NoHost> {
     if let Ok(address) = text.parse::<IpAddr>() {
         return Ok(address.to_string());

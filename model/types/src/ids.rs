@@ -1,4 +1,4 @@
-//! Ids and numbers, each its own type so that one can not be handed in for another.
+//! Newtypes for ids and counters, so that they cannot be mixed up.
 
 use std::fmt;
 
@@ -26,7 +26,7 @@ macro_rules! id16 {
             /// Reads the 32 hexadecimal digits that `Display` writes.
             pub fn parse(text: &str) -> Option<Self> {
                 let mut bytes = [0; 16];
-                // `from_str_radix` takes a sign.
+                // Check the digits first, because `from_str_radix` would accept a leading `+`.
                 if text.len() != 32 || !text.bytes().all(|digit| digit.is_ascii_hexdigit()) {
                     return None;
                 }
@@ -41,44 +41,46 @@ macro_rules! id16 {
 }
 
 id16!(
-    /// A key, for ever; its name may be looked up, its id is what ciphertexts carry.
+    /// The permanent id of a key. Ciphertexts refer to a key by id, not by name.
     KeyId
 );
 id16!(
-    /// The KEK of one epoch, as the slots know it (`CKA_ID`).
+    /// The id of a KEK in the HSM slots (its `CKA_ID`).
     KekId
 );
 id16!(
-    /// One cluster: made at init, made anew by `restore` and `recover`.
+    /// The id of a cluster. `init`, `restore` and `recover` each generate a new one.
     ClusterId
 );
 id16!(
-    /// The family of clusters that can open one another's blobs: made at init, kept afterwards.
+    /// Identifies a cluster and all clusters restored or recovered from it, which can unwrap each
+    /// other's keys.
     Lineage
 );
 id16!(
-    /// One attempted change, made by the server. Told twice, it happens once.
+    /// A server-generated id that makes a change idempotent: proposing it twice applies it once.
     OperationId
 );
 id16!(
-    /// A bearer token or a join token; not its secret.
+    /// The public id of a bearer token or join token.
     TokenId
 );
 
 id16!(
-    /// A role that somebody holds somewhere.
+    /// The id of a role binding.
     BindingId
 );
 id16!(
-    /// A machine, for ever; its name may be given to another one.
+    /// The permanent id of a machine identity. Unlike its name, the id is never reused.
     MachineId
 );
 id16!(
-    /// A recovery kit.
+    /// The id of a recovery kit.
     KitId
 );
 
-/// A member, never reused: a node that lost its log comes back under a new id.
+/// The id of a cluster member. Ids are never reused: a node that lost its Raft log rejoins with a
+/// new one.
 #[derive(
     Clone, Copy, Debug, Default, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize,
 )]
@@ -90,7 +92,7 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// A version of a key, from 1.
+/// A key version number, starting at 1.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
 pub struct Version(pub u32);
 
@@ -109,7 +111,7 @@ impl fmt::Display for Version {
     }
 }
 
-/// A generation of the KEK, from 1.
+/// The generation number of a KEK, starting at 1.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
 pub struct Epoch(pub u32);
 
@@ -119,7 +121,7 @@ impl fmt::Display for Epoch {
     }
 }
 
-/// The log index of the last change to a record: what an `ETag` says.
+/// The Raft log index of the last change to a record. The API returns it as the `ETag`.
 #[derive(
     Clone, Copy, Debug, Default, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize,
 )]

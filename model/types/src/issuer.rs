@@ -1,4 +1,4 @@
-//! What the cluster knows of somebody who vouches for callers. All of it is stored: new variants come last.
+//! The configuration of credential issuers. These types are stored, so add new variants at the end.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 use crate::{Span, words};
 
 words! {
-    /// What an issuer issues.
+    /// The kind of credential that an issuer provides.
     IssuerKind {
-        /// JSON Web Tokens, as an OpenID Connect provider makes them.
+        /// JSON Web Tokens, for example from an OpenID Connect provider.
         Jwt = "jwt",
         /// Client certificates.
         Certificate = "certificate",
@@ -19,11 +19,11 @@ words! {
 }
 
 words! {
-    /// Who the subjects of an issuer are.
+    /// Whether an issuer's credentials identify people or workloads.
     SubjectType {
-        /// People.
+        /// The credentials identify people.
         User = "user",
-        /// Workloads.
+        /// The credentials identify workloads.
         Service = "service",
     }
 }
@@ -31,15 +31,15 @@ words! {
 words! {
     /// The part of a certificate that names its subject.
     SubjectSource {
-        /// Its only URI among the alternative names, such as a SPIFFE ID.
+        /// The certificate's single URI alternative name, such as a SPIFFE ID.
         Uri = "uri",
-        /// Its only DNS name.
+        /// The certificate's single DNS name.
         Dns = "dns",
-        /// Its only e-mail address.
+        /// The certificate's single email address.
         Email = "email",
-        /// Its only common name.
+        /// The certificate's single common name.
         CommonName = "cn",
-        /// Its whole distinguished name.
+        /// The certificate's full distinguished name.
         Subject = "subject",
     }
 }
@@ -59,18 +59,20 @@ words! {
     }
 }
 
-/// What a JWT must say, and what is read from it.
+/// The rules for validating a JWT and extracting an identity from it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct JwtRules {
-    /// Its `iss`.
+    /// The required value of the `iss` claim.
     pub url: String,
     pub audiences: BTreeSet<String>,
     pub algorithms: BTreeSet<JwtAlgorithm>,
     pub max_age: Span,
-    /// A name, a path with dots, or a JSON pointer if it begins with `/`; here and below.
+    /// The claim that names the subject. Like `groups_claim`, it is a name, a dotted path, or a
+    /// JSON pointer starting with `/`.
     pub subject_claim: String,
     pub groups_claim: Option<String>,
-    /// Any of these in `amr`, or as `acr`, means a second factor.
+    /// A JWT counts as multi-factor if its `amr` claim contains one of these values, or its `acr`
+    /// claim is in `mfa_acr`.
     pub mfa_amr: BTreeSet<String>,
     pub mfa_acr: BTreeSet<String>,
 }
@@ -84,38 +86,44 @@ pub struct JwtOptions {
     pub groups_filter: BTreeSet<String>,
     /// Whether an e-mail subject needs `email_verified`. `None` does not require it, but causes a warning.
     pub require_verified_email: Option<bool>,
-    /// For providers that give public clients a secret. It is published.
+    /// The OAuth client secret, for providers that give one to public clients. Anyone can read it
+    /// through the API.
     pub client_secret: Option<String>,
 }
 
 impl JwtRules {
     /// Whether the subject is the standard claim that `email_verified` refers to.
     pub fn has_email_subject(&self) -> bool {
-        matches!(&*self.subject_claim, "email" | "/email")
+        Self::is_email_claim(&self.subject_claim)
+    }
+
+    /// Whether `claim` selects the standard `email` claim, by name or as a JSON pointer.
+    pub fn is_email_claim(claim: &str) -> bool {
+        matches!(claim, "email" | "/email")
     }
 }
 
-/// What a client certificate must be, and what is read from it.
+/// The rules for validating a client certificate and extracting an identity from it.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct CertificateRules {
-    /// In DER.
+    /// The trusted root certificates, in DER.
     pub roots: Vec<Vec<u8>>,
     pub subject_from: SubjectSource,
-    /// With it the subject is a SPIFFE ID of this domain.
+    /// If set, the subject must be a SPIFFE ID in this trust domain.
     pub trust_domain: Option<String>,
 }
 
-/// From a pattern, in which `*` stands for any text, to the group of the subjects that match it.
+/// Maps subject patterns to group names. In a pattern, `*` matches any text.
 pub type GroupPatterns = BTreeMap<String, String>;
 
-/// A public key that signs JWTs.
+/// A public key that verifies JWTs.
 #[derive(Clone, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub struct JwtKey {
     pub kid: Option<String>,
-    /// The only one that it is good for, whatever the header of a JWT says.
+    /// The only algorithm that this key is used with, regardless of the JWT's `alg` header.
     pub algorithm: JwtAlgorithm,
     /// RSA: the modulus, big-endian. ECDSA: the uncompressed point. Ed25519: its 32 bytes.
     pub public: Vec<u8>,
-    /// Of RSA, else empty.
+    /// The RSA public exponent. Empty for other key types.
     pub exponent: Vec<u8>,
 }

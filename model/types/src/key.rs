@@ -1,4 +1,4 @@
-//! What is chosen for a key when it is made, and how keys are listed.
+//! A key's export policy and origin, and the sort orders for listing keys.
 
 use crate::words;
 
@@ -8,9 +8,9 @@ words! {
     Export {
         #[default]
         None = "none",
-        /// Only sealed to a recipient, or wrapped under another key.
+        /// The key can only be exported encrypted to a recipient or wrapped under another key.
         Sealed = "sealed",
-        /// In the clear as well.
+        /// The key can also be exported unencrypted.
         Plaintext = "plaintext",
     }
 }
@@ -19,25 +19,25 @@ words! {
     /// Where the material of a key comes from.
     #[derive(Default)]
     Origin {
-        /// The cluster makes it.
+        /// The cluster generates the key material.
         #[default]
         Generated = "generated",
-        /// It is imported.
+        /// The key material is imported.
         External = "external",
     }
 }
 
 words! {
-    /// The order of a list of keys. Keys that are equal in it are ordered by name.
+    /// The sort order of a list of keys. Ties are sorted by name.
     #[derive(Default)]
     KeyOrder {
         #[default]
         Name = "name",
-        /// The oldest first.
+        /// By creation time, oldest first.
         Created = "created",
-        /// The most recently used first, and those that were never used last.
+        /// Most recently used first. Keys that were never used come last.
         LastUsed = "last_used",
-        /// The soonest first, and those without a rotation last.
+        /// Earliest next rotation first. Keys without automatic rotation come last.
         NextRotation = "next_rotation",
     }
 }

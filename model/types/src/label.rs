@@ -1,4 +1,4 @@
-//! Labels of keys: names with values, both chosen by callers.
+//! Labels: name-value pairs that callers attach to keys and namespaces.
 
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +10,7 @@ use crate::text::is_plain_line;
 #[serde(transparent)]
 pub struct Label(String);
 
-/// Why labels are refused.
+/// Why a set of labels is invalid.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum LabelError {
     #[error("`labels` has {0} entries, at most {LABELS_MAX} are allowed")]
@@ -38,7 +38,7 @@ impl Label {
         &self.0
     }
 
-    /// Whether a key may have so many.
+    /// Checks that the number of labels is within the limit.
     pub fn check_count(labels: usize) -> Result<(), LabelError> {
         if labels <= LABELS_MAX { Ok(()) } else { Err(LabelError::TooMany(labels)) }
     }

@@ -1,8 +1,7 @@
-//! What both sides of the wire and the state must call alike: ids, names, limits, the catalogue of
-//! algorithms, and the names of actions.
+//! Types shared by clients, servers and the replicated state: ids, names, limits, algorithms and
+//! actions.
 //!
-//! Types and tables only. There is no I/O here, no clock, no randomness, and nothing that a server or
-//! a client does.
+//! This crate only defines types and tables. It has no I/O, clock or randomness.
 #![forbid(unsafe_code)]
 
 mod action;

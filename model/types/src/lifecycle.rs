@@ -1,7 +1,8 @@
-//! The life of a key, after NIST SP 800-57 Part 1: what each state allows.
+//! The key lifecycle, based on NIST SP 800-57 Part 1: which operations each state allows.
 //!
-//! The server, the tests and docs/using/lifecycle.md all read this one table. It holds for a key and for a version
-//! alike, and a use needs both to allow it. What it refuses is answered 409 `wrong_state`.
+//! The server, the tests and docs/using/lifecycle.md all use this table. It applies to keys and to
+//! versions, and both must allow a cryptographic operation. Otherwise the request fails with 409
+//! `wrong_state`.
 
 use crate::{Algorithm, Family, Purpose, words};
 
@@ -21,7 +22,7 @@ words! {
 }
 
 words! {
-    /// A column of the table.
+    /// A class of operations that a key's state allows or forbids.
     Operation {
         Protect = "protect",
         Process = "process",
@@ -40,10 +41,11 @@ words! {
     }
 }
 
+/// Whether a key state allows an operation.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Rule {
     Allowed,
-    /// With `accept_compromised`.
+    /// Allowed only if the request sets `accept_compromised`.
     IfAccepted,
     Refused,
 }
@@ -72,7 +74,8 @@ impl State {
         matches!(self.rule(operation), Rule::Allowed)
     }
 
-    /// Why `what` refuses something in this state, and what would change that.
+    /// Builds the error message for an operation that this state forbids. `what` names the key or
+    /// version.
     pub fn refusal(self, what: &str) -> String {
         let why = match self {
             Self::PendingImport => "has no material: import it first",
@@ -94,7 +97,7 @@ impl State {
 }
 
 words! {
-    /// What is done with the material of a key.
+    /// A cryptographic operation that uses a key's material.
     KeyUse {
         Encrypt = "encrypt",
         Decrypt = "decrypt",
@@ -114,7 +117,8 @@ words! {
 }
 
 impl KeyUse {
-    /// Whether it protects something new, which limits count, or processes what exists.
+    /// Classifies the operation as protecting new data, which counts against usage limits, or
+    /// processing existing data.
     pub const fn operation(self) -> Operation {
         match self {
             Self::Encrypt
@@ -134,7 +138,8 @@ impl KeyUse {
         }
     }
 
-    /// What does not fit is answered 422 `unsupported_for_key`, in whatever state the key is.
+    /// Whether a key with this algorithm and purpose supports the operation. If not, the request
+    /// fails with 422 `unsupported_for_key`, regardless of the key's state.
     pub const fn fits(self, algorithm: Algorithm, purpose: Purpose) -> bool {
         let encrypts = matches!(purpose, Purpose::EncryptDecrypt | Purpose::SignAndEncrypt);
         let is_rsa = matches!(algorithm.family(), Family::Rsa);

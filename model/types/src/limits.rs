@@ -1,100 +1,108 @@
-//! Limits of the API. Each stands here once.
+//! The size and count limits of the API.
 
-/// Bytes of a request's body.
+/// The maximum size of a request body, in bytes.
 pub const BODY_MAX: usize = 1024 * 1024;
-/// Bytes of a body with ciphertexts: what was made of a full body of plaintexts is longer than they were.
+/// The maximum size of a request body with ciphertexts. It exceeds `BODY_MAX`, because ciphertexts
+/// are longer than their plaintexts.
 pub const CIPHERTEXTS_BODY_MAX: usize = 2 * BODY_MAX;
-/// Bytes of one plaintext.
+/// The maximum size of one plaintext, in bytes.
 pub const PLAINTEXT_MAX: usize = 64 * 1024;
-/// Bytes of one `aad`.
+/// The maximum size of additional authenticated data, in bytes.
 pub const AAD_MAX: usize = 8 * 1024;
-/// Items of one batch.
+/// The maximum number of items in a batch.
 pub const BATCH_MAX: usize = 1_000;
-/// Bytes of one call for random bytes.
+/// The maximum number of random bytes per request.
 pub const RANDOM_MAX: u32 = 65_536;
-/// Bytes of the context of a signature.
+/// The maximum size of a signature's context string, in bytes.
 pub const CONTEXT_MAX: usize = 255;
-/// Bytes of foreign key material that is wrapped.
+/// The maximum size of caller-supplied key material to wrap, in bytes.
 pub const KEY_MATERIAL_MAX: usize = 8 * 1024;
-/// Bits of a derived key: all that HKDF-SHA-256 gives.
+/// The maximum length of a derived key in bits, which is the output limit of HKDF-SHA-256.
 pub const DERIVED_BITS_MAX: u32 = 255 * 256;
-/// Versions that are tried where a request names none.
+/// The maximum number of key versions to try if a request does not specify one.
 pub const TRIED_VERSIONS_MAX: u32 = 1_000;
-/// Bytes of the backup of one key: in base64 it fits into a body with ciphertexts.
+/// The maximum size of a key backup in bytes, chosen so that its base64 form fits in
+/// `CIPHERTEXTS_BODY_MAX`.
 pub const KEY_BACKUP_MAX: usize = 1024 * 1024;
-/// Versions in the backup of one key.
+/// The maximum number of versions in a key backup.
 pub const KEY_BACKUP_VERSIONS_MAX: u32 = 1_000;
-/// Bytes of the reason of a compromise.
+/// The maximum size of the reason in a compromise report, in bytes.
 pub const REASON_MAX: usize = 256;
-/// Bytes of one record of a stored chain of certificates.
+/// A certificate chain is stored in records of at most this many bytes.
 pub const CHAIN_PART_BYTES: usize = 3_500;
-/// Bytes of a stored chain of certificates, in DER.
+/// The maximum size of a stored certificate chain, in bytes of DER.
 pub const CHAIN_MAX: usize = 8 * CHAIN_PART_BYTES;
-/// Bytes of the subject of a certificate, as text.
+/// The maximum size of a certificate subject, in bytes of text.
 pub const SUBJECT_MAX: usize = 1_024;
-/// Keys that are published as a JWKS, and the newest versions of each that are.
+/// The maximum number of keys published in the JWKS.
 pub const PUBLISHED_KEYS_MAX: usize = 100;
+/// How many of each key's newest versions are published in the JWKS.
 pub const PUBLISHED_VERSIONS_MAX: u32 = 16;
-/// Entries of one page.
+/// The maximum number of entries in one page of a list.
 pub const PAGE_SIZE_MAX: u32 = 1_000;
-/// Bytes of a key's description.
+/// The maximum size of a key's description, in bytes.
 pub const DESCRIPTION_MAX: usize = 1_024;
-/// Labels of a key.
+/// The maximum number of labels on a key.
 pub const LABELS_MAX: usize = 16;
-/// Bytes of a label's name, and of its value.
+/// The maximum size of a label's name or value, in bytes.
 pub const LABEL_MAX: usize = 63;
-/// Nodes that may join with one token.
+/// The maximum number of nodes that may join with one join token.
 pub const JOIN_TOKEN_USES_MAX: u32 = 1_000;
-/// Whom one backup may be encrypted for.
+/// The maximum number of public keys that a backup can be encrypted to.
 pub const BACKUP_RECIPIENTS_MAX: usize = 64;
-/// Bytes of a token's name.
+/// The maximum size of a token's name, in bytes.
 pub const TOKEN_NAME_MAX: usize = 128;
-/// Sinks of the audit log.
+/// The maximum number of audit sinks.
 pub const SINKS_MAX: usize = 16;
-/// Witnesses of the audit log.
+/// The maximum number of audit log witnesses.
 pub const WITNESSES_MAX: usize = 16;
-/// Bytes of a URL, a path, a secret or a filter of a sink, and of the URL of a witness.
+/// The maximum size in bytes of an audit sink's URL, path, secret or filter, and of a witness URL.
 pub const SINK_TEXT_MAX: usize = 1_024;
-/// The size at which the file of a sink is rotated is at least this.
+/// The smallest rotation size that can be configured for a file sink, in bytes.
 pub const ROTATE_BYTES_MIN: u64 = 1_024;
-/// Rotated files of one sink.
+/// The maximum number of rotated files that a file sink can keep.
 pub const KEEP_MAX: u32 = 1_000;
 
-/// Bytes of the text of a policy.
+/// The maximum size of a policy's text, in bytes.
 pub const POLICY_TEXT_MAX: usize = 3_500;
-/// Bytes of the description of a policy.
+/// The maximum size of a policy's description, in bytes.
 pub const POLICY_DESCRIPTION_MAX: usize = 256;
-/// Policies of the cluster, of one namespace, and of one key.
+/// The maximum number of policies at cluster scope.
 pub const CLUSTER_POLICIES_MAX: u32 = 64;
 pub const NAMESPACE_POLICIES_MAX: u32 = 256;
 pub const KEY_POLICIES_MAX: u32 = 8;
-/// Bindings of the cluster or of one namespace, besides those that came with tokens; and of groups among them.
+/// The maximum number of role bindings in one scope, not counting those created together with a
+/// token.
 pub const BINDINGS_MAX: u32 = 16_384;
+/// The maximum number of role bindings for groups in one scope.
 pub const GROUP_BINDINGS_MAX: u32 = 1_024;
-/// Bindings of one principal or group.
+/// The maximum number of role bindings of one principal or group.
 pub const SUBJECT_BINDINGS_MAX: usize = 1_024;
 pub const NAMESPACES_MAX: u32 = 10_000;
 pub const ISSUERS_MAX: usize = 32;
-/// Keys of one issuer of JWTs, and roots of one issuer of certificates.
+/// The maximum number of signing keys or root certificates of one issuer.
 pub const ISSUER_KEYS_MAX: usize = 16;
-/// Bytes of all that is kept of one issuer.
+/// The maximum stored size of one issuer, in bytes.
 pub const ISSUER_BYTES_MAX: usize = 64 * 1024;
-/// Bytes of a JWT.
+/// The maximum size of a JWT, in bytes.
 pub const JWT_MAX: usize = 16 * 1024;
-/// Certificates that a client shows, and their bytes.
+/// The maximum number of certificates in a client's chain.
 pub const CLIENT_CHAIN_MAX: usize = 4;
 pub const CLIENT_CHAIN_BYTES_MAX: usize = 16 * 1024;
-/// Bytes of the subject that an issuer names, and of the name of a group.
+/// The maximum size of a credential's subject or of a group name, in bytes.
 pub const SUBJECT_NAME_MAX: usize = 255;
-/// Groups of one credential, and the bytes of all their names.
+/// The maximum number of groups in one credential.
 pub const GROUPS_MAX: usize = 64;
+/// The maximum total size of a credential's group names, in bytes.
 pub const GROUPS_BYTES_MAX: usize = 2_560;
-/// Networks from which a token, a machine or a secret may be used.
+/// The maximum number of allowed source networks of a token, machine or machine secret.
 pub const SOURCES_MAX: usize = 16;
-/// Secrets of one machine.
+/// The maximum number of secrets of one machine.
 pub const MACHINE_SECRETS_MAX: usize = 1_000;
-/// Sessions of one principal. Then those of all issuers together, and those of the machines of one namespace.
+/// The maximum number of sessions of one principal.
 pub const PRINCIPAL_SESSIONS_MAX: u32 = 1_000;
+/// The maximum number of sessions from all issuers together, and separately of the machines in each
+/// namespace.
 pub const SESSIONS_MAX: u32 = 100_000;
-/// Recorded calls that one test of policies decides again.
+/// The maximum number of recorded requests that one policy test evaluates.
 pub const TESTED_CALLS_MAX: u32 = 10_000;

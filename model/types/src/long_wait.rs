@@ -8,7 +8,7 @@ use std::time::Duration;
 
 static DIVISOR: AtomicU32 = AtomicU32::new(1);
 
-/// A wait that is divided by the process's divisor, which is 1 outside of tests.
+/// A wait that tests can shorten by setting a process-wide divisor, which is 1 in production.
 #[derive(Clone, Copy, Debug)]
 pub struct LongWait(Duration);
 

@@ -1,6 +1,6 @@
-//! Names that people choose, each with its rule. A name exists only if it fits its rule.
+//! Validated name types for keys, nodes, namespaces and other resources.
 //!
-//! What was stored is read as it is: a rule that changes must not make old records unreadable.
+//! Deserialization skips validation, so that a stricter rule cannot make stored records unreadable.
 
 use std::fmt;
 use std::ops::Deref;
@@ -10,7 +10,8 @@ use serde::{Deserialize, Serialize};
 const KEY_NAME_MAX: usize = 128;
 const NODE_NAME_MAX: usize = 63;
 
-/// The text of a name: read like a string, made by its rule only.
+/// Defines a string newtype that dereferences to `str`. Each type adds its own validating
+/// constructor.
 macro_rules! name {
     ($(#[$meta:meta])* $name:ident) => {
         $(#[$meta])*
@@ -65,16 +66,16 @@ macro_rules! name {
 }
 
 name!(
-    /// The name of a key: `[A-Za-z0-9][A-Za-z0-9._-]{0,127}`. Case counts.
+    /// The case-sensitive name of a key: `[A-Za-z0-9][A-Za-z0-9._-]{0,127}`.
     KeyName
 );
 
-/// Why a text is no name of a key.
+/// Why a string is not a valid key name.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum KeyNameError {
     #[error("a name must not be empty")]
     Empty,
-    #[error("a name has at most {KEY_NAME_MAX} characters, got {0}")]
+    #[error("a name must have at most {KEY_NAME_MAX} characters, got {0}")]
     TooLong(usize),
     #[error("a name must start with a letter or a digit")]
     Start,
@@ -85,7 +86,7 @@ pub enum KeyNameError {
 impl KeyName {
     /// The longest name, in bytes.
     pub const MAX: usize = KEY_NAME_MAX;
-    /// The rule as a regular expression.
+    /// A regular expression that matches valid key names.
     pub const PATTERN: &'static str = "^[A-Za-z0-9][A-Za-z0-9._-]{0,127}$";
 
     pub fn new(text: impl Into<String>) -> Result<Self, KeyNameError> {
@@ -94,7 +95,7 @@ impl KeyName {
         Ok(Self(text))
     }
 
-    /// Whether a text is a name, for who does not keep it.
+    /// Validates a key name without allocating.
     pub fn check(text: &str) -> Result<(), KeyNameError> {
         let Some(first) = text.as_bytes().first() else { return Err(KeyNameError::Empty) };
         if text.len() > Self::MAX {
@@ -110,7 +111,7 @@ impl KeyName {
         Ok(())
     }
 
-    /// The oldest format of the state whose programs all let callers speak of it.
+    /// The first state format that allows this name. Uppercase letters require format 4.
     pub fn since_format(&self) -> u16 {
         if self.0.bytes().any(|byte| byte.is_ascii_uppercase()) { 4 } else { 1 }
     }
@@ -121,7 +122,7 @@ name!(
     NodeName
 );
 
-/// A text that names no node and no zone.
+/// The string is not a valid node or zone name.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("must be 1 to {NODE_NAME_MAX} letters, digits, `-`, `_` or `.`")]
 pub struct NodeNameError;
@@ -129,7 +130,7 @@ pub struct NodeNameError;
 impl NodeName {
     /// The longest name, in bytes.
     pub const MAX: usize = NODE_NAME_MAX;
-    /// The rule as a regular expression.
+    /// A regular expression that matches valid node and zone names.
     pub const PATTERN: &'static str = "^[A-Za-z0-9._-]{1,63}$";
 
     pub fn new(text: impl Into<String>) -> Result<Self, NodeNameError> {
@@ -145,15 +146,15 @@ name!(
     Name
 );
 
-/// A text that is no such name, and none of a namespace.
+/// The string is not a valid name for an issuer, policy, machine or namespace.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
-#[error("must be 1 to {} small letters, digits and `-`, and not begin with `-`", Name::MAX)]
+#[error("must be 1 to {} lowercase letters, digits and `-`, and not begin with `-`", Name::MAX)]
 pub struct NameError;
 
 impl Name {
     /// The longest name, in bytes.
     pub const MAX: usize = 63;
-    /// The rule as a regular expression.
+    /// A regular expression that matches valid names.
     pub const PATTERN: &'static str = "^[a-z0-9][a-z0-9-]{0,62}$";
 
     pub fn new(text: impl Into<String>) -> Result<Self, NameError> {
@@ -165,7 +166,8 @@ impl Name {
 }
 
 name!(
-    /// A tenant, named like a [`Name`]. `default` is always there; `_system` holds the cluster's own keys.
+    /// The name of a namespace, with the same syntax as a [`Name`]. `default` always exists, and
+    /// `_system` holds the cluster's internal keys.
     Namespace
 );
 
@@ -173,7 +175,7 @@ impl Namespace {
     pub const DEFAULT: &'static str = "default";
     pub const SYSTEM: &'static str = "_system";
 
-    /// One that callers can name.
+    /// Validates a namespace name from a caller. The internal `_system` namespace is rejected.
     pub fn new(text: impl Into<String>) -> Result<Self, NameError> {
         Name::new(text).map(|name| Self(name.0))
     }
@@ -182,7 +184,7 @@ impl Namespace {
         Self(Self::SYSTEM.into())
     }
 
-    /// One that the state can have.
+    /// Parses a stored namespace name, which may be `_system`.
     pub fn named(text: &str) -> Option<Self> {
         if text == Self::SYSTEM { Some(Self::system()) } else { Self::new(text).ok() }
     }

@@ -1,11 +1,12 @@
-//! The right that each action needs.
+//! Maps each action to the permission that it requires.
 
 use crate::{Action, Right};
 
 macro_rules! needs {
     (none: $($free:ident)+; same: $($same:ident)+; $($right:ident: $($action:ident)+;)+) => {
         impl Action {
-            /// `None` where it needs none: it is for everybody, or for everybody who is known.
+            /// The permission that this action requires. `None` if it is public or open to every
+            /// authenticated caller.
             pub const fn right(self) -> Option<Right> {
                 match self {
                     $(Self::$free)|+ => None,
@@ -56,7 +57,7 @@ needs! {
 }
 
 impl Action {
-    /// Whether nobody has to show who he is.
+    /// Whether the action is available without authentication.
     pub const fn is_public(self) -> bool {
         matches!(
             self,

@@ -1,4 +1,4 @@
-//! Ranges of addresses.
+//! IP networks in CIDR notation.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// An address and the length of its prefix: `10.0.0.0/8`. A bare address stands for itself.
+/// An IP network such as `10.0.0.0/8`. An address without a prefix length matches only itself.
 #[derive(Clone, Copy, Debug, Deserialize, Eq, PartialEq, Serialize)]
 pub struct Network {
     address: IpAddr,
@@ -18,7 +18,7 @@ pub struct Network {
 pub struct NetworkError;
 
 impl Network {
-    /// An IPv4 address that came over an IPv6 socket counts as IPv4.
+    /// Whether the network contains `address`. An IPv4-mapped IPv6 address is treated as IPv4.
     pub fn contains(self, address: IpAddr) -> bool {
         let (own, other) = (self.address, address.to_canonical());
         let differing = (bits(own) ^ bits(other)).leading_zeros();
@@ -26,7 +26,7 @@ impl Network {
     }
 }
 
-/// From the highest bit on.
+/// Returns the address as a left-aligned 128-bit integer.
 fn bits(address: IpAddr) -> u128 {
     match address {
         IpAddr::V4(address) => u128::from(address.to_bits()) << 96,
@@ -43,7 +43,8 @@ impl FromStr for Network {
         let whole = if address.is_ipv4() { 32 } else { 128 };
         let is_digits = |text: &&str| text.bytes().all(|byte| byte.is_ascii_digit());
         let prefix = prefix.map_or(Some(whole), |it| Some(it).filter(is_digits)?.parse().ok());
-        // A range of mapped addresses would contain nothing.
+        // Reject IPv4-mapped networks. They would never match, because `contains` converts such
+        // addresses to IPv4.
         let prefix = prefix.filter(|it| *it <= whole && address == address.to_canonical());
         Ok(Self { address, prefix: prefix.ok_or(NetworkError)? })
     }

@@ -1,17 +1,18 @@
-//! How long the audit log keeps its leaves.
+//! The retention setting of the audit log.
 
 use serde::{Deserialize, Serialize};
 
 use crate::time::Span;
 
-/// Ordered from the shortest to the longest. The places of the variants are stored and signed.
+/// How long audit records are kept, ordered from shortest to longest. Do not reorder the variants,
+/// because their indexes are stored and signed.
 #[derive(Clone, Copy, Debug, Default, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]
 pub enum Retention {
-    /// At most this long, and only while the disk has room.
+    /// Keep audit records for this long, or less if the disk fills up.
     For(Span),
-    /// While the disk has room.
+    /// Keep audit records as long as there is disk space.
     #[default]
     Disk,
-    /// A full disk stops the use of keys.
+    /// Never prune audit records automatically. A full disk then stops cryptographic operations.
     Forever,
 }

@@ -1,12 +1,13 @@
-//! Rights: the actions of policies, their groups, and the roles that have them.
+//! Rights (permissions): the actions that policies refer to, their groups, and the roles that
+//! include them.
 //!
-//! A right has the name of the route that needs it. `policy` holds the same table as a Cedar schema, and a test
-//! there compares the two.
+//! A right is named after the route that requires it. The `policy` crate has the same table as a
+//! Cedar schema, and a test there compares the two.
 
 use crate::{TokenRole, words};
 
 words! {
-    /// Rights that go together.
+    /// A group of related permissions, which policies can refer to as one action.
     RightGroup {
         UseKeys = "use_keys",
         DelegateKeys = "delegate_keys",
@@ -25,7 +26,7 @@ words! {
     }
 }
 
-/// The kinds of resources, from the widest.
+/// The levels of the resource hierarchy, from widest to narrowest.
 #[derive(Clone, Copy, Debug, Eq, Hash, Ord, PartialEq, PartialOrd)]
 pub enum Level {
     Cluster,
@@ -36,7 +37,7 @@ pub enum Level {
 macro_rules! rights {
     ($($($group:ident)&+ on $($level:ident)|+: $($right:ident = $word:literal),+;)+) => {
         words! {
-            /// One thing that a role or a policy permits.
+            /// A permission that a role or policy can grant.
             Right { $($($right = $word,)+)+ }
         }
 
@@ -47,7 +48,7 @@ macro_rules! rights {
                 }
             }
 
-            /// The kinds of resources that it is asked of.
+            /// The kinds of resource that this permission applies to.
             pub const fn levels(self) -> &'static [Level] {
                 match self {
                     $($(Self::$right)|+ => &[$(Level::$level),+],)+
@@ -148,7 +149,7 @@ impl Right {
         self.groups().iter().any(|group| groups.contains(group))
     }
 
-    /// Whether it is about who may do what.
+    /// Whether this permission manages, revokes or reads access control data.
     pub fn is_about_access(self) -> bool {
         self.is_in(&[RightGroup::ManageAccess, RightGroup::RevokeAccess, RightGroup::ReadAccess])
     }
@@ -162,24 +163,27 @@ impl Right {
         self.is_in(&[ReadKeys, ReadAccess, ReadCluster, ReadAuditLog])
     }
 
-    /// Whether roles and wider policies still permit it on a key that is `policy_only`.
+    /// Whether roles and namespace or cluster policies can still grant this permission on a
+    /// `policy_only` key.
     pub fn outlasts_policy_only(self) -> bool {
         self.is_about_access() || self.is_in(&[RightGroup::RevokeKeys, RightGroup::ReadKeys])
     }
 
-    /// Whether it is permitted in a frozen namespace.
+    /// Whether this permission can be used in a frozen namespace.
     pub fn outlasts_freeze(self) -> bool {
         self.reads() || self.revokes() || matches!(self, Self::ThawNamespace | Self::DeletePolicy)
     }
 
-    /// Whether its routes ask the cluster for it, whatever namespace they name.
+    /// Whether this permission is always checked at cluster scope, regardless of the request's
+    /// namespace.
     pub fn is_of_cluster(self) -> bool {
         self.levels() == [Level::Cluster]
-            // A tenant must not undo a freeze, nor see or end what all share.
+            // A tenant must not unfreeze its own namespace, or read or revoke resources that all
+            // tenants share.
             || matches!(self, Self::ThawNamespace | Self::RevokePrincipal | Self::ListIssuers | Self::ExportAudit)
     }
 
-    /// The built-in roles that have it.
+    /// The built-in roles that include this permission.
     pub fn roles(self) -> impl Iterator<Item = TokenRole> {
         TokenRole::ALL.iter().copied().filter(move |role| role.has(self))
     }

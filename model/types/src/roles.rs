@@ -1,4 +1,5 @@
-//! What tokens and members may be for. Places of variants are stored: new ones come last.
+//! The roles of callers and of cluster members. Variant indexes are stored, so add new variants at
+//! the end.
 
 use std::ops::BitOr;
 
@@ -7,27 +8,29 @@ use serde::{Deserialize, Serialize};
 use crate::words;
 
 words! {
-    /// The duties of a token. They are separate, so that no token needs all of them.
+    /// A built-in role. The roles separate duties, so that no token needs all permissions.
     TokenRole {
         /// Creates, rotates, disables and destroys keys; cannot use them.
         Officer = "officer",
-        /// Uses keys; changes nothing.
+        /// Performs cryptographic operations with keys, but cannot change them.
         User = "user",
-        /// Reads about keys, tokens and the cluster; changes nothing.
+        /// Has read-only access to the metadata of keys, tokens and the cluster, and to the audit
+        /// log.
         Auditor = "auditor",
-        /// Runs the cluster; sees no key.
+        /// Operates the cluster, but has no access to keys.
         Operator = "operator",
-        /// Gives access to others, and takes it away; sees no key and does not run the cluster.
+        /// Grants and revokes access, but cannot access keys or operate the cluster.
         Admin = "admin",
     }
 }
 
 impl TokenRole {
-    /// All that the record of a token, and `roles` in answers, may have: older programs know no other.
+    /// The roles that older releases know. Only these may appear in a stored token record or in a
+    /// response's `roles` field.
     pub const FIRST_FOUR: &[Self] = &[Self::Officer, Self::User, Self::Auditor, Self::Operator];
 }
 
-/// A set of roles. Its bits are those of a leaf of the audit log.
+/// A bit set of roles, with the same bit layout as in audit leaves.
 #[derive(
     Clone, Copy, Debug, Default, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize,
 )]
@@ -62,17 +65,17 @@ impl BitOr for Roles {
 }
 
 words! {
-    /// Whether somebody may give to himself what he does not hold.
+    /// Whether callers may grant themselves permissions that they do not have.
     Minting {
-        /// Nobody may: duties stay apart.
+        /// Callers cannot increase their own permissions, which enforces separation of duties.
         Within = "within",
-        /// Admins and operators may.
+        /// Admins and operators may grant themselves additional permissions.
         Open = "open",
     }
 }
 
 words! {
-    /// How a caller proved who he is. A session has the method of its login.
+    /// How a caller authenticated. A session keeps the method that was used to log in.
     AuthMethod {
         Token = "token",
         Certificate = "certificate",
@@ -84,7 +87,7 @@ words! {
 words! {
     /// How a member takes part in consensus.
     MemberRole {
-        /// Has the log, and no vote.
+        /// Replicates the Raft log but does not vote.
         Learner = "learner",
         Voter = "voter",
     }

@@ -1,11 +1,11 @@
-//! How a key is used, where its algorithm leaves a choice.
+//! The signature, encryption and wrapping schemes that each algorithm supports.
 
 use crate::{Algorithm, Family, words};
 
 words! {
     /// A way to sign, to encrypt with RSA, or to wrap a key.
     Scheme {
-        /// The salt is as long as the digest.
+        /// RSA-PSS with a salt as long as the digest.
         RsaPssSha256 = "rsa-pss-sha256",
         RsaPssSha384 = "rsa-pss-sha384",
         RsaPssSha512 = "rsa-pss-sha512",
@@ -19,14 +19,15 @@ words! {
         /// Signs the SHA-512 of the message (RFC 8032).
         Ed25519Ph = "ed25519ph",
         MlDsa = "ml-dsa",
-        /// MGF1 uses the same hash. The label is empty.
+        /// RSA-OAEP with an empty label, using the same hash function for MGF1.
         RsaOaepSha256 = "rsa-oaep-sha256",
         RsaOaepSha1 = "rsa-oaep-sha1",
         RsaOaepSha384 = "rsa-oaep-sha384",
         RsaOaepSha512 = "rsa-oaep-sha512",
-        /// RFC 5649.
+        /// AES key wrap with padding (RFC 5649).
         AesKwp = "aes-kwp",
-        /// A fresh AES-256 key under `rsa-oaep-sha256`, then the material under that key with `aes-kwp`.
+        /// An ephemeral AES-256 key encrypted with `rsa-oaep-sha256`, followed by the material
+        /// wrapped under that key with `aes-kwp`.
         RsaAesKwp = "rsa-aes-kwp",
         /// RFC 9180, base mode: X25519, HKDF-SHA256, AES-256-GCM.
         HpkeX25519 = "hpke-x25519",
@@ -34,13 +35,14 @@ words! {
 }
 
 words! {
-    /// How a signature is written.
+    /// How a signature is encoded.
     Encoding {
         /// An ASN.1 sequence of r and s: for ECDSA only.
         Der = "der",
-        /// The bytes of the standard; for ECDSA, r and s at full length.
+        /// The algorithm's standard byte encoding. For ECDSA, this is r followed by s, each of
+        /// fixed length.
         Raw = "raw",
-        /// `raw` in base64url without padding, as a JWS ends.
+        /// The `raw` encoding in base64url without padding, as in the signature part of a JWS.
         Jws = "jws",
     }
 }
@@ -58,7 +60,7 @@ words! {
 }
 
 words! {
-    /// The form of key material.
+    /// The encoding of key material.
     #[derive(Default)]
     KeyFormat {
         /// The bytes of a secret key, or a seed.
@@ -70,7 +72,7 @@ words! {
 }
 
 impl HashAlgorithm {
-    /// Of a digest.
+    /// The size of a digest in bytes.
     pub const fn bytes(self) -> usize {
         match self {
             Self::Sha256 | Self::Sha3_256 => 32,
@@ -81,7 +83,7 @@ impl HashAlgorithm {
 }
 
 impl Scheme {
-    /// Those with which key material may be sent to a cluster.
+    /// The schemes that can encrypt key material for import.
     pub const IMPORT: &[Self] = &[Self::HpkeX25519, Self::RsaOaepSha256, Self::RsaAesKwp];
 
     /// The label that chooses the JWS algorithm of an RSA key.
@@ -102,7 +104,8 @@ impl Scheme {
         Self::RSA_JWS.iter().find(|(known, _)| *known == name).map(|(_, scheme)| *scheme)
     }
 
-    /// The hash whose digest a signature scheme signs. `None` where it needs the whole message.
+    /// The hash function of a signature scheme that can sign a digest. `None` if the scheme needs
+    /// the whole message.
     pub const fn digest(self) -> Option<HashAlgorithm> {
         match self {
             Self::RsaPssSha256 | Self::RsaPkcs1Sha256 | Self::EcdsaSha256 => {
@@ -127,7 +130,8 @@ impl Scheme {
     }
 }
 
-/// In each list the first is the default.
+/// The schemes and encodings that each algorithm supports. The first entry of each list is the
+/// default.
 impl Algorithm {
     pub const fn signing_schemes(self) -> &'static [Scheme] {
         use Scheme::{EcdsaSha256, EcdsaSha384, EcdsaSha512};
@@ -151,7 +155,8 @@ impl Algorithm {
         }
     }
 
-    /// Empty for symmetric keys, whose algorithm says all.
+    /// The supported encryption schemes. Empty except for RSA, because symmetric algorithms offer
+    /// no choice.
     pub const fn encryption_schemes(self) -> &'static [Scheme] {
         use Scheme::{RsaOaepSha1, RsaOaepSha256, RsaOaepSha384, RsaOaepSha512};
         if matches!(self.family(), Family::Rsa) {

@@ -1,4 +1,4 @@
-//! Where a binding or a policy stands, and what a right is asked of.
+//! The scope of a role binding, a policy or a permission check.
 
 use std::fmt;
 
@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{KeyName, Level, Namespace};
 
-/// The places of its variants are stored.
+/// The whole cluster, one namespace or one key. Do not reorder the variants, because their indexes
+/// are stored.
 #[derive(Clone, Debug, Deserialize, Eq, Hash, Ord, PartialEq, PartialOrd, Serialize)]
 pub enum Scope {
     Cluster,
@@ -30,7 +31,7 @@ impl Scope {
         }
     }
 
-    /// Whether the other one is this one, or lies in it.
+    /// Whether `other` is this scope or is nested inside it.
     pub fn contains(&self, other: &Self) -> bool {
         match self {
             Self::Cluster => true,
@@ -40,7 +41,7 @@ impl Scope {
     }
 }
 
-/// As answers and the audit log have it.
+/// Formats the scope as it appears in responses and in the audit log.
 impl fmt::Display for Scope {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {

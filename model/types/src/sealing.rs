@@ -1,10 +1,11 @@
-//! What binds a sealed plaintext to its request: both who seals and who opens have to say the same.
+//! The HPKE `info` value for secrets that are encrypted to a recipient. Server and client must
+//! compute the same bytes.
 
-/// The HPKE `info` that binds a sealed plaintext to its request.
+/// The HPKE `info` that binds an encrypted secret to its request.
 ///
-/// It consists of `strongroom sealed v1`, the request id, the name of the key, the version in decimal
-/// and the SHA-256 of the aad. Each part follows its length, eight bytes in big-endian order. Random
-/// bytes have no key: the name is empty, the version is 0 and the aad is empty.
+/// It consists of `strongroom sealed v1`, the request id, the key name, the version in decimal and
+/// the SHA-256 of the AAD. Each part is prefixed with its length as a big-endian `u64`. For random
+/// bytes, the key name and AAD are empty and the version is 0.
 pub fn sealing_info(request_id: &str, key: &str, version: u32, aad_digest: &[u8; 32]) -> Vec<u8> {
     let version = version.to_string();
     let parts: [&[u8]; 5] = [

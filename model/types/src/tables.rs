@@ -1,4 +1,4 @@
-//! The tables of the manual are those of the code. `GOLDEN=write` writes them anew.
+//! Checks that the tables in the manual match the code. Set `GOLDEN=write` to regenerate them.
 
 use std::fmt::{Display, Write};
 
@@ -19,7 +19,7 @@ fn code(words: impl IntoIterator<Item: Display>) -> String {
     words.into_iter().map(|word| format!("`{word}`")).collect::<Vec<_>>().join(", ")
 }
 
-/// The table of a page that begins with the same first cell.
+/// Compares `head` and `rows` with the table in `page` that has the same first header cell.
 fn compare(page: &str, head: &[&str], rows: impl Iterator<Item = Vec<String>>) {
     let path = format!("{}/../../docs/{page}", env!("CARGO_MANIFEST_DIR"));
     let expected = table([head.iter().map(ToString::to_string).collect()].into_iter().chain(rows));

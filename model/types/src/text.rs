@@ -1,11 +1,12 @@
-//! Text that some choose and others read: a terminal or a page shows it and does not obey it.
+//! Detects control and invisible characters in user-supplied text, which could manipulate a
+//! terminal or web page.
 
-/// Whether text of one line has no character that steers what shows it.
+/// Whether `text` is a single line without control or invisible characters.
 pub fn is_plain_line(text: &str) -> bool {
     !text.contains(steers)
 }
 
-/// The same for text of several lines.
+/// Like [`is_plain_line`], but also allows line feeds and tabs.
 pub fn is_plain(text: &str) -> bool {
     !text.contains(|character| !matches!(character, '\n' | '\t') && steers(character))
 }
@@ -14,7 +15,8 @@ fn steers(character: char) -> bool {
     character.is_control() || is_format(character)
 }
 
-/// Unicode's category Cf, but for the joiners: some scripts and many emoji need them.
+/// Whether the character is in Unicode category Cf. Joiners are exempt, because some scripts and
+/// many emoji need them.
 fn is_format(character: char) -> bool {
     matches!(
         character,

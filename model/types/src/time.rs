@@ -1,4 +1,4 @@
-//! Time as the log tells it.
+//! Timestamps and durations as they are stored in the Raft log and the replicated state.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,21 +1,21 @@
-//! Enums whose variants are words.
+//! The `words!` macro, which defines enums that are represented as strings.
 
-/// The word is none of the expected ones.
+/// The string does not name any variant of the enum.
 #[derive(Clone, Debug, Eq, PartialEq, thiserror::Error)]
 #[error("expected one of {expected}")]
 pub struct UnknownWord {
     pub expected: String,
 }
 
-/// An enum whose variants are words. One table defines its JSON, `Display`, `FromStr`, `ALL` and its schema
-/// in the `OpenAPI` document, where the comments stand as well.
+/// Defines an enum with a string for each variant. Generates serde support, `Display`, `FromStr`,
+/// `ALL`, and an OpenAPI schema that includes the doc comments.
 ///
-/// In JSON a variant is its word, in stored bytes its place: where such an enum is stored, new
-/// variants come last.
+/// JSON uses the string, but stored bytes use the variant index. Add new variants of a stored enum
+/// at the end.
 ///
-/// `..Unknown` at the end is for enums of answers: whoever reads a word that a newer server has gets this
-/// variant. It is no word of its own, so it is neither parsed nor in `ALL`. An enum that is stored or
-/// asked for has none.
+/// End a response enum with `..Unknown`, so that values from a newer server deserialize to that
+/// variant. `Unknown` is excluded from `FromStr` and `ALL`. Do not use it in stored enums or in
+/// requests.
 #[macro_export]
 macro_rules! words {
     ($(#[$($meta:tt)*])* $name:ident {
@@ -29,17 +29,17 @@ macro_rules! words {
         pub enum $name {
             $($(#[$($variant_meta)*])* #[serde(rename = $word)] $variant,)+
             $(
-                /// A word that this version does not know yet.
+                /// A value from a newer server that this version does not recognize.
                 #[serde(other, rename = "unknown")]
                 $unknown,
             )?
         }
 
         impl $name {
-            /// Every variant, in the order of the table.
+            /// All known variants, in declaration order.
             pub const ALL: &'static [Self] = &[$(Self::$variant),+];
 
-            /// The word of the API.
+            /// The string that represents this variant in the API.
             pub const fn as_str(self) -> &'static str {
                 match self {
                     $(Self::$variant => $word,)+
@@ -84,7 +84,7 @@ macro_rules! words {
     };
 }
 
-/// The text of the doc comments among attributes, line by line.
+/// Extracts the doc comments from a list of attributes and concatenates their lines.
 #[cfg(feature = "openapi")]
 #[doc(hidden)]
 #[macro_export]
@@ -94,7 +94,7 @@ macro_rules! comment {
     ($([$($attribute:tt)*])*) => { concat!("" $(, $crate::comment!(@ $($attribute)*))*) };
 }
 
-/// The words with what is said of them, as the `OpenAPI` document has them.
+/// Builds the OpenAPI schema of a string enum, listing each value's doc comment in the description.
 #[cfg(feature = "openapi")]
 #[doc(hidden)]
 pub fn words_schema(
@@ -104,7 +104,7 @@ pub fn words_schema(
     let line = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let said = words.iter().filter(|(_, said)| !said.is_empty());
     let said: Vec<_> = said.map(|(word, said)| format!("- `{word}`: {}", line(said))).collect();
-    // Markdown wants an empty line between a text and the list after it.
+    // Markdown requires a blank line between a paragraph and a list.
     let texts = [line(comment), said.join("\n")].into_iter().filter(|text| !text.is_empty());
     let description = texts.collect::<Vec<_>>().join("\n\n");
     utoipa::openapi::schema::ObjectBuilder::new()

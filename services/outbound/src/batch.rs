@@ -1,28 +1,29 @@
-//! Records on their way to a sink.
+//! Batches of audit records to deliver to a sink.
 
 use std::ops::Range;
 
 use serde_json::json;
-use wire::{AuditEntry, Time};
+use values::{AuditEntry, Time};
 
-/// Records in the order of the log; at least one.
+/// One or more audit records, in log order.
 #[derive(Clone, Debug)]
 pub struct Batch {
     pub origin: String,
-    /// The name of the node that sends.
+    /// The name of the sending node.
     pub node: String,
     pub records: Vec<Record>,
 }
 
-/// An entry of the log, or what stands in the place of entries that are gone.
+/// An audit record prepared for delivery, or a marker for a gap of pruned records.
 #[derive(Clone, Debug)]
 pub struct Record {
     pub(crate) leaves: Range<u64>,
     pub(crate) at: Time,
     pub(crate) action: String,
-    /// A refusal, or a gap.
+    /// Whether to report the record with warning severity: true for unsuccessful requests and for
+    /// gaps.
     pub(crate) is_warning: bool,
-    /// One line, without its end.
+    /// The record as one line of JSON, without the trailing newline.
     pub(crate) json: String,
 }
 
@@ -37,6 +38,7 @@ impl Record {
         }
     }
 
+    /// Creates a marker that tells the sink that these audit records are no longer available.
     pub fn gap(leaves: Range<u64>, at: Time) -> Self {
         let json =
             json!({"action": "gap", "at": at, "from": leaves.start, "to": leaves.end}).to_string();

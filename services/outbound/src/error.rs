@@ -1,10 +1,11 @@
-//! Why something can not be sent, and why it did not arrive.
+//! Errors for invalid destinations and failed outbound requests.
 
 use std::io;
 use std::ops::Range;
 use std::time::Duration;
 
-/// Nothing can be sent there. The text follows the name of the option, and does not repeat its value.
+/// Why a destination is invalid. Each message is meant to follow the option's name, and never
+/// includes its value.
 #[derive(Clone, Copy, Debug, Eq, PartialEq, thiserror::Error)]
 pub enum Unfit {
     #[error("must be `https://host[:port][/path]` or the same with `http`, without a user")]
@@ -24,13 +25,15 @@ pub enum Unfit {
     )]
     Authorities,
     #[error(
-        "must name a file below the folder that `files` in the node's [audit] names, without `..`"
+        "must name a file inside the directory set as `files` in the node's [audit] section, \
+         without `..`"
     )]
     Outside,
-    #[error("leads to a link, or to something that is no file")]
+    #[error("must name a regular file, and must not go through a link")]
     NoFile,
 }
 
+/// Why an outbound request or a write to a file sink failed.
 #[derive(Debug, thiserror::Error)]
 pub enum Undelivered {
     #[error("it {0}")]
@@ -67,11 +70,13 @@ pub enum Undelivered {
     UnknownLog,
     #[error("it has cosigned another history of this log")]
     Forked,
-    #[error("the node needs the rest of this disk")]
+    #[error("the disk is almost full, and the remaining space is reserved for the node's own data")]
     NoRoom,
     #[error("the file has other content, which rotation would delete")]
     ForeignFile,
-    #[error("it answers, which no syslog receiver does: is the port right, and `tls`?")]
+    #[error(
+        "it sent a response, which no syslog receiver does: check the port and the `tls` option"
+    )]
     NoSyslog,
 }
 

@@ -1,7 +1,8 @@
-//! A file of JSON lines that is rotated by size.
+//! An audit sink that writes JSON lines to a file and rotates it by size.
 //!
-//! It is opened for each batch, so whoever moves it away needs no signal. A hidden file beside it is its lock,
-//! and says how far it goes: nodes that share a disk, and one that starts again, write no line twice.
+//! The file is reopened for each batch, so an external tool can move it without signalling the
+//! node. A hidden position file serves as a lock and records the progress, so that a restarted
+//! node, or nodes that share a disk, do not write duplicate lines.
 
 use std::ffi::OsString;
 use std::fs::{File, TryLockError};
@@ -16,7 +17,7 @@ use crate::batch::Batch;
 use crate::error::{Undelivered, Unfit};
 use crate::folder::{Folder, Way, open};
 
-/// For another writer, which may be stopped.
+/// How long to wait for the file lock. Its holder may be a suspended process.
 const LOCK: Duration = Duration::from_secs(2);
 const MARK_MAX: u64 = 1_024;
 
@@ -26,7 +27,8 @@ pub struct LogFile {
     way: Way,
     rotate_bytes: u64,
     keep: u32,
-    /// Leaves are written again only under another number.
+    /// Stored in the position file. Records that were already written are skipped unless this
+    /// number changes.
     pass: u64,
 }
 
@@ -40,7 +42,7 @@ impl LogFile {
         Ok(Self { way: folder.way(path)?, folder: folder.clone(), rotate_bytes, keep, pass })
     }
 
-    /// Returns when the lines are durable.
+    /// Appends the batch and syncs it to disk.
     pub(crate) fn append(&self, batch: &Batch) -> Result<(), Undelivered> {
         let dir = self.folder.enter(&self.way)?;
         let mark = locked(open(&dir, &self.named(".", ".position"), OFlags::empty())?)?;
@@ -93,7 +95,8 @@ impl LogFile {
     }
 }
 
-/// A line that a crash cut off stays by itself, and a write that fails leaves none.
+/// Appends `lines`, first terminating any partial line left by a crash. A failed write is rolled
+/// back.
 fn write_lines(mut file: &File, size: u64, lines: &str) -> io::Result<()> {
     let mut last = [b'\n'];
     file.read_at(&mut last, size.saturating_sub(1))?;

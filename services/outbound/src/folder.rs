@@ -1,4 +1,4 @@
-//! The folder in which a node writes the files of sinks. No link below it is followed.
+//! Confines file sinks to a configured directory. Links inside it are never followed.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -10,21 +10,23 @@ use rustix::io::Errno;
 
 use crate::error::{Undelivered, Unfit};
 
-/// Of a name, with room for the endings of the files beside it.
+/// The maximum length of a file name, leaving space for the suffixes of rotated files and the
+/// position file.
 const NAME_MAX: usize = 240;
 
+/// The directories in which this node allows file sinks to write.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Folder {
-    /// Relative paths begin here.
+    /// The base directory for relative sink paths.
     pub home: PathBuf,
-    /// Absolute paths are below this.
+    /// The directory that absolute sink paths must be inside.
     pub bound: PathBuf,
-    /// The node's own directories. On their disks so many bytes stay free.
+    /// The node's data directories. A sink on the same disk must leave `free_min` bytes free.
     pub guarded: Vec<PathBuf>,
     pub free_min: u64,
 }
 
-/// The way to a file, from a folder that the configuration names.
+/// A validated sink file path, split into the configured root, subdirectories and file name.
 #[derive(Clone, Debug)]
 pub(crate) struct Way {
     root: PathBuf,
@@ -45,7 +47,8 @@ impl Folder {
             && !text.contains(char::is_control);
         let (folders, name) =
             below.parent().zip(below.file_name()).filter(|_| is_fit).ok_or(Unfit::Outside)?;
-        // For an early answer. What holds is that nothing is opened through a link.
+        // This check only reports mistakes early. The actual protection is `O_NOFOLLOW` when the
+        // file is opened.
         let found = |path: &Path| fs::symlink_metadata(root.join(path));
         let mut on_the_way = folders.ancestors().filter(|it| *it != Path::new("")).flat_map(found);
         if on_the_way.any(|it| !it.is_dir()) || found(below).is_ok_and(|it| !is_file(&it)) {
@@ -54,7 +57,7 @@ impl Folder {
         Ok(Way { root: root.clone(), folders: folders.to_owned(), name: name.to_owned() })
     }
 
-    /// Opens the directory of a file, and makes it where it is missing.
+    /// Opens the parent directory of a sink file, creating it if necessary.
     pub(crate) fn enter(&self, way: &Way) -> Result<File, Undelivered> {
         fs::create_dir_all(&way.root)?;
         let mut dir = File::open(&way.root)?;
@@ -82,7 +85,7 @@ impl Folder {
     }
 }
 
-/// Opens a file in a directory, or makes it.
+/// Opens or creates a regular file in `dir`, without following links.
 pub(crate) fn open(dir: &File, name: &OsString, more: OFlags) -> Result<File, Undelivered> {
     let flags =
         OFlags::RDWR | OFlags::CREATE | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;

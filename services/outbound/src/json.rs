@@ -1,4 +1,4 @@
-//! Questions whose answers count: the keys of an issuer, and its word on a token.
+//! JSON requests to issuers, for fetching signing keys and reviewing tokens.
 
 use std::io;
 use std::time::Duration;
@@ -12,18 +12,19 @@ use crate::error::Undelivered;
 use crate::post::{Url, accepted};
 
 const JSON: &str = "application/json";
-/// Kubernetes answers 406 where it is not asked for the type of a JWKS.
+/// The `Accept` header. Kubernetes responds with 406 unless it includes the JWKS media type.
 const ANSWERS: &str = "application/json, application/jwk-set+json";
-/// From looking up the name to the last byte. Shorter than for a sink, because a caller waits.
+/// The timeout for a whole request, including DNS. It is shorter than for audit sinks, because a
+/// caller is waiting.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 impl Url {
-    /// The whole body of a success, which is not parsed here.
+    /// Sends a GET request and returns the unparsed body of a successful response.
     pub async fn get_json(&self, bearer: Option<&str>) -> Result<Bytes, Undelivered> {
         self.ask(self.head(Method::GET, &self.path), bearer, String::new()).await
     }
 
-    /// The same for a POST.
+    /// Sends a POST request and returns the unparsed body of a successful response.
     pub async fn post_json(
         &self,
         bearer: Option<&str>,

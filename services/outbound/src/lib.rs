@@ -1,11 +1,10 @@
-//! What a node sends out by itself: records of the audit log to sinks, checkpoints to witnesses, and questions to
-//! issuers.
+//! Outbound traffic: audit records to sinks, checkpoints to witnesses, and requests to issuers.
 //!
-//! Callers of the API choose where that goes, so the node's configuration bounds it: [`Hosts`] and [`Folder`].
-//! Every attempt has a time limit, and no error repeats what the other side said, except the start of a
-//! sink's reason for rejecting a batch.
+//! API callers choose the destinations, so the node's configuration restricts them with [`Hosts`]
+//! and [`Folder`]. Every attempt has a timeout. Errors never include the remote response, except
+//! for the start of a sink's reason for rejecting a batch.
 //!
-//! Deliberately absent: the state, and trying again. The caller knows what is to be sent, and when.
+//! This crate has no access to the replicated state and leaves retries to its callers.
 
 #![forbid(unsafe_code)]
 

@@ -18,12 +18,14 @@ pub(crate) fn request(batch: &Batch) -> String {
         "scopeLogs": [{"scope": {"name": "strongroom.audit"}, "logRecords": records}],
     });
     let mut request = json!({"resourceLogs": [logs]});
-    // Whether objects keep their order depends on what else is in the program.
+    // Sort the keys for stable output. Their order otherwise depends on which `serde_json` features
+    // other crates enable.
     request.sort_all_objects();
     request.to_string()
 }
 
-/// Numbers of 64 bits are strings, and those of enumerations are numbers.
+/// Encodes one record as an OTLP `LogRecord`. OTLP's JSON uses strings for 64-bit integers and
+/// numbers for enums.
 fn log_record(record: &Record) -> Value {
     let (number, word) = if record.is_warning { (13, "WARN") } else { (9, "INFO") };
     json!({
@@ -42,7 +44,7 @@ fn attribute(key: &str, kind: &str, value: &str) -> Value {
     json!({"key": key, "value": {kind: value}})
 }
 
-/// How many records a collector dropped although it answered with success.
+/// Returns how many records the collector dropped, according to its successful response.
 pub(crate) fn rejected(answer: &[u8]) -> u64 {
     let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
     let count = &answer["partialSuccess"]["rejectedLogRecords"];

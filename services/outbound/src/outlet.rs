@@ -1,4 +1,4 @@
-//! The four kinds of sinks as one.
+//! A common interface for file, syslog, webhook and OTLP sinks.
 
 use std::io;
 use std::pin::Pin;
@@ -6,7 +6,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use crypto::SecretBytes;
 use crypto::tag::TagKey;
-use wire::SyslogFraming;
+use values::SyslogFraming;
 
 use crate::batch::Batch;
 use crate::error::Undelivered;
@@ -17,9 +17,10 @@ use crate::{otlp, syslog};
 
 type Sending<'a> = Pin<Box<dyn Future<Output = Result<u64, Undelivered>> + Send + 'a>>;
 
-/// Characters of a receiver's error message that are shown.
+/// The maximum number of characters to show from a receiver's error message.
 const MESSAGE_MAX: usize = 200;
 
+/// Delivers batches of audit records to one sink.
 #[derive(Debug)]
 pub enum Outlet {
     File(LogFile),
@@ -28,7 +29,7 @@ pub enum Outlet {
     Otlp(Url),
 }
 
-/// What authenticates the requests of an HTTP sink.
+/// The credentials that authenticate requests to an HTTP sink.
 #[derive(Debug, Default)]
 pub struct SinkSecrets {
     /// The key with which a webhook's body is signed.
@@ -38,7 +39,7 @@ pub struct SinkSecrets {
 }
 
 impl Outlet {
-    /// Returns when the receiver has the batch, with the number of records that it says it has dropped.
+    /// Delivers the batch. Returns the number of records that the receiver reports as dropped.
     pub fn send<'a>(&'a self, batch: Batch, secrets: &'a SinkSecrets) -> Sending<'a> {
         Box::pin(async move {
             match self {
@@ -60,7 +61,7 @@ impl Outlet {
 async fn call_webhook(url: &Url, batch: &Batch, secrets: &SinkSecrets) -> Result<(), Undelivered> {
     let (body, leaves) = (batch.lines(), batch.leaves());
     let mut head = url
-        .request(&url.path, wire::JSON_LINES)
+        .request(&url.path, values::JSON_LINES)
         .header("x-strongroom-origin", &batch.origin)
         .header("x-strongroom-leaves", format!("{}-{}", leaves.start, leaves.end - 1));
     if let Some(secret) = &secrets.hmac_key {
@@ -88,7 +89,7 @@ async fn post(
     }
     let response = url.post(head, body).await?;
     let status = response.status().as_u16();
-    // After a 413 the caller sends fewer records, as long as there is more than one.
+    // A 413 is only final for a single record. Otherwise the caller retries with a smaller batch.
     if matches!(status, 400 | 409 | 422) || (status == 413 && batch.records.len() == 1) {
         let message = error_message(response.body(), secrets);
         return Err(Undelivered::BatchRejected { status, leaves: batch.leaves(), message });
@@ -96,9 +97,10 @@ async fn post(
     accepted(response)
 }
 
-/// One short, printable line. Auditors see it, so a credential that the receiver echoes is removed.
+/// Reduces a receiver's error body to one short, printable line. Auditors can read it, so any
+/// echoed credential is redacted.
 fn error_message(body: &[u8], secrets: &SinkSecrets) -> String {
-    // OTLP's `Status` has this field.
+    // OTLP error responses are JSON objects with a `message` field.
     let json: serde_json::Value = serde_json::from_slice(body).unwrap_or_default();
     let mut text = json["message"]
         .as_str()

@@ -1,4 +1,4 @@
-//! One request over HTTP/1.1. Redirects are not followed.
+//! A minimal HTTP/1.1 client that sends one request per connection and does not follow redirects.
 
 use std::io;
 use std::time::{Duration, SystemTime};
@@ -16,12 +16,13 @@ use crate::tls::ClientCertificate;
 
 const ANSWER_MAX: usize = 64 << 10;
 
+/// An HTTP or HTTPS URL that the node's configuration allows it to connect to.
 #[derive(Clone, Debug)]
 pub struct Url {
     remote: Remote,
     authority: String,
     pub(crate) path: String,
-    /// With its `?`.
+    /// The query string including the leading `?`, or empty.
     query: String,
 }
 
@@ -39,29 +40,29 @@ impl Url {
         Ok(Self { remote, authority, path: uri.path().to_owned(), query })
     }
 
-    /// Refuses where somebody on the way could read along.
+    /// Fails unless the URL uses TLS or loopback, which keeps the traffic confidential.
     pub fn private(self) -> Result<Self, Unfit> {
         if self.remote.is_private() { Ok(self) } else { Err(Unfit::Plain) }
     }
 
-    /// See [`Remote::through`].
+    /// Connects through `proxy`, unless the host is exempt from it.
     #[must_use]
     pub fn through(self, proxy: Option<&Proxy>) -> Self {
         Self { remote: self.remote.through(proxy), ..self }
     }
 
-    /// See [`Remote::with_client_certificate`].
+    /// Presents this client certificate if the server requests one.
     #[must_use]
     pub fn with_client_certificate(self, certificate: Option<&ClientCertificate>) -> Self {
         Self { remote: self.remote.with_client_certificate(certificate), ..self }
     }
 
-    /// In lower case, without a port, and an IPv6 address without brackets.
+    /// The lowercase host, without a port or IPv6 brackets.
     pub fn host(&self) -> &str {
         &self.remote.host
     }
 
-    /// The head of a POST.
+    /// Starts building a POST request.
     pub(crate) fn request(&self, path: &str, media_type: &str) -> http::request::Builder {
         self.head(Method::POST, path).header(CONTENT_TYPE, media_type)
     }
@@ -75,7 +76,8 @@ impl Url {
             .header(CONNECTION, "close")
     }
 
-    /// An answer that is too long, or breaks off, has its status and no body.
+    /// Sends the request. An oversized or truncated response is returned with its status and an
+    /// empty body.
     pub(crate) async fn post(
         &self,
         head: http::request::Builder,
@@ -84,7 +86,7 @@ impl Url {
         Ok(self.exchange(head, body).await?.map(Result::unwrap_or_default))
     }
 
-    /// The head of the answer, with its body or the reason why there is none.
+    /// Sends the request. The response contains either the body or the error from reading it.
     pub(crate) async fn exchange(
         &self,
         head: http::request::Builder,
@@ -109,7 +111,7 @@ impl Url {
                 Ok(Response::from_parts(head, body))
             };
             let driven = async {
-                // Its failure is that of the answer.
+                // Ignore connection errors here, because the response future reports them too.
                 drop(connection.await);
                 std::future::pending().await
             };
@@ -119,7 +121,7 @@ impl Url {
     }
 }
 
-/// The body of a success.
+/// Returns the body of a 2xx response, or an error for any other status.
 pub(crate) fn accepted<B>(answer: Response<B>) -> Result<B, Undelivered> {
     if answer.status().is_success() {
         return Ok(answer.into_body());

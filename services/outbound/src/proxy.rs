@@ -17,9 +17,10 @@ const RESPONSE_HEAD_MAX: usize = 8 << 10;
 /// Where a proxy listens, and which hosts are reached without it.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Proxy {
-    /// `host:port`.
+    /// The proxy's address as `host:port`.
     pub address: String,
-    /// Contains `user:password`. It is read for each connection, so the password can change.
+    /// A file that contains `user:password`. It is read for each connection, so the password can
+    /// change without a restart.
     pub credentials_file: Option<PathBuf>,
     pub exceptions: Vec<NoProxy>,
 }
@@ -27,7 +28,7 @@ pub struct Proxy {
 /// Hosts that are reached directly.
 #[derive(Clone, Debug, PartialEq)]
 pub enum NoProxy {
-    /// This name and all names below it.
+    /// Matches this domain and all its subdomains.
     Domain(String),
     /// Hosts that are given as an address in this network. Names are not resolved for the comparison.
     Network(Network),
@@ -73,7 +74,8 @@ impl Proxy {
         request.push_str("\r\n\r\n");
         let (mut stream, mut head) = (TcpStream::connect(&self.address).await?, Vec::new());
         stream.write_all(request.as_bytes()).await?;
-        // Byte by byte, because everything after the head belongs to the tunnel.
+        // Read one byte at a time, because everything after the response headers belongs to the
+        // tunnel.
         while !head.ends_with(b"\r\n\r\n") && head.len() < RESPONSE_HEAD_MAX {
             head.push(stream.read_u8().await?);
         }

@@ -1,4 +1,4 @@
-//! A host that a node may connect to, and the connection.
+//! The allowlist of outbound hosts, and TCP or TLS connections to them.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -12,14 +12,15 @@ use crate::error::{Undelivered, Unfit};
 use crate::proxy::Proxy;
 use crate::tls::{ClientCertificate, Tls};
 
-/// For a whole attempt, and for a connection to one address of a name.
+/// The timeout for one outbound request, including connecting.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(10);
 const CONNECT: Duration = Duration::from_secs(3);
 
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
 
-/// Where a node may connect: hosts, each with a port or with any. Anywhere if there is no list.
+/// The hosts that a node may connect to, each optionally restricted to one port. `None` allows all
+/// hosts.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Hosts(pub Option<Vec<(String, Option<u16>)>>);
 
@@ -42,6 +43,7 @@ impl Hosts {
     }
 }
 
+/// An allowed host and port, with the TLS and proxy settings for connecting to it.
 #[derive(Clone, Debug)]
 pub struct Remote {
     pub(crate) host: String,
@@ -67,7 +69,7 @@ impl Remote {
             .ok_or(Unfit::Unlisted)
     }
 
-    /// Trusts the authorities in `ca`, or else those of the system.
+    /// Enables TLS, trusting the CAs in `ca` or, by default, the system trust store.
     pub fn with_tls(self, ca: Option<&str>) -> Result<Self, Unfit> {
         Ok(Self { tls: Some(Tls::trusting(ca)?), ..self })
     }
@@ -93,7 +95,7 @@ impl Remote {
             || self.host.parse().is_ok_and(|it: IpAddr| it.is_loopback())
     }
 
-    /// Has one conversation on a connection of its own.
+    /// Opens a new connection and runs the given exchange on it, all within `time_limit`.
     pub(crate) async fn talk<T, F: Future<Output = Result<T, Undelivered>>>(
         &self,
         time_limit: Duration,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde_json::{Map, Value};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, timeout};
-use wire::SyslogFraming;
+use values::SyslogFraming;
 
 use crate::batch::{Batch, Record};
 use crate::error::Undelivered;
@@ -20,9 +20,9 @@ use crate::remote::{ATTEMPT, Remote, Stream};
 const LOG_AUDIT: u8 = 13;
 const WARNING: u8 = 4;
 const INFORMATIONAL: u8 = 6;
-/// By default rsyslog makes two messages of a longer one.
+/// The maximum size of a syslog message. By default, rsyslog splits longer messages in two.
 const MESSAGE_MAX: usize = 8_096;
-/// The fields that can be long, the least useful first.
+/// The fields to drop from an oversized message, least useful first.
 const SPARED: [&str; 4] = ["bytes", "rests_on", "details", "keys"];
 /// How long the other side may take to react, in addition to the time that connecting took.
 const REACTION_TIME: Duration = Duration::from_millis(250);
@@ -50,7 +50,7 @@ pub(crate) async fn send(
     Ok(())
 }
 
-/// When the other side closed the connection, after we did.
+/// How quickly the receiver closed the connection after we closed our side.
 enum Close {
     Prompt,
     Late(Duration),
@@ -76,7 +76,8 @@ async fn transmit(
 async fn wait_for_close(stream: &mut Box<dyn Stream>) -> Result<(), Undelivered> {
     match stream.read_u8().await {
         Ok(_) => Err(Undelivered::NoSyslog),
-        // This includes a close without TLS's `close_notify`, which many receivers omit.
+        // An EOF without TLS `close_notify` also counts as a clean close, because many receivers
+        // omit it.
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(()),
         Err(error) => Err(error.into()),
     }
@@ -97,7 +98,8 @@ pub(crate) fn frame(
             fields.remove(field);
             fields.insert("truncated".into(), true.into());
             let mut fields = Value::from(fields);
-            // Whether objects keep their order depends on what else is in the program.
+            // Sort the keys for stable output. Their order otherwise depends on which `serde_json`
+            // features other crates enable.
             fields.sort_all_objects();
             message = ascii(&fields.to_string());
         }
@@ -108,12 +110,13 @@ pub(crate) fn frame(
     }
 }
 
-/// UTF-8 would need a byte order mark, at which parsers of JSON stop.
+/// Escapes all non-ASCII characters. Syslog requires a byte order mark before UTF-8 text, which
+/// JSON parsers reject.
 fn ascii(json: &str) -> String {
     json.encode_utf16().fold(String::with_capacity(json.len()), |mut text, unit| {
         match u8::try_from(unit).ok().filter(u8::is_ascii) {
             Some(byte) => text.push(byte.into()),
-            None => write!(text, "\\u{unit:04x}").expect("strings take everything"),
+            None => write!(text, "\\u{unit:04x}").expect("writing to a string cannot fail"),
         }
         text
     })

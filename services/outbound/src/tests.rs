@@ -8,7 +8,7 @@ use merkle_log::{KeyUse, Leaf};
 use serde_json::Value;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
-use wire::{AuditEntry, SyslogFraming};
+use values::{AuditEntry, SyslogFraming};
 
 use crate::*;
 
@@ -118,7 +118,11 @@ fn a_file_is_rotated_and_has_each_leaf_once() {
 
     fs::write(at("log"), "{\"leaf\":").unwrap();
     file(&folder, 2).append(&batch(0..1)).unwrap();
-    assert_eq!(leaves_in(&at("log")), [0], "set back, and behind a line that was cut off");
+    assert_eq!(
+        leaves_in(&at("log")),
+        [0],
+        "a rewound sink must write the record again, after the partial line"
+    );
     let full = file(&Folder { free_min: u64::MAX, ..folder }, 2).append(&batch(1..2));
     assert!(matches!(full, Err(Undelivered::NoRoom)));
 }

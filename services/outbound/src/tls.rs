@@ -125,7 +125,8 @@ impl ServerCertVerifier for PinningVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         match self.webpki.verify_server_cert(end_entity, intermediates, name, ocsp, now) {
-            // webpki checks the validity period before any of these, so it still applies.
+            // webpki checks the validity period before it reports these errors, so an expired
+            // pinned certificate is still rejected.
             Err(Error::InvalidCertificate(
                 CertificateError::Other(_)
                 | CertificateError::UnknownIssuer

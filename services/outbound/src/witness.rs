@@ -1,19 +1,21 @@
-//! The one call of c2sp.org/tlog-witness.
+//! A client for the `add-checkpoint` call of the witness protocol (c2sp.org/tlog-witness).
 
 use merkle_log::{Hash, proof};
 
 use crate::error::Undelivered;
 use crate::post::{Url, accepted};
 
+/// A witness's response to a submitted checkpoint.
 #[derive(Debug, Eq, PartialEq)]
 pub enum Added {
-    /// Lines of a signed note, which nobody has verified yet.
+    /// The witness's cosignature lines, not yet verified.
     Cosigned(String),
-    /// The proof has to begin at this size.
+    /// The witness last saw the log at this size, so the consistency proof must start there.
     Knows(u64),
 }
 
-/// `proof` leads from the size `old` to the checkpoint in `note`.
+/// Asks a witness to cosign the checkpoint in `note`. `proof` is the consistency proof from tree
+/// size `old`.
 pub async fn add_checkpoint(
     url: &Url,
     old: u64,
@@ -26,7 +28,8 @@ pub async fn add_checkpoint(
     let text = String::from_utf8_lossy(answer.body()).into_owned();
     match (answer.status().as_u16(), text.trim_end().parse()) {
         (409, Ok(size)) if size != old => Ok(Added::Knows(size)),
-        // Version 1.0.0 answers 409 to another root of the same size.
+        // Version 1.0.0 of the witness protocol returns 409 for a different root hash at the same
+        // tree size.
         (409 | 422, _) => Err(Undelivered::Forked),
         (403 | 404, _) => Err(Undelivered::UnknownLog),
         _ => accepted(answer).map(|_| Added::Cosigned(text)),

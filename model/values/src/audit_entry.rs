@@ -1,4 +1,4 @@
-//! A leaf of the audit log, as people and programs read it.
+//! The JSON form of an audit record, shared by the API and the audit sinks.
 
 use std::collections::BTreeMap;
 
@@ -7,23 +7,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Bytes64, Time};
 
-/// One record of the audit log. All fields but `leaf` and `effective` follow from `bytes`.
+/// The media type of a stream of audit records, with one JSON object per line.
+pub const JSON_LINES: &str = "application/jsonl";
+
+/// One record of the audit log. All fields except `leaf` and `effective` are decoded from `bytes`.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditEntry {
-    /// Its index: what `X-Strongroom-Audit` says.
+    /// The record's index in the audit log, as returned in the `X-Strongroom-Audit` header.
     pub leaf: u64,
-    /// What is hashed.
+    /// The encoded record that is hashed into the Merkle tree.
     pub bytes: Bytes64,
-    /// The same for all attempts of one request.
+    /// The operation id, which is the same for all attempts of one request.
     pub operation: String,
     pub attempt: u32,
     pub at: Time,
     pub index: u64,
     pub term: u64,
-    /// `released`, `failed`, `denied`, `superseded`, `done`, `rejected`, `replayed` or `noted`.
+    /// How the request ended: `released`, `failed`, `denied`, `superseded`, `done`, `rejected`,
+    /// `replayed` or `noted`.
     pub outcome: String,
-    /// `unknown` if a later leaf says that the answer was lost; else as `outcome`.
+    /// Equal to `outcome`, or `unknown` if a later record reports that the response was lost.
     pub effective: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reason: Option<String>,
@@ -35,36 +39,37 @@ pub struct AuditEntry {
     pub rests_on: Vec<AuditAnchor>,
     pub policies: Vec<String>,
     pub request_id: String,
-    /// The address of the caller; empty where there is none.
+    /// The caller's IP address, or empty if there is none.
     pub source: String,
-    /// The node that received the request; 0 where there is none.
+    /// The id of the node that received the request, or 0 if there is none.
     pub edge: u64,
-    /// A tag, or `untagged`.
+    /// A keyed hash (tag) of the request's additional authenticated data, or `untagged`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub aad: Option<String>,
     pub decided_at: Time,
-    /// The `released` leaf of an earlier attempt.
+    /// The index of the record of an earlier attempt of this request whose outcome was `released`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub again: Option<u64>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub details: BTreeMap<String, String>,
 }
 
-/// A key that a record is about.
+/// A key that an audit record refers to.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditKey {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
-    /// Empty where no key has the name.
+    /// The key's id, or empty if no key has the requested name.
     pub id: String,
-    /// 0 where no version was looked at.
+    /// The key version, or 0 if the request did not involve a version.
     pub version: u32,
     pub items: u32,
     pub failed: u32,
 }
 
-/// Something that a decision rested on, and that was compared at its commit.
+/// A resource that the authorization decision depended on, and that was checked for changes at
+/// commit time.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct AuditAnchor {
@@ -73,19 +78,10 @@ pub struct AuditAnchor {
     pub revision: u64,
 }
 
-/// A page of records. It may be empty and have a token.
-#[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
-#[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
-pub struct AuditEntries {
-    pub entries: Vec<AuditEntry>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub next_page_token: Option<String>,
-}
-
 impl AuditEntry {
     pub const UNKNOWN: &str = "unknown";
 
-    /// `leaf` is what `bytes` say.
+    /// Builds the entry for the audit leaf at `index`. `leaf` must be the decoded form of `bytes`.
     pub fn of(index: u64, bytes: &[u8], leaf: Leaf, is_renounced: bool) -> Self {
         let (stamp, rests_on) = (leaf.stamp, anchors(&leaf));
         let given = |text: String| Some(text).filter(|text| !text.is_empty());

@@ -8,7 +8,7 @@ use serde::de::{Deserialize, Deserializer, Error, Visitor};
 use serde::{Serialize, Serializer};
 use zeroize::Zeroizing;
 
-// Public bytes: ciphertexts, aad, statements, signatures.
+// Use this type only for public data, such as ciphertexts, AAD and signatures.
 /// Bytes in standard base64 (RFC 4648, section 4), with padding.
 #[derive(Clone, Debug, Default, Eq, Hash, PartialEq)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
@@ -16,8 +16,8 @@ use zeroize::Zeroizing;
 pub struct Bytes64(pub Vec<u8>);
 
 /// Secret bytes in standard base64 (RFC 4648, section 4), with padding. Do not write them to a log.
-// Wiped when dropped. `Clone`, `PartialEq` and `Deref` are left out on purpose, and `Debug` prints no content. `Serialize`
-// is there because this type carries a plaintext to its caller.
+// The bytes are zeroized on drop. `Clone`, `PartialEq` and `Deref` are deliberately missing, and
+// `Debug` hides the content. `Serialize` is needed to return plaintexts to callers.
 #[derive(Default)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "openapi", schema(value_type = String, format = Byte))]
@@ -57,9 +57,9 @@ impl fmt::Display for Bytes64 {
 }
 
 impl SecretBase64 {
-    /// Decodes directly into a buffer that is wiped, also when the text is invalid.
+    /// Decodes base64 directly into a buffer that is zeroized on drop, even if the text is invalid.
     pub fn parse(text: &str) -> Result<Self, NotBase64> {
-        // Reserved in full: a buffer that grows would leave copies behind.
+        // Reserve the full size, because reallocation would leave copies of the secret in memory.
         let mut bytes = Zeroizing::new(Vec::with_capacity(text.len() / 4 * 3 + 3));
         STANDARD.decode_vec(text, &mut bytes).map_err(|_| NotBase64)?;
         Ok(Self(bytes))
@@ -78,12 +78,12 @@ impl SecretBase64 {
         see(&self.0)
     }
 
-    /// Hands the buffer over, still wiped on drop.
+    /// Returns the inner buffer, which is still zeroized on drop.
     pub fn into_zeroizing(self) -> Zeroizing<Vec<u8>> {
         self.0
     }
 
-    /// The base64 text, which is wiped as well.
+    /// Encodes the secret as a base64 string that is zeroized on drop.
     pub fn to_base64(&self) -> Zeroizing<String> {
         let mut text = Zeroizing::new(String::with_capacity(self.0.len().div_ceil(3) * 4));
         STANDARD.encode_string(&*self.0, &mut text);
@@ -133,7 +133,7 @@ impl<'de> Deserialize<'de> for SecretBase64 {
     }
 }
 
-/// Parses the borrowed text in place. The error does not repeat the refused text.
+/// Decodes a base64 string without copying it. Errors never include the input, which may be secret.
 struct Text<T>(fn(&str) -> Result<T, NotBase64>);
 
 impl<T> Visitor<'_> for Text<T> {

@@ -11,9 +11,9 @@ pub enum Patch<T> {
     /// Absent: the field keeps its value.
     #[default]
     Keep,
-    /// `null`: the field gets its default.
+    /// `null`: the field is reset to its default.
     Clear,
-    /// A value: the field gets it.
+    /// The field is set to this value.
     Set(T),
 }
 
@@ -22,12 +22,12 @@ impl<T> Patch<T> {
         matches!(self, Self::Keep)
     }
 
-    /// The value that it sets.
+    /// Returns the new value, if the patch sets one.
     pub fn value(&self) -> Option<&T> {
         if let Self::Set(value) = self { Some(value) } else { None }
     }
 
-    /// What becomes of a field.
+    /// Applies the patch to a field whose current value is `old`.
     pub fn over(&self, old: Option<T>) -> Option<T>
     where
         T: Clone,
@@ -36,7 +36,7 @@ impl<T> Patch<T> {
     }
 }
 
-/// What is not given stays.
+/// `Some` sets the field, and `None` leaves it unchanged.
 impl<T> From<Option<T>> for Patch<T> {
     fn from(given: Option<T>) -> Self {
         given.map_or(Self::Keep, Self::Set)

@@ -7,15 +7,15 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use serde::de::{Deserialize, Deserializer, Error};
 use serde::{Serialize, Serializer};
 
-// Milliseconds since 1970-01-01T00:00:00Z.
+// `Time` holds milliseconds since the Unix epoch.
 /// A time in UTC (RFC 3339), with milliseconds.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 #[cfg_attr(feature = "openapi", schema(value_type = String, format = DateTime))]
 pub struct Time(pub u64);
 
-// In milliseconds. It prints in the largest unit that divides it, in days from two days on. So `"24h"` and
-// `"90d"` print as written.
+// `Span` holds milliseconds. It is printed in the largest unit that divides it exactly, except that
+// one day is printed as `24h`.
 /// A duration such as `24h`, `90d` or `1h30m`. The units are `ms`, `s`, `m`, `h`, `d`, `w`, `mo` (30 days)
 /// and `y` (365 days). They can also be words, as in `90 days`.
 #[derive(Clone, Copy, Debug, Default, Eq, Hash, Ord, PartialEq, PartialOrd)]
@@ -35,7 +35,8 @@ pub struct TimeError;
 )]
 pub struct SpanError;
 
-/// There are no capitals, because `1M` is a month in some programs and a minute in others.
+/// Duration units and their milliseconds. Uppercase is rejected, because `1M` is a month in some
+/// programs and a minute in others.
 const UNITS: [(&[&str], u64); 8] = [
     (&["ms"], 1),
     (&["s", "sec", "secs", "second", "seconds"], SECOND),
@@ -69,7 +70,7 @@ impl From<SystemTime> for Time {
 }
 
 impl fmt::Display for Time {
-    /// Prints a time beyond [`Time::MAX`] as `MAX`: an error here would break an answer off.
+    /// Clamps the time to [`Time::MAX`], because a formatting error would truncate the response.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let time = UNIX_EPOCH + Duration::from_millis(self.0.min(Self::MAX.0));
         humantime::format_rfc3339_millis(time).fmt(f)

@@ -1,10 +1,10 @@
-//! Words of answers that the state shares: an older client reads those that a newer server has.
+//! Forward-compatible enum values, which let an older client read a newer server's responses.
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-/// A word that this version knows, or the text of one that it does not know yet.
+/// An enum value that this version knows, or the raw string of a value added by a newer version.
 #[derive(Clone, Debug, Deserialize, Eq, PartialEq, Serialize)]
 #[serde(untagged)]
 pub enum Word<T> {

@@ -1,0 +1,24 @@
+//! Value types that services and protocols share: times, durations, patch fields, bytes, and the
+//! audit record format.
+//!
+//! These types serialize as text, unlike the stored types in `model-types`. Their encoding reaches
+//! clients, audit sinks and other nodes, so it must not change. The `wire` package re-exports them,
+//! and their doc comments appear in the `OpenAPI` document.
+
+#![forbid(unsafe_code)]
+
+mod audit_entry;
+mod bytes;
+mod enums;
+mod patch;
+mod secret_text;
+mod time;
+mod word;
+
+pub use audit_entry::{AuditAnchor, AuditEntry, AuditKey, JSON_LINES};
+pub use bytes::{Bytes64, NotBase64, SecretBase64};
+pub use enums::{LoginMethod, NamespaceState, SinkKind, SyslogFraming, TokenKind, TokenParent};
+pub use patch::Patch;
+pub use secret_text::SecretText;
+pub use time::{Span, SpanError, Time, TimeError};
+pub use word::Word;
