@@ -6,6 +6,7 @@ use pipeline::{Caller, Changed, Error, Invocation, Page, Sight};
 
 use crate::ceiling::Ceiling;
 use crate::given::{self, invalid};
+use crate::messages;
 use crate::service::{Access, Listed, paged};
 use crate::shown;
 
@@ -15,12 +16,13 @@ const LOOKED_AT: usize = 10_000;
 impl Access {
     pub async fn create_binding(
         &self,
-        invocation: &Invocation,
-        wire::CreateBinding { subject, role }: &wire::CreateBinding,
-    ) -> Result<Changed<wire::Binding>, Error> {
-        let id = BindingId(self.lane.seams().id()?);
+        invocation: &mut Invocation,
+        messages::CreateBinding { subject, role }: &messages::CreateBinding,
+    ) -> Result<Changed<messages::Binding>, Error> {
+        let id = BindingId(self.local.seams().id()?);
         let decide = |sight: &Sight<'_>| {
-            let (holder, scope) = (given::holder(sight, "subject", subject)?, invocation.scope());
+            let (holder, scope) =
+                (given::holder(sight, "subject", subject)?, sight.request().scope());
             if *role == TokenRole::Operator && scope != Scope::Cluster {
                 return Err(invalid(
                     "`operator` is a role of the cluster: bind it at /v1/cluster/bindings",
@@ -36,14 +38,16 @@ impl Access {
     /// In the order of their ids. With a role, a page may be short though more follow.
     pub async fn bindings(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         (subject, role): (Option<&str>, Option<TokenRole>),
         page: &Page,
-    ) -> Result<Listed<wire::Binding>, Error> {
+    ) -> Result<Listed<messages::Binding>, Error> {
         let look = |sight: &Sight<'_>| {
-            let foreign = || invalid("`page_token` is not one that this list gave");
+            let foreign = || {
+                Error::invalid_field("page_token", "`page_token` is not one that this list gave")
+            };
             let after = page.after.as_deref().map(|id| BindingId::parse(id).ok_or_else(foreign));
-            let (after, scope) = (after.transpose()?, invocation.scope());
+            let (after, scope) = (after.transpose()?, sight.request().scope());
             let most = if role.is_some() { LOOKED_AT } else { page.size + 1 };
             let mut found = match subject {
                 Some(text) => view::bindings_of(sight, &given::holder(sight, "subject", text)?)?,
@@ -62,13 +66,17 @@ impl Access {
 
     pub async fn delete_binding(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         id: BindingId,
     ) -> Result<Changed<()>, Error> {
         let decide = |sight: &Sight<'_>| {
-            let scope = invocation.scope();
+            let scope = sight.request().scope();
             let revision = view::binding(sight, &scope, id)?.map(|it| it.revision);
-            Ok(DeleteBinding { scope, id, expected: invocation.precondition.expected(revision) })
+            Ok(DeleteBinding {
+                scope,
+                id,
+                expected: sight.request().precondition.expected(revision),
+            })
         };
         self.change_rules(invocation, decide).await
     }

@@ -7,9 +7,9 @@ use model_types::limits::GROUPS_MAX;
 use model_types::{Action, Algorithm, KeyName, Level, Purpose, Right, Scope, Time};
 use pipeline::{Caller, Context, Error, Invocation, Place, Seen, Sight, Site};
 use policy::{Effect, Match, Mentions, Policy};
-use wire::{CallContext, Reason};
 
-use crate::given::{self, invalid};
+use crate::given;
+use crate::messages::{self, CallContext, Reason};
 use crate::policies::check_key;
 use crate::service::Access;
 use crate::{bindings, shown};
@@ -28,13 +28,13 @@ pub(crate) struct Supposed<'a> {
 impl Access {
     pub async fn explain(
         &self,
-        invocation: &Invocation,
-        asked: &wire::Explain,
-    ) -> Result<Seen<wire::Explanation>, Error> {
+        invocation: &mut Invocation,
+        asked: &messages::Explain,
+    ) -> Result<Seen<messages::Explanation>, Error> {
         self.note_groups_for(invocation).await;
         let context = asked.context.clone().unwrap_or_default();
         let look = |sight: &Sight<'_>| {
-            let call = Supposed::of(sight, invocation, &asked.action, &context)?;
+            let call = Supposed::of(sight, &asked.action, &context)?;
             explain(sight, &call, &whom(sight, asked, &context)?)
         };
         self.read(invocation, look).await
@@ -42,7 +42,7 @@ impl Access {
 
     /// So that an answer has the groups of one who called a moment ago.
     pub(crate) async fn note_groups_for(&self, invocation: &Invocation) {
-        if !invocation.stale && self.lane.is_leader() {
+        if !invocation.stale && self.local.is_leader() {
             drop(self.note_groups().await);
         }
     }
@@ -51,31 +51,35 @@ impl Access {
 impl<'a> Supposed<'a> {
     pub(crate) fn of(
         sight: &Sight<'_>,
-        invocation: &Invocation,
         action: &str,
         given: &'a CallContext,
     ) -> Result<Self, Error> {
         let right = action.parse().ok().or_else(|| action.parse().ok().and_then(Action::right));
         let right: Right = right.ok_or_else(|| {
-            invalid("`action` is none of those in /v1/policies/schema, groups excepted")
+            Error::invalid_field(
+                "action",
+                "`action` is none of those in /v1/policies/schema, groups excepted",
+            )
         })?;
         check_key(sight)?;
-        let place = match invocation.about.key() {
+        let place = match sight.request().about.key() {
             // Any key without labels and policies of its own.
             None if right.levels() == [Level::Key] => {
                 Place::Key(KeyName::new("0".repeat(KeyName::MAX)).expect("it fits the rule"))
             }
-            None | Some(_) => invocation.about.place.clone(),
+            None | Some(_) => sight.request().about.place.clone(),
         };
-        let scope = place.scope(right, &invocation.namespace);
-        let asking = invocation.action.right().ok_or(Error::Forbidden)?;
+        let scope = place.scope(right, &sight.request().namespace);
+        let asking = sight.request().action.right().ok_or(Error::Forbidden)?;
         if scope == Scope::Cluster {
             sight.permit(asking, &scope, sight.context())?;
         }
         let source = given.source.as_deref().map(str::parse).transpose();
         let algorithm = given.algorithm.unwrap_or(Algorithm::Aes256Gcm);
         let context = Context {
-            source: source.map_err(|_| invalid("`context.source` is an IP address"))?,
+            source: source.map_err(|_| {
+                Error::invalid_field("context.source", "`context.source` is an IP address")
+            })?,
             now: given.now.map_or(sight.now(), |now| Time(now.0)),
             is_forwarded: given.forwarded.unwrap_or(false),
             aad: given.aad.as_deref().unwrap_or_default().as_bytes(),
@@ -144,7 +148,7 @@ fn known(given: &CallContext) -> Mentions {
 
 fn whom(
     sight: &Sight<'_>,
-    asked: &wire::Explain,
+    asked: &messages::Explain,
     context: &CallContext,
 ) -> Result<Arc<Caller>, Error> {
     let own = sight.caller();
@@ -159,7 +163,10 @@ fn whom(
     let principal = principal.transpose()?.unwrap_or_else(|| own.principal.clone());
     let groups = match &asked.groups {
         Some(given) if given.len() > GROUPS_MAX => {
-            return Err(invalid(format!("`groups` has at most {GROUPS_MAX} entries")));
+            return Err(Error::invalid_field(
+                "groups",
+                format!("`groups` has at most {GROUPS_MAX} entries"),
+            ));
         }
         Some(given) => {
             given.iter().map(|text| group(&principal, text)).collect::<Result<_, _>>()?
@@ -168,7 +175,8 @@ fn whom(
     };
     let found = sight.imagine(&principal, &groups, context.method, context.mfa.unwrap_or(false))?;
     found.map(Arc::new).ok_or_else(|| {
-        invalid(
+        Error::invalid_field(
+            "principal",
             "`principal` can not call: it or its issuer does not exist, has ended or is revoked",
         )
     })
@@ -181,9 +189,10 @@ pub(crate) fn last_groups(sight: &Sight<'_>, principal: &Principal) -> Result<Ve
 fn group(of: &Principal, text: &str) -> Result<String, Error> {
     match Holder::parse(text).or_else(|| Holder::parse(&format!("group:{text}"))) {
         Some(Holder::Group(issuer, name)) if Some(&issuer) == of.issuer() => Ok(name),
-        Some(_) | None => {
-            Err(invalid("`groups` are group:<issuer>/<name>, of the issuer of the principal"))
-        }
+        Some(_) | None => Err(Error::invalid_field(
+            "groups",
+            "`groups` are group:<issuer>/<name>, of the issuer of the principal",
+        )),
     }
 }
 
@@ -191,7 +200,7 @@ fn explain(
     sight: &Sight<'_>,
     call: &Supposed<'_>,
     caller: &Arc<Caller>,
-) -> Result<wire::Explanation, Error> {
+) -> Result<messages::Explanation, Error> {
     let decide = |caller| policy::decide(&call.site.question(caller, call.right, call.context));
     let verdict = decide(caller);
     let forbids: Vec<_> = verdict.forbids().map(|it| call.reason(it)).collect();
@@ -222,7 +231,7 @@ fn explain(
     let is_certain = caller.principal.issuer().is_none() || Arc::ptr_eq(caller, sight.caller());
     let known = call.known | Mentions::NOW | Mentions::METHOD;
     let known = if is_certain { known | Mentions::MFA } else { known };
-    Ok(wire::Explanation {
+    Ok(messages::Explanation {
         decision: shown::decision(verdict.is_allowed && note.is_none()),
         by,
         forbids,

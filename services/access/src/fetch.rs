@@ -11,7 +11,7 @@ use model::{Fetch, Issuer, IssuerBody, IssuerConfig, JwtIssuer, NoteKeys, view};
 use model_types::Name;
 use model_types::issuer::{IssuerKind, JwtKey};
 use outbound::{Hosts, Undelivered, Url};
-use pipeline::Error;
+use pipeline::{EntityKind, Error};
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
@@ -56,7 +56,7 @@ impl Access {
     /// After a JWT with a key that the state does not know. Returns whether there are other keys now.
     pub async fn look_for_key(&self, issuer: &Name) -> bool {
         let Ok(mut held) = self.fetches_of(issuer).try_lock_owned() else { return false };
-        if !self.lane.is_leader()
+        if !self.local.is_leader()
             || held.for_unknown_key.is_some_and(|at| at.elapsed() < UNKNOWN_KEY_EVERY)
         {
             return false;
@@ -71,7 +71,7 @@ impl Access {
         &self,
         issuer: &Issuer,
     ) -> Result<Option<OwnedMutexGuard<Fetches>>, Error> {
-        let (body, last) = self.lane.replica().read(|view| {
+        let (body, last) = self.local.read(|view| {
             Ok::<_, Error>((
                 view::issuer_body(view, issuer)?,
                 view::keys_fetched(view, &issuer.name)?,
@@ -80,7 +80,7 @@ impl Access {
         let Some(fetching) = body.config.fetching() else { return Ok(None) };
         let refresh = Duration::from_millis(fetching.refresh.0);
         let again = refresh.min(AGAIN_AFTER);
-        let age = Duration::from_millis(self.lane.now().0.saturating_sub(last.tried_at.0));
+        let age = Duration::from_millis(self.local.now().0.saturating_sub(last.tried_at.0));
         let held = self.fetches_of(&issuer.name).try_lock_owned().ok();
         // Its own memory counts too: what it fetched may not have been committed.
         let held = held.filter(|it| it.when_due.is_none_or(|at| at.elapsed() >= again));
@@ -96,7 +96,7 @@ impl Access {
         let renewing = async {
             let note = self.fetch_for(issuer).await?;
             let has_changed = note.keys.is_some();
-            self.lane.change_cluster(note, Instant::now() + COMMIT).await.map(|()| has_changed)
+            self.system.commit(note, Instant::now() + COMMIT).await.map(|()| has_changed)
         };
         renewing.await.unwrap_or_else(|error: Error| {
             tracing::debug!(%issuer, %error, "the keys of an issuer stay as they are");
@@ -107,9 +107,9 @@ impl Access {
     pub(crate) fn fetching_issuer(&self, name: &Name) -> Result<(Issuer, IssuerBody), Error> {
         let (issuer, body) = self.stored_issuer(name)?;
         if body.config.fetching().is_none() {
-            return Err(Error::WrongState(format!(
-                "the issuer {name} has no keys that are fetched"
-            )));
+            return Err(Error::WrongState(
+                format!("the issuer {name} has no keys that are fetched").into(),
+            ));
         }
         Ok((issuer, body))
     }
@@ -122,9 +122,10 @@ impl Access {
     }
 
     pub(crate) fn stored_issuer(&self, name: &Name) -> Result<(Issuer, IssuerBody), Error> {
-        self.lane.replica().read(|view| {
-            let issuer = view::issuer(view, name)?
-                .ok_or_else(|| Error::NotFound(format!("the issuer {name}")))?;
+        self.local.read(|view| {
+            let issuer = view::issuer(view, name)?.ok_or_else(|| {
+                Error::not_found(EntityKind::Issuer, format!("the issuer {name}"))
+            })?;
             let body = view::issuer_body(view, &issuer)?;
             Ok((issuer, body))
         })
@@ -135,7 +136,7 @@ impl Access {
         issuer: &Name,
         config: &IssuerConfig,
     ) -> (Option<Vec<JwtKey>>, Fetch) {
-        let by = self.lane.node_id();
+        let by = self.local.node_id();
         let Some(of) = config.jwts() else { return (None, Fetch { by, error: None }) };
         FETCHES.inc();
         let fetched = self.keys(config.kind, of).await;
@@ -174,7 +175,9 @@ impl Access {
         };
         let jwks_url = of.fetching.as_ref().and_then(|it| it.jwks_url.as_ref());
         let (field, url) = jwks_url.map_or(("url", &of.rules.url), |url| ("jwks_url", url));
-        self.url(of, url, "").map(drop).map_err(|why| Error::Invalid(format!("`{field}`: {why}")))
+        self.url(of, url, "")
+            .map(drop)
+            .map_err(|why| Error::invalid_field(field, format!("`{field}`: {why}")))
     }
 
     /// The node's own API server, if it is the one that issues this issuer's tokens.

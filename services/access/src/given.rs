@@ -8,19 +8,22 @@ use model_types::{Label, Name, Network, Span};
 use pipeline::{Error, Sight};
 
 pub(crate) fn invalid(why: impl Into<String>) -> Error {
-    Error::Invalid(why.into())
+    Error::Invalid(why.into().into())
 }
 
 pub(crate) fn name(field: &str, text: &str) -> Result<Name, Error> {
-    Name::new(text).map_err(|why| invalid(format!("`{field}` {why}")))
+    Name::new(text).map_err(|why| Error::invalid_field(field, format!("`{field}` {why}")))
 }
 
 pub(crate) fn sources(given: &[String]) -> Result<Vec<Network>, Error> {
     if given.len() > SOURCES_MAX {
-        return Err(invalid(format!("`source` has at most {SOURCES_MAX} networks")));
+        return Err(Error::invalid_field(
+            "source",
+            format!("`source` has at most {SOURCES_MAX} networks"),
+        ));
     }
     let parse = |(at, text): (usize, &String)| {
-        text.parse().map_err(|why| invalid(format!("`source[{at}]` {why}")))
+        text.parse().map_err(|why| Error::invalid_field("source", format!("`source[{at}]` {why}")))
     };
     given.iter().enumerate().map(parse).collect()
 }
@@ -28,7 +31,7 @@ pub(crate) fn sources(given: &[String]) -> Result<Vec<Network>, Error> {
 /// From a second up to `most`.
 pub(crate) fn span(
     field: &str,
-    given: Option<wire::Span>,
+    given: Option<values::Span>,
     usual: Span,
     most: Span,
 ) -> Result<Span, Error> {
@@ -36,7 +39,7 @@ pub(crate) fn span(
     if (Span(1_000)..=most).contains(&span) {
         return Ok(span);
     }
-    Err(invalid(format!("`{field}` is from 1s to {}", wire::Span(most.0))))
+    Err(Error::invalid_field(field, format!("`{field}` is from 1s to {}", values::Span(most.0))))
 }
 
 /// Lays a merge patch over labels.
@@ -62,21 +65,31 @@ pub(crate) fn holder(sight: &Sight<'_>, field: &str, text: &str) -> Result<Holde
         return Ok(holder);
     }
     let Some(name) = text.strip_prefix("machine:").and_then(|name| Name::new(name).ok()) else {
-        return Err(invalid(format!(
-            "`{field}` is token:<id>, user:<issuer>/<subject>, service:<issuer>/<subject>, \
+        return Err(Error::invalid_field(
+            field,
+            format!(
+                "`{field}` is token:<id>, user:<issuer>/<subject>, service:<issuer>/<subject>, \
              machine:<id> or group:<issuer>/<name>"
-        )));
+            ),
+        ));
     };
     let namespace = sight.site().scope.namespace().cloned().unwrap_or_default();
     let machine = view::machine_named(sight, &namespace, &name)?;
-    let missing = || invalid(format!("`{field}` names no machine of the namespace {namespace}"));
+    let missing = || {
+        Error::invalid_field(
+            field,
+            format!("`{field}` names no machine of the namespace {namespace}"),
+        )
+    };
     Ok(Holder::Principal(Principal::Machine(machine.ok_or_else(missing)?.id)))
 }
 
 pub(crate) fn principal(sight: &Sight<'_>, field: &str, text: &str) -> Result<Principal, Error> {
     match holder(sight, field, text)? {
         Holder::Principal(principal) => Ok(principal),
-        Holder::Group(..) => Err(invalid(format!("`{field}` is a group, not a principal"))),
+        Holder::Group(..) => {
+            Err(Error::invalid_field(field, format!("`{field}` is a group, not a principal")))
+        }
     }
 }
 
@@ -100,6 +113,6 @@ pub(crate) fn check_exists(sight: &Sight<'_>, field: &str, holder: &Holder) -> R
     if exists {
         Ok(())
     } else {
-        Err(invalid(format!("`{field}` names {what} that does not exist")))
+        Err(Error::invalid_field(field, format!("`{field}` names {what} that does not exist")))
     }
 }

@@ -8,20 +8,21 @@ mod warnings;
 use model::{DeleteIssuer, ISSUER_OPTIONS_FORMAT, Issuer, PutIssuer, view};
 use model_types::issuer::IssuerKind;
 use model_types::{Name, Revision};
-use pipeline::{ChangeAccess, Changed, Error, Invocation, Page, Seen, Sight};
+use pipeline::{ChangeAccess, Changed, EntityKind, Error, Invocation, Page, Seen, Sight};
 
 use self::show::show;
+use crate::messages;
 use crate::service::{Access, Listed, begun, paged};
 
 impl Access {
     /// Says whether it is new. If its keys can not be fetched it is put all the same, and says why.
     pub async fn put_issuer(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         name: &Name,
-        asked: &wire::PutIssuer,
-        options: &wire::IssuerOptions,
-    ) -> Result<Changed<(wire::Issuer, bool)>, Error> {
+        asked: &messages::PutIssuer,
+        options: &messages::IssuerOptions,
+    ) -> Result<Changed<(messages::Issuer, bool)>, Error> {
         self.admit_to_fetch(invocation).await?;
         let config = config::read(name, asked, options, self.verified_email_default(name)?)?;
         let (mut keys, skipped) = config::pasted_keys(asked, &config)?;
@@ -38,7 +39,7 @@ impl Access {
                 config,
                 keys,
                 fetch,
-                expected: expected(sight, invocation, name)?,
+                expected: expected(sight, name)?,
             })
         };
         self.change_rules(invocation, decide).await?.try_map(|put| {
@@ -50,9 +51,9 @@ impl Access {
 
     pub async fn refresh_issuer(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         name: &Name,
-    ) -> Result<Changed<wire::Issuer>, Error> {
+    ) -> Result<Changed<messages::Issuer>, Error> {
         self.admit_to_fetch(invocation).await?;
         if invocation.dry_run {
             return self.fetching_issuer(name).and(Err(Error::DryRun));
@@ -65,23 +66,24 @@ impl Access {
     /// Its bindings stay, and hold for the next issuer of this name.
     pub async fn delete_issuer(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         name: &Name,
     ) -> Result<Changed<()>, Error> {
         let decide = |sight: &Sight<'_>| {
-            Ok(DeleteIssuer { name: name.clone(), expected: expected(sight, invocation, name)? })
+            Ok(DeleteIssuer { name: name.clone(), expected: expected(sight, name)? })
         };
         self.change_rules(invocation, decide).await
     }
 
     pub async fn issuer(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         name: &Name,
-    ) -> Result<Seen<wire::Issuer>, Error> {
+    ) -> Result<Seen<messages::Issuer>, Error> {
         let look = |sight: &Sight<'_>| {
-            let issuer = view::issuer(sight, name)?
-                .ok_or_else(|| Error::NotFound(format!("the issuer {name}")))?;
+            let issuer = view::issuer(sight, name)?.ok_or_else(|| {
+                Error::not_found(EntityKind::Issuer, format!("the issuer {name}"))
+            })?;
             self.seen_issuer(sight, &issuer)
         };
         self.read(invocation, look).await
@@ -89,9 +91,9 @@ impl Access {
 
     pub async fn issuers(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         page: &Page,
-    ) -> Result<Listed<wire::Issuer>, Error> {
+    ) -> Result<Listed<messages::Issuer>, Error> {
         let look = |sight: &Sight<'_>| {
             let mut all = view::issuers(sight)?;
             all.retain(|it| Some(it.name.as_str()) > page.after.as_deref());
@@ -105,8 +107,8 @@ impl Access {
     }
 
     /// For everybody, by this node's own state.
-    pub fn login_issuers(&self) -> Result<wire::LoginIssuers, Error> {
-        self.lane.replica().read(|view| {
+    pub fn login_issuers(&self) -> Result<messages::LoginIssuers, Error> {
+        self.local.read(|view| {
             let mut all = Vec::new();
             for issuer in view::issuers(view)?.iter().filter(|it| it.kind == IssuerKind::Jwt) {
                 let config = view::issuer_body(view, issuer)?.config;
@@ -118,34 +120,41 @@ impl Access {
                 let (name, kind, url) =
                     (issuer.name.to_string(), issuer.kind.into(), of.rules.url.clone());
                 let client_secret = config.options().client_secret.clone();
-                all.push(wire::LoginIssuer { name, kind, url, client_id, client_secret, scopes });
+                all.push(messages::LoginIssuer {
+                    name,
+                    kind,
+                    url,
+                    client_id,
+                    client_secret,
+                    scopes,
+                });
             }
-            Ok(wire::LoginIssuers(all))
+            Ok(all)
         })
     }
 
     /// Whether a client's certificate could name somebody. Without that none is asked for, or browsers would prompt.
     pub fn wants_certificates(&self) -> bool {
-        let issuers = self.lane.replica().read(|view| view::issuers(view)).unwrap_or_default();
+        let issuers = self.local.read(|view| view::issuers(view)).unwrap_or_default();
         issuers.iter().any(|issuer| issuer.kind == IssuerKind::Certificate)
     }
 
     /// Nothing is fetched for one who may not.
-    async fn admit_to_fetch(&self, invocation: &Invocation) -> Result<(), Error> {
-        self.lane.begin_access(invocation.deadline).await?;
-        self.lane
-            .facts::<ChangeAccess, _>(invocation, begun)
+    async fn admit_to_fetch(&self, invocation: &mut Invocation) -> Result<(), Error> {
+        self.system.ensure_access_control(invocation.deadline).await?;
+        self.requests
+            .decide::<ChangeAccess, _>(invocation, begun)
             .await
             .map(|(permit, _)| drop(permit.spend()))
     }
 
-    fn shown_issuer(&self, name: &Name) -> Result<wire::Issuer, Error> {
+    fn shown_issuer(&self, name: &Name) -> Result<messages::Issuer, Error> {
         let (issuer, body) = self.stored_issuer(name)?;
-        let fetched = self.lane.replica().read(|view| view::keys_fetched(view, name))?;
+        let fetched = self.local.read(|view| view::keys_fetched(view, name))?;
         Ok(show(&issuer, &body, fetched, self.reviews.last_failure(&issuer)))
     }
 
-    fn seen_issuer(&self, sight: &Sight<'_>, issuer: &Issuer) -> Result<wire::Issuer, Error> {
+    fn seen_issuer(&self, sight: &Sight<'_>, issuer: &Issuer) -> Result<messages::Issuer, Error> {
         let (body, fetched) =
             (sight.issuer_body(issuer)?, view::keys_fetched(sight, &issuer.name)?);
         Ok(show(issuer, &body, fetched, self.reviews.last_failure(issuer)))
@@ -158,17 +167,13 @@ impl Access {
                 Ok(body.config.options().require_verified_email)
             }
             Ok(_) | Err(Error::NotFound(_)) => {
-                Ok((self.lane.state_format()? >= ISSUER_OPTIONS_FORMAT).then_some(true))
+                Ok((self.local.state_format()? >= ISSUER_OPTIONS_FORMAT).then_some(true))
             }
             Err(error) => Err(error),
         }
     }
 }
 
-fn expected(
-    sight: &Sight<'_>,
-    invocation: &Invocation,
-    name: &Name,
-) -> Result<Option<Revision>, Error> {
-    Ok(invocation.precondition.expected(view::issuer(sight, name)?.map(|it| it.revision)))
+fn expected(sight: &Sight<'_>, name: &Name) -> Result<Option<Revision>, Error> {
+    Ok(sight.request().precondition.expected(view::issuer(sight, name)?.map(|it| it.revision)))
 }

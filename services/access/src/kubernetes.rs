@@ -7,7 +7,7 @@ use model::{ISSUER_OPTIONS_FORMAT, Issuer, IssuerConfig, view};
 use model_types::issuer::IssuerKind;
 use outbound::Undelivered;
 use pipeline::{Credential, Error, Invocation, digests};
-use wire::LoginMethod;
+use values::LoginMethod;
 
 use crate::fetch::Unfetched;
 use crate::login::Shown;
@@ -40,8 +40,8 @@ impl Access {
             .ok()
             .filter(|_| shown.method == LoginMethod::Kubernetes);
         let Some(jwt) = jwt else { return Ok(None) };
-        self.lane.barrier().await?;
-        for issuer in self.lane.replica().read(|view| view::issuers(view))? {
+        self.local.barrier().await?;
+        for issuer in self.local.read(|view| view::issuers(view))? {
             if issuer.kind != IssuerKind::Kubernetes
                 || shown.of.as_deref().is_some_and(|of| issuer.name != of)
             {
@@ -63,9 +63,9 @@ impl Access {
                 }
                 // An older node can relay this error, and clients retry it too.
                 Err(ReviewError::Unavailable(_))
-                    if self.lane.state_format()? < ISSUER_OPTIONS_FORMAT =>
+                    if self.local.state_format()? < ISSUER_OPTIONS_FORMAT =>
                 {
-                    Err(Error::RateLimited(Error::IssuerUnavailable.to_string()))
+                    Err(Error::RateLimited(Error::IssuerUnavailable.to_string().into()))
                 }
                 Err(ReviewError::Unavailable(_)) => Err(Error::IssuerUnavailable),
             };
@@ -124,7 +124,7 @@ impl Access {
             &response,
             &of.rules.audiences,
             &config.patterns,
-            self.lane.now(),
+            self.local.now(),
         ) {
             Err(Refused::Malformed) => return Err(Unfetched::NoReview.into()),
             result => result?,

@@ -16,6 +16,7 @@ mod issuers;
 mod kubernetes;
 mod login;
 mod machines;
+pub mod messages;
 mod metrics;
 mod namespaces;
 mod policies;

@@ -3,7 +3,7 @@
 use model_types::Span;
 use pipeline::Credential;
 use serde::{Deserialize, Serialize};
-use wire::LoginMethod;
+use values::LoginMethod;
 use zeroize::Zeroizing;
 
 /// What a login shows, and what it asks for.

@@ -5,12 +5,13 @@ use model::{
     view,
 };
 use model_types::{MachineId, Name, Right, Span, TokenId};
-use pipeline::{Changed, Error, Invocation, Minted, Page, Seen, Sight, mint};
+use pipeline::{Changed, EntityKind, Error, Invocation, Minted, Page, Seen, Sight, mint};
 use zeroize::Zeroizing;
 
 use crate::bindings::in_reach;
 use crate::ceiling::Ceiling;
-use crate::given::{self, invalid};
+use crate::given;
+use crate::messages;
 use crate::service::{Access, Listed, paged};
 use crate::sessions::SESSION_MAX;
 use crate::shown;
@@ -21,14 +22,14 @@ const SECRET_MAX: Span = Span::from_hours(24 * 366);
 impl Access {
     pub async fn create_machine(
         &self,
-        invocation: &Invocation,
-        new: &wire::CreateMachine,
-    ) -> Result<Changed<wire::Machine>, Error> {
-        let id = MachineId(self.lane.seams().id()?);
+        invocation: &mut Invocation,
+        new: &messages::CreateMachine,
+    ) -> Result<Changed<messages::Machine>, Error> {
+        let id = MachineId(self.local.seams().id()?);
         let decide = |sight: &Sight<'_>| {
             Ok(CreateMachine {
                 id,
-                namespace: invocation.namespace.clone(),
+                namespace: sight.request().namespace.clone(),
                 name: given::name("name", &new.name)?,
                 session_ttl: given::span("session_ttl", new.session_ttl, SESSION_MAX, SESSION_MAX)?,
                 source: given::sources(&new.source)?,
@@ -40,26 +41,32 @@ impl Access {
 
     pub async fn machines(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         page: &Page,
-    ) -> Result<Listed<wire::Machine>, Error> {
+    ) -> Result<Listed<messages::Machine>, Error> {
         let look = |sight: &Sight<'_>| {
-            let found =
-                view::machines(sight, &invocation.namespace, page.after.as_deref(), page.size + 1)?;
-            Ok(paged(found.iter().map(|it| show(it, &[])).collect(), page, |it: &wire::Machine| {
-                it.name.clone()
-            }))
+            let found = view::machines(
+                sight,
+                &sight.request().namespace,
+                page.after.as_deref(),
+                page.size + 1,
+            )?;
+            Ok(paged(
+                found.iter().map(|it| show(it, &[])).collect(),
+                page,
+                |it: &messages::Machine| it.name.clone(),
+            ))
         };
         self.read(invocation, look).await
     }
 
     pub async fn machine(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         name: &Name,
-    ) -> Result<Seen<wire::Machine>, Error> {
+    ) -> Result<Seen<messages::Machine>, Error> {
         let look = |sight: &Sight<'_>| {
-            let machine = named(sight, invocation, name)?;
+            let machine = named(sight, name)?;
             Ok(show(&machine, &view::secrets(sight, machine.id)?))
         };
         self.read(invocation, look).await
@@ -67,17 +74,17 @@ impl Access {
 
     pub async fn revoke_machine(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         name: &Name,
     ) -> Result<Changed<()>, Error> {
         let decide = |sight: &Sight<'_>| {
-            let machine = view::machine_named(sight, &invocation.namespace, name)?;
+            let machine = view::machine_named(sight, &sight.request().namespace, name)?;
             if let Some(machine) = &machine {
                 in_reach(sight, Principal::Machine(machine.id), Right::RevokeMachine)?;
             }
-            let expected = invocation.precondition.expected(machine.map(|it| it.revision));
+            let expected = sight.request().precondition.expected(machine.map(|it| it.revision));
             Ok(RevokeMachine {
-                namespace: invocation.namespace.clone(),
+                namespace: sight.request().namespace.clone(),
                 name: name.clone(),
                 expected,
             })
@@ -87,16 +94,16 @@ impl Access {
 
     pub async fn create_secret(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         name: &Name,
-        new: &wire::CreateMachineSecret,
+        new: &messages::CreateMachineSecret,
     ) -> Result<Changed<(TokenId, Zeroizing<String>)>, Error> {
-        let Minted { id, text, digest } = mint(self.lane.seams(), "srm", "")?;
+        let Minted { id, text, digest } = mint(self.local.seams(), "srm", "")?;
         let decide = |sight: &Sight<'_>| {
-            let (machine, ceiling) = (named(sight, invocation, name)?, Ceiling::of(sight)?);
+            let (machine, ceiling) = (named(sight, name)?, Ceiling::of(sight)?);
             ceiling.check_secret(machine.id)?;
             if new.uses == Some(0) {
-                return Err(invalid("`uses` is at least 1"));
+                return Err(Error::invalid_field("uses", "`uses` is at least 1"));
             }
             Ok(CreateSecret {
                 id,
@@ -106,7 +113,7 @@ impl Access {
                 uses: new.uses,
                 source: given::sources(&new.source)?,
                 persons: ceiling.heirs(),
-                expected: invocation.precondition.expected(Some(machine.revision)),
+                expected: sight.request().precondition.expected(Some(machine.revision)),
             })
         };
         Ok(self.change(invocation, decide).await?.map(|id| (id, text)))
@@ -114,12 +121,12 @@ impl Access {
 
     pub async fn revoke_secret(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         name: &Name,
         id: TokenId,
     ) -> Result<Changed<()>, Error> {
         let decide = |sight: &Sight<'_>| {
-            let machine = named(sight, invocation, name)?.id;
+            let machine = named(sight, name)?.id;
             in_reach(sight, Principal::Machine(machine), Right::RevokeMachine)?;
             Ok(RevokeSecret { machine, id })
         };
@@ -127,25 +134,25 @@ impl Access {
     }
 }
 
-fn named(sight: &Sight<'_>, invocation: &Invocation, name: &Name) -> Result<Machine, Error> {
-    view::machine_named(sight, &invocation.namespace, name)?
-        .ok_or_else(|| Error::NotFound(format!("the machine {name}")))
+fn named(sight: &Sight<'_>, name: &Name) -> Result<Machine, Error> {
+    view::machine_named(sight, &sight.request().namespace, name)?
+        .ok_or_else(|| Error::not_found(EntityKind::Machine, format!("the machine {name}")))
 }
 
-fn show(machine: &Machine, secrets: &[MachineSecret]) -> wire::Machine {
-    let secret = |it: &MachineSecret| wire::MachineSecret {
+fn show(machine: &Machine, secrets: &[MachineSecret]) -> messages::Machine {
+    let secret = |it: &MachineSecret| messages::MachineSecret {
         id: it.id.to_string(),
         uses_left: it.uses_left,
         source: shown::networks(&it.source),
         created_at: shown::time(it.created_at),
         expires_at: shown::time(it.expires_at),
     };
-    wire::Machine {
+    messages::Machine {
         id: machine.id.to_string(),
         name: machine.name.to_string(),
         namespace: machine.namespace.to_string(),
         principal: Principal::Machine(machine.id).to_string(),
-        session_ttl: wire::Span(machine.session_ttl.0),
+        session_ttl: values::Span(machine.session_ttl.0),
         source: shown::networks(&machine.source),
         secrets: secrets.iter().map(secret).collect(),
         created_at: shown::time(machine.created_at),

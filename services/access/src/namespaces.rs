@@ -7,21 +7,22 @@ use model::{
     Quotas, Records, UpdateNamespace, view,
 };
 use model_types::{Namespace, Revision, Right, Scope};
-use pipeline::{Changed, Error, Invocation, Page, Seen, Sight};
-use wire::Patch;
+use pipeline::{Changed, EntityKind, Error, Invocation, Page, Seen, Sight};
+use values::Patch;
 
-use crate::given::{self, invalid};
+use crate::given;
+use crate::messages;
 use crate::service::{Access, Listed, begun, paged};
 use crate::{bindings, shown};
 
 impl Access {
     pub async fn create_namespace(
         &self,
-        invocation: &Invocation,
-        new: &wire::CreateNamespace,
-    ) -> Result<Changed<wire::Namespace>, Error> {
+        invocation: &mut Invocation,
+        new: &messages::CreateNamespace,
+    ) -> Result<Changed<messages::Namespace>, Error> {
         let decide = |_: &Sight<'_>| {
-            let wire::Quotas {
+            let messages::Quotas {
                 keys,
                 versions_per_key,
                 tokens,
@@ -32,7 +33,8 @@ impl Access {
                 changes_per_second,
             } = new.quotas.clone().unwrap_or_default();
             Ok(CreateNamespace {
-                name: Namespace::new(&new.name).map_err(|why| invalid(format!("`name` {why}")))?,
+                name: Namespace::new(&new.name)
+                    .map_err(|why| Error::invalid_field("name", format!("`name` {why}")))?,
                 labels: given::labels(
                     BTreeMap::new(),
                     new.labels.iter().map(|(name, value)| (name, Some(value))),
@@ -52,16 +54,19 @@ impl Access {
         self.changed_namespace(self.change(invocation, decide).await?)
     }
 
-    pub async fn namespace(&self, invocation: &Invocation) -> Result<Seen<wire::Namespace>, Error> {
-        self.read(invocation, |sight| show(sight, named(sight, invocation)?)).await
+    pub async fn namespace(
+        &self,
+        invocation: &mut Invocation,
+    ) -> Result<Seen<messages::Namespace>, Error> {
+        self.read(invocation, |sight| show(sight, named(sight)?)).await
     }
 
     /// All for those who may list them at the cluster; for others those that their bindings lead to, and `default`.
     pub async fn namespaces(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         page: &Page,
-    ) -> Result<Listed<wire::Namespace>, Error> {
+    ) -> Result<Listed<messages::Namespace>, Error> {
         let look = |sight: &Sight<'_>| {
             let after = page.after.as_deref();
             let found = if sight.may(Right::ListNamespaces, &Scope::Cluster)? {
@@ -76,17 +81,17 @@ impl Access {
             found.retain(|it| it.state != NamespaceState::Deleted);
             Ok((found.into_iter().map(|it| show(sight, it)).collect::<Result<_, _>>()?, next))
         };
-        self.lane.begin_access(invocation.deadline).await?;
-        self.lane.look_as_known(invocation, look).await
+        self.system.ensure_access_control(invocation.deadline).await?;
+        self.requests.read_authenticated(invocation, look).await
     }
 
     pub async fn update_namespace(
         &self,
-        invocation: &Invocation,
-        patch: &wire::UpdateNamespace,
-    ) -> Result<Changed<wire::Namespace>, Error> {
+        invocation: &mut Invocation,
+        patch: &messages::UpdateNamespace,
+    ) -> Result<Changed<messages::Namespace>, Error> {
         let decide = |sight: &Sight<'_>| {
-            let NamespaceRecord { name, labels, quotas, revision, .. } = named(sight, invocation)?;
+            let NamespaceRecord { name, labels, quotas, revision, .. } = named(sight)?;
             let labels = match &patch.labels {
                 Patch::Keep => labels,
                 Patch::Clear => BTreeMap::new(),
@@ -99,7 +104,7 @@ impl Access {
             if wanted != quotas {
                 sight.permit(Right::UpdateNamespace, &Scope::Cluster, sight.context())?;
             }
-            let expected = invocation.precondition.expected(Some(revision));
+            let expected = sight.request().precondition.expected(Some(revision));
             Ok(UpdateNamespace { name, labels, quotas: wanted, expected })
         };
         self.changed_namespace(self.change_rules(invocation, decide).await?)
@@ -108,29 +113,29 @@ impl Access {
     /// Or thaws it.
     pub async fn freeze_namespace(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         is_frozen: bool,
-    ) -> Result<Changed<wire::Namespace>, Error> {
+    ) -> Result<Changed<messages::Namespace>, Error> {
         let name = invocation.namespace.clone();
-        let decide = |sight: &Sight<'_>| {
-            Ok(FreezeNamespace { name, is_frozen, expected: expected(sight, invocation)? })
-        };
+        let decide =
+            |sight: &Sight<'_>| Ok(FreezeNamespace { name, is_frozen, expected: expected(sight)? });
         self.changed_namespace(self.change_rules(invocation, decide).await?)
     }
 
-    pub async fn delete_namespace(&self, invocation: &Invocation) -> Result<Changed<()>, Error> {
+    pub async fn delete_namespace(
+        &self,
+        invocation: &mut Invocation,
+    ) -> Result<Changed<()>, Error> {
         let name = invocation.namespace.clone();
-        let decide = |sight: &Sight<'_>| {
-            Ok(DeleteNamespace { name, expected: expected(sight, invocation)? })
-        };
+        let decide = |sight: &Sight<'_>| Ok(DeleteNamespace { name, expected: expected(sight)? });
         self.change_rules(invocation, decide).await
     }
 
     fn changed_namespace(
         &self,
         done: Changed<NamespaceRecord>,
-    ) -> Result<Changed<wire::Namespace>, Error> {
-        done.try_map(|record| self.lane.replica().read(|view| show(view, record)))
+    ) -> Result<Changed<messages::Namespace>, Error> {
+        done.try_map(|record| self.local.read(|view| show(view, record)))
     }
 }
 
@@ -155,18 +160,19 @@ fn own_namespaces(sight: &Sight<'_>) -> Result<Vec<NamespaceRecord>, Error> {
 
 fn named(
     sight: &Sight<'_>,
-    Invocation { namespace, .. }: &Invocation,
 ) -> Result<NamespaceRecord, Error> {
-    view::namespace(sight, namespace)?
-        .ok_or_else(|| Error::NotFound(format!("the namespace {namespace}")))
+    let namespace = &sight.request().namespace;
+    view::namespace(sight, namespace)?.ok_or_else(|| {
+        Error::not_found(EntityKind::Namespace, format!("the namespace {namespace}"))
+    })
 }
 
-fn expected(sight: &Sight<'_>, invocation: &Invocation) -> Result<Option<Revision>, Error> {
-    let revision = view::namespace(sight, &invocation.namespace)?.map(|it| it.revision);
-    Ok(invocation.precondition.expected(revision))
+fn expected(sight: &Sight<'_>) -> Result<Option<Revision>, Error> {
+    let revision = view::namespace(sight, &sight.request().namespace)?.map(|it| it.revision);
+    Ok(sight.request().precondition.expected(revision))
 }
 
-fn patched(quotas: Quotas, patch: &Patch<wire::QuotasPatch>) -> Quotas {
+fn patched(quotas: Quotas, patch: &Patch<messages::QuotasPatch>) -> Quotas {
     match patch {
         Patch::Keep => quotas,
         Patch::Clear => Quotas::default(),
@@ -183,11 +189,11 @@ fn patched(quotas: Quotas, patch: &Patch<wire::QuotasPatch>) -> Quotas {
     }
 }
 
-fn show(records: &impl Records, record: NamespaceRecord) -> Result<wire::Namespace, Error> {
+fn show(records: &impl Records, record: NamespaceRecord) -> Result<messages::Namespace, Error> {
     let counts = view::counts(records, &Scope::Namespace(record.name.clone()))?;
     let counts = {
         let Counts { keys, tokens, machines, policies, bindings, .. } = counts;
-        wire::NamespaceCounts { keys, tokens, machines, policies, bindings }
+        messages::NamespaceCounts { keys, tokens, machines, policies, bindings }
     };
     let Quotas {
         keys,
@@ -200,15 +206,19 @@ fn show(records: &impl Records, record: NamespaceRecord) -> Result<wire::Namespa
         changes_per_second,
     } = record.quotas;
     let is_frozen = record.state == NamespaceState::Frozen;
-    Ok(wire::Namespace {
+    Ok(messages::Namespace {
         name: record.name.into(),
-        state: if is_frozen { wire::NamespaceState::Frozen } else { wire::NamespaceState::Active },
+        state: if is_frozen {
+            values::NamespaceState::Frozen
+        } else {
+            values::NamespaceState::Active
+        },
         labels: record
             .labels
             .into_iter()
             .map(|(name, value)| (name.into(), value.into()))
             .collect(),
-        quotas: wire::Quotas {
+        quotas: messages::Quotas {
             keys,
             versions_per_key,
             tokens,

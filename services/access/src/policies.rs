@@ -6,12 +6,13 @@ use model::{Broken, DeletePolicy, PutPolicy, view};
 use model_types::limits::POLICY_DESCRIPTION_MAX;
 use model_types::text::is_plain;
 use model_types::{Name, Scope};
-use pipeline::{ChangeAccess, Changed, Error, Invocation, Page, Seen, Sight};
+use pipeline::{ChangeAccess, Changed, EntityKind, Error, Invocation, Page, Seen, Sight};
 use policy::{Effect, Fault, LintReport, Policy, Reference};
 
 use self::references::ReferenceChecker;
 use crate::ceiling::Ceiling;
 use crate::given::invalid;
+use crate::messages;
 use crate::service::{Access, Listed, paged};
 
 const WARNINGS_MAX: usize = 32;
@@ -20,19 +21,20 @@ impl Access {
     /// Says whether it is new.
     pub async fn put_policy(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         id: &Name,
-        wire::PutPolicy { text, description }: &wire::PutPolicy,
-    ) -> Result<Changed<(wire::Policy, bool)>, Error> {
+        messages::PutPolicy { text, description }: &messages::PutPolicy,
+    ) -> Result<Changed<(messages::Policy, bool)>, Error> {
         // Validating takes milliseconds, so it is done for those who may, and holds up nobody.
-        self.lane.facts::<ChangeAccess, _>(invocation, check_key).await?.0.spend();
+        self.requests.decide::<ChangeAccess, _>(invocation, check_key).await?.0.spend();
         if *id == "schema" {
             return Err(invalid("`schema` is the path of the schema, and no id of a policy"));
         }
         if description.len() > POLICY_DESCRIPTION_MAX || !is_plain(description) {
-            return Err(invalid(format!(
-                "`description` is at most {POLICY_DESCRIPTION_MAX} bytes of visible text"
-            )));
+            return Err(Error::invalid_field(
+                "description",
+                format!("`description` is at most {POLICY_DESCRIPTION_MAX} bytes of visible text"),
+            ));
         }
         let policy = validated(invocation.scope(), id.clone(), text.clone()).await?;
         let warnings = self.policy_warnings(policy.scope(), id, text).await?;
@@ -47,28 +49,30 @@ impl Access {
                 description: description.clone(),
                 only_forbids: policy.statements().iter().all(|it| it.effect() == Effect::Forbid),
                 singles_out: policy.statements().iter().any(policy::Statement::singles_out),
-                expected: invocation.precondition.expected(revision),
+                expected: sight.request().precondition.expected(revision),
             })
         };
         Ok(self.change_rules(invocation, decide).await?.map(|put| {
             let (text, description) = (text.clone(), description.clone());
             let stored = model::Policy { revision: put.revision, text, description };
-            (wire::Policy { warnings, ..show(policy.scope(), id, stored) }, put.is_new)
+            (messages::Policy { warnings, ..show(policy.scope(), id, stored) }, put.is_new)
         }))
     }
 
     pub async fn policy(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         id: &Name,
-    ) -> Result<Seen<wire::Policy>, Error> {
+    ) -> Result<Seen<messages::Policy>, Error> {
         let look = |sight: &Sight<'_>| {
             check_key(sight)?;
             let stored = view::policy(sight, &sight.site().scope, id)?;
             Ok(show_in(
                 sight,
                 id,
-                stored.ok_or_else(|| Error::NotFound(format!("the policy {id}")))?,
+                stored.ok_or_else(|| {
+                    Error::not_found(EntityKind::Policy, format!("the policy {id}"))
+                })?,
             ))
         };
         let mut seen = self.read(invocation, look).await?;
@@ -83,7 +87,7 @@ impl Access {
         scope: &Scope,
         id: &Name,
         text: &str,
-    ) -> Result<Vec<wire::PolicyError>, Error> {
+    ) -> Result<Vec<messages::PolicyError>, Error> {
         let linting = tokio::task::spawn_blocking({
             let (scope, id, text) = (scope.clone(), id.clone(), text.to_owned());
             move || policy::lint(&Policy::parse(scope, id, &text))
@@ -93,7 +97,7 @@ impl Access {
         // A malformed name already has a more precise warning.
         references
             .retain(|it| !warnings.iter().any(|warning| warning.offset as usize == it.offset));
-        self.lane.replica().read(|view| {
+        self.local.read(|view| {
             let checker = ReferenceChecker::new(view, scope)?;
             for Reference { offset, referent } in &references {
                 warnings.extend(checker.warning(referent)?.map(|it| Fault::new(*offset, it)));
@@ -104,38 +108,38 @@ impl Access {
         warnings.dedup();
         let warnings = warnings.into_iter().take(WARNINGS_MAX);
         Ok(warnings
-            .map(|Fault { offset, message }| wire::PolicyError { offset, message })
+            .map(|Fault { offset, message }| messages::PolicyError { offset, message })
             .collect())
     }
 
     pub async fn policies(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         page: &Page,
-    ) -> Result<Listed<wire::Policy>, Error> {
+    ) -> Result<Listed<messages::Policy>, Error> {
         let look = |sight: &Sight<'_>| {
             check_key(sight)?;
             let found =
                 view::policies(sight, &sight.site().scope, page.after.as_deref(), page.size + 1)?;
             let found = found.into_iter().map(|(id, stored)| show_in(sight, &id, stored)).collect();
-            Ok(paged(found, page, |it: &wire::Policy| it.id.clone()))
+            Ok(paged(found, page, |it: &messages::Policy| it.id.clone()))
         };
         self.read(invocation, look).await
     }
 
     pub async fn delete_policy(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         id: &Name,
     ) -> Result<Changed<()>, Error> {
         let decide = |sight: &Sight<'_>| {
             check_key(sight)?;
-            let scope = invocation.scope();
+            let scope = sight.request().scope();
             let revision = view::policy(sight, &scope, id)?.map(|it| it.revision);
             Ok(DeletePolicy {
                 scope,
                 id: id.clone(),
-                expected: invocation.precondition.expected(revision),
+                expected: sight.request().precondition.expected(revision),
             })
         };
         self.change_rules(invocation, decide).await
@@ -143,10 +147,10 @@ impl Access {
 
     pub async fn policy_schema(
         &self,
-        invocation: &Invocation,
-    ) -> Result<wire::PolicySchema, Error> {
+        invocation: &mut Invocation,
+    ) -> Result<messages::PolicySchema, Error> {
         self.authenticate(invocation).await?;
-        Ok(wire::PolicySchema { schema: policy::SCHEMA.into(), roles: policy::ROLES.into() })
+        Ok(messages::PolicySchema { schema: policy::SCHEMA.into(), roles: policy::ROLES.into() })
     }
 }
 
@@ -161,35 +165,40 @@ pub(crate) async fn validated(scope: Scope, id: Name, text: String) -> Result<Po
 
 fn check_format(sight: &Sight<'_>, policy: &Policy) -> Result<(), Error> {
     let Some(needed) = policy.required_format() else { return Ok(()) };
-    let current = view::cluster(sight)?.map_or(0, |cluster| cluster.format);
+    let current = pipeline::state_format(sight)?;
     if current >= needed {
         return Ok(());
     }
-    Err(Error::WrongState(format!(
-        "the action groups `any_*` need state format {needed}, and the cluster is at format \
+    Err(Error::WrongState(
+        format!(
+            "the action groups `any_*` need state format {needed}, and the cluster is at format \
          {current}: finish the upgrade of all nodes, or list the actions one by one"
-    )))
+        )
+        .into(),
+    ))
 }
 
 /// Where the request is about a key, that has to exist.
 pub(crate) fn check_key(sight: &Sight<'_>) -> Result<(), Error> {
     match (&sight.site().scope, &sight.site().key) {
-        (Scope::Key(_, name), None) => Err(Error::NotFound(format!("the key {name}"))),
+        (Scope::Key(_, name), None) => {
+            Err(Error::not_found(EntityKind::Key, format!("the key {name}")))
+        }
         _ => Ok(()),
     }
 }
 
-fn show_in(sight: &Sight<'_>, id: &Name, stored: model::Policy) -> wire::Policy {
+fn show_in(sight: &Sight<'_>, id: &Name, stored: model::Policy) -> messages::Policy {
     let scope = &sight.site().scope;
     let is_unreadable =
         sight.site().policies().any(|it| (it.scope(), it.id()) == (scope, id) && !it.is_readable());
-    wire::Policy { is_unreadable, ..show(scope, id, stored) }
+    messages::Policy { is_unreadable, ..show(scope, id, stored) }
 }
 
-fn show(scope: &Scope, id: &Name, stored: model::Policy) -> wire::Policy {
+fn show(scope: &Scope, id: &Name, stored: model::Policy) -> messages::Policy {
     let model::Policy { revision, text, description } = stored;
     let (id, scope) = (id.to_string(), scope.to_string());
-    wire::Policy {
+    messages::Policy {
         id,
         scope,
         text,

@@ -22,10 +22,8 @@ pub struct Recovery {
 impl Access {
     /// By this node's own state.
     pub fn next_recovery(&self) -> Result<Recovery, Error> {
-        let found = self
-            .lane
-            .replica()
-            .read(|view| Ok::<_, Error>(view::cluster(view)?.zip(view::access(view)?)));
+        let found =
+            self.local.read(|view| Ok::<_, Error>(view::cluster(view)?.zip(view::access(view)?)));
         let (cluster, access) = found?.ok_or_else(Reject::no_access)?;
         Ok(Recovery {
             cluster: cluster.id,
@@ -40,10 +38,10 @@ impl Access {
         consent: &Consent,
         ttl: Span,
     ) -> Result<(TokenId, Zeroizing<String>), Error> {
-        self.lane.barrier().await?;
+        self.local.barrier().await?;
         let ttl = given::span("ttl", None, ttl, TTL_MAX)?;
         let Recovery { cluster, pinned, number } = self.next_recovery()?;
-        let now = self.lane.now().max(self.lane.replica().read(|view| view::now(view))?);
+        let now = self.local.now().max(self.local.read(|view| view::now(view))?);
         Consent::check(
             Some(consent),
             &[Loosening::RecoverAccess { number }],
@@ -51,11 +49,9 @@ impl Access {
             cluster,
             now,
         )?;
-        let Minted { id, text, digest } = mint(self.lane.seams(), "sr", "")?;
-        self.lane.has_log(invocation.deadline).await?;
-        self.lane
-            .change_cluster(RecoverAccess { number, id, digest, ttl }, invocation.deadline)
-            .await?;
+        let Minted { id, text, digest } = mint(self.local.seams(), "sr", "")?;
+        self.system.ensure_audit_log(invocation.deadline).await?;
+        self.system.commit(RecoverAccess { number, id, digest, ttl }, invocation.deadline).await?;
         Ok((id, text))
     }
 }

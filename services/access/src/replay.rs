@@ -6,13 +6,14 @@ use std::time::Duration;
 use model::{Holder, Principal, view};
 use model_types::limits::{NAMESPACE_POLICIES_MAX, TESTED_CALLS_MAX};
 use model_types::{Action, KeyName, Namespace, Revision, Right, Time};
-use pipeline::{Context, Error, Invocation, Permit, Place, ReadAccess, Seen, Sight};
+use pipeline::{Context, EntityKind, Error, Invocation, Permit, Place, ReadAccess, Seen, Sight};
 use policy::{Mentions, Policy, Rules, Verdict};
 use tokio::time::Instant;
-use wire::{AuditEntry, ChangedCall, PolicyTest};
+use values::AuditEntry;
 
 use crate::explain::last_groups;
 use crate::given::{self, invalid};
+use crate::messages::{self, ChangedCall, PolicyTest};
 use crate::policies::validated;
 use crate::service::{Access, begun};
 use crate::shown;
@@ -26,8 +27,8 @@ impl Access {
     /// `recorded` finds the newest entries of the permit's scope since a time that [`Access::is_call`] takes.
     pub async fn test_policies<F: Future<Output = Result<Vec<AuditEntry>, Error>>>(
         &self,
-        invocation: &Invocation,
-        asked: &wire::TestPolicy,
+        invocation: &mut Invocation,
+        asked: &messages::TestPolicy,
         recorded: impl FnOnce(Permit<ReadAccess>, (Time, usize)) -> F,
     ) -> Result<Seen<PolicyTest>, Error> {
         self.note_groups_for(invocation).await;
@@ -37,10 +38,13 @@ impl Access {
             begun(sight).and(Ok((present.collect::<Vec<_>>(), view::group_bindings(sight, scope)?)))
         };
         let (permit, Seen { value: (present, groups), index }) =
-            self.lane.facts::<ReadAccess, _>(invocation, look).await?;
+            self.requests.decide::<ReadAccess, _>(invocation, look).await?;
         let last = asked.last.unwrap_or(TESTED_USUALLY);
         if !(1..=TESTED_CALLS_MAX).contains(&last) {
-            return Err(invalid(format!("`last` is from 1 to {TESTED_CALLS_MAX}")));
+            return Err(Error::invalid_field(
+                "last",
+                format!("`last` is from 1 to {TESTED_CALLS_MAX}"),
+            ));
         }
         let groups = groups.into_iter().filter_map(|it| {
             let Holder::Group(issuer, name) = it.holder else { return None };
@@ -56,7 +60,7 @@ impl Access {
         let (mut test, mut calls) = (PolicyTest::default(), calls.iter());
         while calls.len() > 0 {
             check_time(invocation)?;
-            self.lane.look_again(invocation, |sight| {
+            self.requests.read_authenticated_locally(invocation, |sight| {
                 let mut evaluated = 0;
                 while evaluated < AT_ONCE
                     && let Some(call) = calls.next()
@@ -91,19 +95,22 @@ fn check_time(invocation: &Invocation) -> Result<(), Error> {
 async fn drafted(
     invocation: &Invocation,
     mut policies: Vec<Arc<Policy>>,
-    asked: &wire::TestPolicy,
+    asked: &messages::TestPolicy,
 ) -> Result<Vec<Arc<Policy>>, Error> {
     if asked.put.len().max(asked.delete.len()) > NAMESPACE_POLICIES_MAX as usize {
-        return Err(invalid(format!(
-            "`put` and `delete` have at most {NAMESPACE_POLICIES_MAX} entries"
-        )));
+        return Err(Error::invalid_field(
+            "put",
+            format!("`put` and `delete` have at most {NAMESPACE_POLICIES_MAX} entries"),
+        ));
     }
     for id in &asked.delete {
         let id = given::name("delete", id)?;
         let at = policies.iter().position(|it| *it.id() == id);
-        policies.remove(at.ok_or_else(|| Error::NotFound(format!("the policy {id}")))?);
+        policies.remove(
+            at.ok_or_else(|| Error::not_found(EntityKind::Policy, format!("the policy {id}")))?,
+        );
     }
-    for wire::DraftPolicy { id, text } in &asked.put {
+    for messages::DraftPolicy { id, text } in &asked.put {
         check_time(invocation)?;
         let policy = validated(invocation.scope(), given::name("id", id)?, text.clone()).await?;
         policies.retain(|it| it.id() != policy.id());

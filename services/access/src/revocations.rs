@@ -4,14 +4,15 @@ use model::{Holder, RefuseCredential, RevokePrincipal};
 use model_types::{Right, Scope, Time};
 use pipeline::{Changed, Error, Invocation, Sight};
 
-use crate::given::{self, invalid};
+use crate::given;
+use crate::messages;
 use crate::service::Access;
 
 impl Access {
     pub async fn revoke_principal(
         &self,
-        invocation: &Invocation,
-        asked: &wire::RevokePrincipal,
+        invocation: &mut Invocation,
+        asked: &messages::RevokePrincipal,
     ) -> Result<Changed<()>, Error> {
         let decide = |sight: &Sight<'_>| {
             let principal = given::principal(sight, "principal", &asked.principal)?;
@@ -27,12 +28,14 @@ impl Access {
 
     pub async fn refuse_credential(
         &self,
-        invocation: &Invocation,
-        asked: &wire::RefuseCredential,
+        invocation: &mut Invocation,
+        asked: &messages::RefuseCredential,
     ) -> Result<Changed<()>, Error> {
         let decide = |_: &Sight<'_>| {
             let digest = hex::FromHex::from_hex(&asked.sha256);
-            let digest = digest.map_err(|_| invalid("`sha256` must be 64 hexadecimal digits"))?;
+            let digest = digest.map_err(|_| {
+                Error::invalid_field("sha256", "`sha256` must be 64 hexadecimal digits")
+            })?;
             Ok(RefuseCredential { digest, until: Time(asked.until.0) })
         };
         self.change(invocation, decide).await

@@ -9,7 +9,8 @@ use model::{Asks, Change, ReceiptOf, Reject, view};
 use model_types::Name;
 use outbound::{Hosts, Proxy};
 use pipeline::{
-    ChangeAccess, Changed, Error, Invocation, Lane, Page, Permits, ReadAccess, Seen, Sight,
+    CallerRequests, ChangeAccess, Changed, Error, Invocation, LocalState, Page, Permits,
+    ReadAccess, Seen, Sight, SystemChanges,
 };
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -41,7 +42,9 @@ pub struct Kubernetes {
 /// Clones are the same service.
 #[derive(Clone)]
 pub struct Access {
-    pub(crate) lane: Lane,
+    pub(crate) local: LocalState,
+    pub(crate) requests: CallerRequests,
+    pub(crate) system: SystemChanges,
     pub(crate) options: Arc<Options>,
     pub(crate) operators: Arc<dyn Fn() -> Pinned + Send + Sync>,
     /// One for each issuer, held from a fetch to its commit: older keys must not land behind newer ones.
@@ -64,53 +67,63 @@ impl fmt::Debug for Access {
 
 impl Access {
     pub fn new(
-        lane: Lane,
+        local: LocalState,
+        requests: CallerRequests,
+        system: SystemChanges,
         options: Options,
         operators: Arc<dyn Fn() -> Pinned + Send + Sync>,
     ) -> Self {
         let reviews = Arc::default();
-        Self { lane, options: Arc::new(options), operators, fetches: Arc::default(), reviews }
+        Self {
+            local,
+            requests,
+            system,
+            options: Arc::new(options),
+            operators,
+            fetches: Arc::default(),
+            reviews,
+        }
     }
 
     /// A read of what older formats do not have.
     pub(crate) async fn read<T>(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         look: impl FnOnce(&Sight<'_>) -> Result<T, Error>,
     ) -> Result<Seen<T>, Error> {
-        self.lane.begin_access(invocation.deadline).await?;
-        self.lane
-            .look::<ReadAccess, T>(invocation, |sight| begun(sight).and_then(|()| look(sight)))
+        self.system.ensure_access_control(invocation.deadline).await?;
+        self.requests
+            .read::<ReadAccess, T>(invocation, |sight| begun(sight).and_then(|()| look(sight)))
             .await
     }
 
     /// Commits the change that `decide` makes of one view. All that it read is compared at the commit.
     pub(crate) async fn change<C>(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         decide: impl FnOnce(&Sight<'_>) -> Result<C, Error>,
     ) -> Result<Changed<C::Receipt>, Error>
     where
         C: Asks<Receipt: ReceiptOf> + Into<Change>,
         ChangeAccess: Permits<C::Group>,
     {
-        self.lane.begin_access(invocation.deadline).await?;
+        self.system.ensure_access_control(invocation.deadline).await?;
         let look = |sight: &Sight<'_>| begun(sight).and_then(|()| decide(sight));
-        let (permit, seen) = self.lane.facts::<ChangeAccess, C>(invocation, look).await?;
-        self.lane.commit(invocation, permit, seen.value).await
+        let (permit, seen) = self.requests.decide::<ChangeAccess, C>(invocation, look).await?;
+        self.requests.commit(invocation, permit, seen.value).await
     }
 
     /// The same for a change that supersedes the decisions of others.
     pub(crate) async fn change_rules<C>(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         decide: impl FnOnce(&Sight<'_>) -> Result<C, Error>,
     ) -> Result<Changed<C::Receipt>, Error>
     where
         C: Asks<Receipt: ReceiptOf> + Into<Change>,
         ChangeAccess: Permits<C::Group>,
     {
-        let _turn = self.lane.turn(invocation).await?;
+        let _lock = self.requests.lock_rules(invocation).await?;
         self.change(invocation, decide).await
     }
 }

@@ -12,6 +12,7 @@ use zeroize::Zeroizing;
 
 use crate::given::invalid;
 use crate::login::Shown;
+use crate::messages;
 use crate::service::Access;
 use crate::{bindings, shown};
 
@@ -21,27 +22,30 @@ impl Access {
     /// The answer has no token yet: that is the second value.
     pub async fn log_in(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         shown: &Shown,
-    ) -> Result<Changed<(wire::Session, Zeroizing<String>)>, Error> {
+    ) -> Result<Changed<(messages::Session, Zeroizing<String>)>, Error> {
         let credential = match self.review(invocation, shown).await? {
             Some(reviewed) => reviewed,
             None => shown.credential().unwrap_or_else(|| invocation.credential.clone()),
         };
-        let invocation = &Invocation { credential, idempotency: None, ..invocation.clone() };
-        let Minted { id, text, digest } = mint(self.lane.seams(), "sr", "")?;
+        let mut login = Invocation { credential, idempotency: None, ..invocation.clone() };
+        let Minted { id, text, digest } = mint(self.local.seams(), "sr", "")?;
         let mut begun = None;
         let decide = |sight: &Sight<'_>| {
-            let token = session(sight, &invocation.credential, shown, (id, digest))?;
+            let token = session(sight, &sight.request().credential, shown, (id, digest))?;
             begun.clone_from(&token.details.session);
             Ok(token)
         };
-        let made = self.lane.change_own(invocation, decide).await?;
+        let result = self.requests.commit_self_service(&mut login, decide).await;
+        // The gateway needs the audit receipt and the issuer to refresh even if the login failed.
+        invocation.progress = login.progress;
+        let made = result?;
         let (Some(Session { principal, groups, .. }), Some(end)) = (begun, made.value.expires_at)
         else {
             return Err(Error::Internal("a login made no session".into()));
         };
-        let session = wire::Session {
+        let session = messages::Session {
             id: id.to_string(),
             token: None,
             sealed: None,
@@ -52,18 +56,21 @@ impl Access {
         Ok(made.map(|_| (session, text)))
     }
 
-    pub async fn log_out(&self, invocation: &Invocation) -> Result<Changed<()>, Error> {
+    pub async fn log_out(&self, invocation: &mut Invocation) -> Result<Changed<()>, Error> {
         let decide = |sight: &Sight<'_>| match &sight.caller().token {
             Some((id, details)) if details.session.is_some() => Ok(RevokeToken { id: *id }),
             Some(_) | None => Err(invalid("this credential is no session: only a login makes one")),
         };
-        self.lane.change_own(invocation, decide).await
+        self.requests.commit_self_service(invocation, decide).await
     }
 
-    pub async fn caller(&self, invocation: &Invocation) -> Result<Seen<wire::Caller>, Error> {
+    pub async fn caller(
+        &self,
+        invocation: &mut Invocation,
+    ) -> Result<Seen<messages::Caller>, Error> {
         let look = |sight: &Sight<'_>| {
             let Caller { principal, subject, expires_at, .. } = &**sight.caller();
-            Ok(wire::Caller {
+            Ok(messages::Caller {
                 principal: principal.to_string(),
                 method: subject.method().into(),
                 mfa: subject.mfa(),
@@ -75,7 +82,7 @@ impl Access {
                     .collect(),
             })
         };
-        self.lane.look::<BeKnown, _>(invocation, look).await
+        self.requests.read::<BeKnown, _>(invocation, look).await
     }
 }
 
@@ -121,7 +128,7 @@ fn session(
         _ => return Err(Error::Unauthenticated),
     };
     if shown.ttl == Some(Span(0)) {
-        return Err(invalid("`ttl` must be longer than nothing"));
+        return Err(Error::invalid_field("ttl", "`ttl` must be longer than nothing"));
     }
     (details.ttl, details.session) =
         (Some(shown.ttl.unwrap_or(longest).min(longest)), Some(session));

@@ -3,8 +3,10 @@
 use model::{Binding, BindingOrigin, Principal};
 use model_types::{Network, Time};
 
-pub(crate) fn time(time: Time) -> wire::Time {
-    wire::Time(time.0).min(wire::Time::MAX)
+use crate::messages;
+
+pub(crate) fn time(time: Time) -> values::Time {
+    values::Time(time.0).min(values::Time::MAX)
 }
 
 pub(crate) fn networks(networks: &[Network]) -> Vec<String> {
@@ -16,8 +18,8 @@ pub(crate) fn groups(of: &Principal, groups: &[String]) -> Vec<String> {
     of.issuer().into_iter().flat_map(issued).collect()
 }
 
-pub(crate) fn binding(binding: &Binding) -> wire::Binding {
-    wire::Binding {
+pub(crate) fn binding(binding: &Binding) -> messages::Binding {
+    messages::Binding {
         id: binding.id.to_string(),
         subject: binding.holder.to_string(),
         role: binding.role.into(),

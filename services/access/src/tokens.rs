@@ -10,13 +10,15 @@ use model_types::limits::TOKEN_NAME_MAX;
 use model_types::text::is_plain_line;
 use model_types::{NodeId, Right, Scope, Span, TokenId, TokenRole};
 use pipeline::{
-    BeKnown, ChangeAccess, Changed, Error, Invocation, Minted, Page, ReadAccess, Seen, Sight, mint,
+    BeKnown, ChangeAccess, Changed, EntityKind, Error, Invocation, Minted, Page, ReadAccess, Seen,
+    Sight, mint,
 };
-use wire::TokenKind;
+use values::TokenKind;
 use zeroize::Zeroizing;
 
 use crate::ceiling::Ceiling;
 use crate::given::{self, invalid};
+use crate::messages;
 use crate::service::{Access, Listed, begun, paged};
 use crate::shown;
 
@@ -25,40 +27,43 @@ const PARENTS_MAX: usize = 3;
 
 impl Access {
     /// Whether a valid credential is shown, whatever it allows.
-    pub async fn authenticate(&self, invocation: &Invocation) -> Result<(), Error> {
-        self.lane.admit::<BeKnown>(invocation).await.map(|permit| drop(permit.spend()))
+    pub async fn authenticate(&self, invocation: &mut Invocation) -> Result<(), Error> {
+        self.requests.authorize::<BeKnown>(invocation).await.map(|permit| drop(permit.spend()))
     }
 
     /// `is_confined`: the path names the namespace, and all roles are bound to that.
     pub async fn create_token(
         &self,
-        invocation: &Invocation,
-        new: &wire::CreateToken,
+        invocation: &mut Invocation,
+        new: &messages::CreateToken,
         is_confined: bool,
     ) -> Result<Changed<(TokenId, Zeroizing<String>)>, Error> {
-        let Minted { id, text, digest } = mint(self.lane.seams(), "sr", "")?;
-        let token = || token(invocation, (id, digest), new, is_confined);
-        self.lane.begin_access(invocation.deadline).await?;
+        let Minted { id, text, digest } = mint(self.local.seams(), "sr", "")?;
+        // A validation error is only returned after the caller has been authorized.
+        let token = token(invocation, (id, digest), new, is_confined);
+        self.system.ensure_access_control(invocation.deadline).await?;
         let made = if new.parent.is_some() {
-            self.lane.change_own(invocation, |sight| child(sight, token()?)).await?
-        } else if self.lane.has_access() {
-            self.change(invocation, |sight| within_ceiling(sight, token()?)).await?
+            self.requests.commit_self_service(invocation, |sight| child(sight, token?)).await?
+        } else if self.local.has_access() {
+            self.change(invocation, |sight| within_ceiling(sight, token?)).await?
         } else {
-            let permit = self.lane.admit::<ChangeAccess>(invocation).await?;
-            self.lane.commit(invocation, permit, of_older_format(token()?, is_confined)?).await?
+            let permit = self.requests.authorize::<ChangeAccess>(invocation).await?;
+            self.requests
+                .commit(invocation, permit, of_older_format(token?, is_confined)?)
+                .await?
         };
         Ok(made.map(|token| (token.id, text)))
     }
 
     pub async fn tokens(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         kind: TokenKind,
         page: &Page,
-    ) -> Result<Listed<wire::Token>, Error> {
+    ) -> Result<Listed<messages::Token>, Error> {
         let look = |sight: &Sight<'_>| {
             let (list, after) =
-                ((&invocation.namespace, kind == TokenKind::Session), page.after.as_deref());
+                ((&sight.request().namespace, kind == TokenKind::Session), page.after.as_deref());
             let mut tokens = Vec::new();
             if view::access(sight)?.is_some() {
                 for id in view::token_ids(sight, list, after, page.size + 1)? {
@@ -81,13 +86,13 @@ impl Access {
             }
             Ok((listed, next))
         };
-        self.lane.look::<ReadAccess, _>(invocation, look).await
+        self.requests.read::<ReadAccess, _>(invocation, look).await
     }
 
     /// Whoever has a token may give it up, and end its children.
     pub async fn revoke_token(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         id: TokenId,
     ) -> Result<Changed<()>, Error> {
         let own = |sight: &Sight<'_>| {
@@ -96,21 +101,21 @@ impl Access {
                 .then_some(RevokeToken { id })
                 .ok_or(Error::Forbidden)
         };
-        if self.lane.look_again(invocation, own).is_ok() {
-            return self.lane.change_own(invocation, own).await;
+        if self.requests.read_authenticated_locally(invocation, own).is_ok() {
+            return self.requests.commit_self_service(invocation, own).await;
         }
-        let look = |sight: &Sight<'_>| reach(sight, invocation, id, Right::RevokeToken);
-        let (permit, _) = self.lane.facts::<ChangeAccess, _>(invocation, look).await?;
-        self.lane.commit(invocation, permit, RevokeToken { id }).await
+        let look = |sight: &Sight<'_>| reach(sight, id, Right::RevokeToken);
+        let (permit, _) = self.requests.decide::<ChangeAccess, _>(invocation, look).await?;
+        self.requests.commit(invocation, permit, RevokeToken { id }).await
     }
 
     /// For who could make it anew, and for its parent.
     pub async fn renew_token(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         id: TokenId,
-        ttl: Option<wire::Span>,
-    ) -> Result<Changed<wire::Token>, Error> {
+        ttl: Option<values::Span>,
+    ) -> Result<Changed<messages::Token>, Error> {
         let renewal = |sight: &Sight<'_>| {
             let details = view::token_details(sight, id)?.ok_or_else(|| missing(id))?;
             let whole = details.ttl.filter(|_| details.session.is_none() && !details.is_recovery);
@@ -122,27 +127,29 @@ impl Access {
             let whole = whole.ok_or_else(never)?;
             Ok(RenewToken { id, ttl: ttl.map_or(whole, |it| Span(it.0)).min(whole) })
         };
-        let done = if self.lane.look_again(invocation, |sight| is_ancestor(sight, id)) == Ok(true) {
-            let decide = |sight: &Sight<'_>| {
-                let details = view::token_details(sight, id)?;
-                let details = details.filter(|it| it.namespace == invocation.namespace);
-                check_home(sight, &details.ok_or_else(|| missing(id))?)?;
-                renewal(sight)
+        let done =
+            if self.requests.read_authenticated_locally(invocation, |sight| is_ancestor(sight, id))
+                == Ok(true)
+            {
+                let decide = |sight: &Sight<'_>| {
+                    let details = view::token_details(sight, id)?;
+                    let details = details.filter(|it| it.namespace == sight.request().namespace);
+                    check_home(sight, &details.ok_or_else(|| missing(id))?)?;
+                    renewal(sight)
+                };
+                self.requests.commit_self_service(invocation, decide).await?
+            } else {
+                let decide = |sight: &Sight<'_>| {
+                    let ceiling = Ceiling::of(sight)?;
+                    for binding in reach(sight, id, Right::CreateToken)? {
+                        ceiling.check_role(binding.role, &binding.scope)?;
+                    }
+                    renewal(sight)
+                };
+                self.change(invocation, decide).await?
             };
-            self.lane.change_own(invocation, decide).await?
-        } else {
-            let decide = |sight: &Sight<'_>| {
-                let ceiling = Ceiling::of(sight)?;
-                for binding in reach(sight, invocation, id, Right::CreateToken)? {
-                    ceiling.check_role(binding.role, &binding.scope)?;
-                }
-                renewal(sight)
-            };
-            self.change(invocation, decide).await?
-        };
         done.try_map(|()| {
-            self.lane
-                .replica()
+            self.local
                 .read(|view| show(view, &view::token(view, id)?.ok_or_else(|| missing(id))?, false))
         })
     }
@@ -150,12 +157,12 @@ impl Access {
     /// The tokens that have a leaf since a member joined: it may have seen them.
     pub async fn seen_by(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         node: NodeId,
-    ) -> Result<Seen<Vec<wire::Token>>, Error> {
-        let seen = self.lane.look::<ReadAccess, _>(invocation, |view| {
-            let member =
-                view::member(view, node)?.ok_or_else(|| Error::NotFound(format!("node {node}")))?;
+    ) -> Result<Seen<Vec<messages::Token>>, Error> {
+        let seen = self.requests.read::<ReadAccess, _>(invocation, |view| {
+            let member = view::member(view, node)?
+                .ok_or_else(|| Error::not_found(EntityKind::Node, format!("node {node}")))?;
             let (mut seen, mut page) = (Vec::new(), view::tokens_after(view, None)?);
             while let Some(last) = page.last().map(|token| token.id) {
                 for token in &page {
@@ -177,18 +184,21 @@ impl Access {
 fn token(
     invocation: &Invocation,
     (id, digest): (TokenId, [u8; 32]),
-    new: &wire::CreateToken,
+    new: &messages::CreateToken,
     is_confined: bool,
 ) -> Result<IssueToken, Error> {
     let (name, namespace) = (new.name.clone(), invocation.namespace.clone());
     if name.is_empty() || name.len() > TOKEN_NAME_MAX || !is_plain_line(&name) {
-        return Err(invalid(format!(
-            "`name` must be 1 to {TOKEN_NAME_MAX} bytes without control or invisible characters"
-        )));
+        return Err(Error::invalid_field(
+            "name",
+            format!(
+                "`name` must be 1 to {TOKEN_NAME_MAX} bytes without control or invisible characters"
+            ),
+        ));
     }
     let ttl = new.ttl.map(|ttl| Span(ttl.0));
     if ttl == Some(Span(0)) {
-        return Err(invalid("`ttl` must be longer than nothing"));
+        return Err(Error::invalid_field("ttl", "`ttl` must be longer than nothing"));
     }
     if is_confined && new.roles.contains(&TokenRole::Operator) {
         return Err(invalid("`operator` is a role of the cluster: ask at /v1/tokens"));
@@ -237,7 +247,10 @@ fn child(sight: &Sight<'_>, mut token: IssueToken) -> Result<IssueToken, Error> 
 fn check_home(sight: &Sight<'_>, child: &TokenDetails) -> Result<(), Error> {
     let home = sight.site_of(&Scope::Namespace(child.namespace.clone()))?;
     if !home.namespace_exists() {
-        return Err(Error::NotFound(format!("the namespace {}", child.namespace)));
+        return Err(Error::not_found(
+            EntityKind::Namespace,
+            format!("the namespace {}", child.namespace),
+        ));
     }
     if home.is_frozen() && !child.is_of_cluster { Err(Error::Frozen) } else { Ok(()) }
 }
@@ -257,14 +270,9 @@ fn is_ancestor(sight: &Sight<'_>, id: TokenId) -> Result<bool, Error> {
 }
 
 /// The bindings of a token of this namespace. One that has a role at the cluster is the cluster's business.
-fn reach(
-    sight: &Sight<'_>,
-    invocation: &Invocation,
-    id: TokenId,
-    right: Right,
-) -> Result<Vec<Binding>, Error> {
+fn reach(sight: &Sight<'_>, id: TokenId, right: Right) -> Result<Vec<Binding>, Error> {
     let details = view::token_details(sight, id)?;
-    if details.as_ref().is_some_and(|it| it.namespace != invocation.namespace) {
+    if details.as_ref().is_some_and(|it| it.namespace != sight.request().namespace) {
         return Err(missing(id));
     }
     let TokenDetails { is_of_cluster, session, .. } = details.unwrap_or_default();
@@ -275,11 +283,11 @@ fn reach(
 }
 
 fn missing(id: TokenId) -> Error {
-    Error::NotFound(format!("the token {id}"))
+    Error::not_found(EntityKind::Token, format!("the token {id}"))
 }
 
 /// Without `sees_all`, nothing of other namespaces than its own.
-fn show(records: &impl Records, token: &Token, sees_all: bool) -> Result<wire::Token, Error> {
+fn show(records: &impl Records, token: &Token, sees_all: bool) -> Result<messages::Token, Error> {
     let (details, own) = (view::token_details(records, token.id)?, Principal::Token(token.id));
     let mut bindings = view::bindings_of(records, &Holder::Principal(own.clone()))?;
     let home = details.as_ref().map(|it| &it.namespace);
@@ -290,7 +298,7 @@ fn show(records: &impl Records, token: &Token, sees_all: bool) -> Result<wire::T
     };
     let TokenDetails { namespace, owner, source, parents, session, .. } =
         details.unwrap_or_default();
-    Ok(wire::Token {
+    Ok(messages::Token {
         id: token.id.to_string(),
         name: token.name.clone(),
         roles: roles.into_iter().map(Into::into).collect(),

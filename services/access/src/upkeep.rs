@@ -24,7 +24,7 @@ impl Access {
         loop {
             sleep(LOOK).await;
             while fetches.try_join_next().is_some() {}
-            if self.lane.is_leader()
+            if self.local.is_leader()
                 && let Err(error) = self.lead(&mut fetches).await
             {
                 tracing::debug!(%error, "the upkeep of access control waits");
@@ -33,8 +33,8 @@ impl Access {
     }
 
     async fn lead(&self, fetches: &mut JoinSet<()>) -> Result<(), Error> {
-        self.lane.begin_access(Instant::now() + LIMIT).await?;
-        for issuer in self.lane.replica().read(|view| view::issuers(view))? {
+        self.system.ensure_access_control(Instant::now() + LIMIT).await?;
+        for issuer in self.local.read(|view| view::issuers(view))? {
             if let Some(held) = self.take_if_due(&issuer)? {
                 let access = self.clone();
                 fetches.spawn(async move {
@@ -42,18 +42,17 @@ impl Access {
                 });
             }
         }
-        while self.lane.replica().read(|view| view::has_uncounted_keys(view))? {
-            self.lane.change_cluster(CountKeys, Instant::now() + LIMIT).await?;
+        while self.local.read(|view| view::has_uncounted_keys(view))? {
+            self.system.commit(CountKeys, Instant::now() + LIMIT).await?;
         }
         self.note_groups().await
     }
 
     /// Writes down the groups that are new of the credentials that were seen.
     pub(crate) async fn note_groups(&self) -> Result<(), Error> {
-        let (now, mut seen) = (self.lane.now(), Vec::from_iter(self.lane.sightings().take()));
+        let (now, mut seen) = (self.local.now(), Vec::from_iter(self.requests.sightings().take()));
         let is_news = |(principal, groups): &(Principal, Vec<String>)| match self
-            .lane
-            .replica()
+            .local
             .read(|view| view::sighting(view, principal))
         {
             Ok(Some(last)) => last.groups != *groups || last.at.plus(SEEN_AGAIN) < now,
@@ -61,7 +60,7 @@ impl Access {
         };
         seen.retain(is_news);
         for some in seen.chunks(NOTED_AT_ONCE) {
-            self.lane.change_cluster(NoteGroups(some.to_vec()), Instant::now() + LIMIT).await?;
+            self.system.commit(NoteGroups(some.to_vec()), Instant::now() + LIMIT).await?;
         }
         Ok(())
     }

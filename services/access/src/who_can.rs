@@ -7,9 +7,9 @@ use model::{Binding, Holder, Principal, Sighting, view};
 use model_types::{AuthMethod, Scope, TokenRole};
 use pipeline::{Caller, Error, Invocation, Seen, Sight, principal_of};
 use policy::{Effect, Kind, Mentions, Policy, Principals, Statement};
-use wire::PermittedSubject;
 
 use crate::explain::{Supposed, last_groups};
+use crate::messages::{self, PermittedSubject};
 use crate::service::Access;
 use crate::shown;
 
@@ -50,13 +50,13 @@ enum Way<'a> {
 impl Access {
     pub async fn who_can(
         &self,
-        invocation: &Invocation,
-        asked: &wire::WhoCan,
-    ) -> Result<Seen<wire::Permitted>, Error> {
+        invocation: &mut Invocation,
+        asked: &messages::WhoCan,
+    ) -> Result<Seen<messages::Permitted>, Error> {
         self.note_groups_for(invocation).await;
         let context = asked.context.clone().unwrap_or_default();
         let look = |sight: &Sight<'_>| {
-            let call = &Supposed::of(sight, invocation, &asked.action, &context)?;
+            let call = &Supposed::of(sight, &asked.action, &context)?;
             let seen =
                 if asked.seen { view::sightings(sight, None, LOOKED_AT)? } else { Vec::new() };
             let came_by = (context.method, context.mfa.unwrap_or(false));
@@ -66,7 +66,7 @@ impl Access {
             let is_cut = !is_whole || finding.is_spent();
             finding.found.truncate(LISTED_MAX);
             finding.found.sort_by(|one, other| one.subject.cmp(&other.subject));
-            Ok(wire::Permitted { subjects: finding.found, is_cut })
+            Ok(messages::Permitted { subjects: finding.found, is_cut })
         };
         self.read(invocation, look).await
     }

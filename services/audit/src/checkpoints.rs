@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use trust::Statement;
 
 use crate::ledger::{Ledger, soon};
-use crate::messages::{Message, Reply};
+use crate::peer_protocol::{Message, Reply};
 
 /// However many wait for signatures, the slots are not asked more often.
 const COSIGN_PAUSE: Duration = Duration::from_secs(1);
@@ -27,7 +27,7 @@ pub(crate) struct Sealing {
 
 impl Ledger {
     pub(crate) async fn seal(&self, sealing: &mut Sealing) -> Result<(), Error> {
-        if !self.lane.is_leader() {
+        if !self.local.is_leader() {
             *sealing = Sealing::default();
             return Ok(());
         }
@@ -45,11 +45,11 @@ impl Ledger {
         if sealing.signer.is_none() {
             sealing.signer = Some(self.open_log_key(&log).await?);
         }
-        self.lane.change_cluster(SealHead { signed: None, offer: false }, soon()).await?;
+        self.system.commit(SealHead { signed: None, offer: false }, soon()).await?;
         let signed = self.log()?.0.marked.zip(sealing.signer.as_ref());
         let signed = signed
             .map(|((size, root), signer)| (size, signer.sign(&log.checkpoint_of(size, root))));
-        self.lane.change_cluster(SealHead { signed, offer: false }, soon()).await
+        self.system.commit(SealHead { signed, offer: false }, soon()).await
     }
 
     pub(crate) async fn gather_cosignatures(&self, last: &mut Instant) -> Result<(), Error> {
@@ -63,16 +63,16 @@ impl Ledger {
         };
         let has_grown =
             self.log()?.0.checkpoint.map(|it| it.size) > cosigned.map(|it| it.head.size);
-        if !self.lane.is_leader() || !has_grown || last.elapsed() < pause {
+        if !self.local.is_leader() || !has_grown || last.elapsed() < pause {
             return Ok(());
         }
         *last = Instant::now();
         self.shared.wants_cosigned.store(false, Ordering::Relaxed);
-        self.lane.change_cluster(SealHead { signed: None, offer: true }, soon()).await?;
-        let (log, index) = (self.log()?.0, self.lane.replica().status().applied_index);
+        self.system.commit(SealHead { signed: None, offer: true }, soon()).await?;
+        let (log, index) = (self.log()?.0, self.replica.status().applied_index);
         let (size, text) = offered(&log)?;
         let mut replies = self.ask_others(&Message::Cosign { index }).await?;
-        replies.push((self.lane.node_id(), self.cosign(index).await.ok()));
+        replies.push((self.local.node_id(), self.cosign(index).await.ok()));
         let mut members = BTreeMap::new();
         for (node, reply) in replies {
             if let Some(Reply::Signature(signature)) = reply
@@ -81,12 +81,12 @@ impl Ledger {
                 members.insert(node, signature);
             }
         }
-        self.lane.change_cluster(Cosign { size, members }, soon()).await
+        self.system.commit(Cosign { size, members }, soon()).await
     }
 
     /// Whoever asks chooses nothing of what is signed.
     pub(crate) async fn cosign(&self, index: u64) -> Result<Reply, Error> {
-        self.lane.replica().applied(index, soon()).await?;
+        self.local.applied(index, soon()).await?;
         self.unwrapper.check()?;
         let (_, text) = offered(&self.log()?.0)?;
         self.unwrapper

@@ -11,8 +11,8 @@ use pipeline::{ChangeCluster, Error, Invocation};
 use raft_store::Stretch;
 
 use crate::ledger::{Ledger, lock};
-use crate::messages::{Message, Reply, Report, Reports};
 use crate::metrics::MISSING;
+use crate::peer_protocol::{Message, Reply, Report, Reports};
 
 const PART_BYTES: usize = 1 << 20;
 const BORROWED_BYTES: usize = 16 << 20;
@@ -34,7 +34,7 @@ impl Ledger {
     }
 
     pub(crate) async fn reports(&self) -> Result<Reports, Error> {
-        let mut all = vec![(self.lane.node_id(), Some(self.report().await?))];
+        let mut all = vec![(self.local.node_id(), Some(self.report().await?))];
         for (node, reply) in self.ask_others(&Message::Report).await? {
             all.push((
                 node,
@@ -47,7 +47,7 @@ impl Ledger {
 
     /// Asks the members ahead of the callers, who would wait for one that is down.
     pub(crate) async fn gather_reports(&self) -> Result<(), Error> {
-        let reports = if self.lane.is_leader() { self.reports().await? } else { Vec::new() };
+        let reports = if self.local.is_leader() { self.reports().await? } else { Vec::new() };
         *lock(&self.shared.reports) = reports;
         Ok(())
     }
@@ -79,21 +79,20 @@ impl Ledger {
     pub(crate) async fn back_fill(&self) -> Result<bool, Error> {
         let (mut others, mut is_left) = (self.others()?, false);
         // The leader has enough to do.
-        others.sort_by_key(|node| Some(*node) == self.lane.leader());
+        others.sort_by_key(|node| Some(*node) == self.local.leader());
         for Range { start, mut end } in self.report().await?.missing.into_iter().rev() {
             let mut refusals = 0;
             loop {
                 let wanted = start
                     .max(self.shared.floor.load(Ordering::Relaxed))
-                    .max(self.lane.replica().audit().kept().start)
-                    ..end;
+                    .max(self.replica.audit().kept().start)..end;
                 if wanted.is_empty() {
                     break;
                 }
                 if refusals == others.len() {
                     // Nobody has the end of this segment. The one before has a root of its own.
                     (end, refusals, is_left) =
-                        (self.lane.replica().audit().segment_of(end - 1).start, 0, true);
+                        (self.replica.audit().segment_of(end - 1).start, 0, true);
                 } else if let Some(first) = self.fetch(others[0], wanted).await {
                     (end, refusals) = (first, 0);
                 } else {
@@ -154,7 +153,7 @@ impl Ledger {
                 }
             }
         }
-        Err(Error::WrongState(format!("no member that answers has leaf {first}")))
+        Err(Error::WrongState(format!("no member that answers has leaf {first}").into()))
     }
 
     /// The first leaf from this one on that some member may still have.
@@ -170,13 +169,17 @@ impl Ledger {
     }
 
     /// Refuses to let a member go that has leaves which no other one is known to have.
-    pub async fn check_spared(&self, invocation: &Invocation, node: NodeId) -> Result<(), Error> {
-        if !self.lane.is_audited()
-            || (node != self.lane.node_id() && self.report().await?.missing.is_empty())
+    pub async fn check_spared(
+        &self,
+        invocation: &mut Invocation,
+        node: NodeId,
+    ) -> Result<(), Error> {
+        if !self.local.is_audited()
+            || (node != self.local.node_id() && self.report().await?.missing.is_empty())
         {
             return Ok(());
         }
-        self.lane.admit::<ChangeCluster>(invocation).await?.spend();
+        self.requests.authorize::<ChangeCluster>(invocation).await?.spend();
         let reports = self.reports().await?;
         let lacks =
             |report: &Report, leaf: u64| report.missing.iter().any(|hole| hole.contains(&leaf));
@@ -187,7 +190,7 @@ impl Ledger {
             known().filter(|(_, report)| !lacks(report, *leaf)).map(|(id, _)| id).eq([node])
         };
         edges.find(is_alone).map_or(Ok(()), |leaf| {
-            Err(Error::WrongState(format!("only node {node} has leaf {leaf} of the audit log: wait until it is copied, or use `force`")))
+            Err(Error::WrongState(format!("only node {node} has leaf {leaf} of the audit log: wait until it is copied, or use `force`").into()))
         })
     }
 }

@@ -28,13 +28,13 @@ impl Ledger {
     /// Followers open it too, so that the first uses after a failover have tags. Returns whether it is open.
     pub(crate) async fn open_tag_key(&self) -> Result<bool, Error> {
         let find = || self.read(|view| view::key(view, &Namespace::system(), TAG_KEY));
-        if self.lane.is_leader() && find()?.is_none() {
+        if self.local.is_leader() && find()?.is_none() {
             let (key, _) = self.make_key(TAG_KEY, Algorithm::HmacSha256).await?;
-            self.lane.change_cluster(AddAuditKey { key, vkey: None }, soon()).await?;
+            self.system.commit(AddAuditKey { key, vkey: None }, soon()).await?;
         }
         let Some(key) = find()? else { return Ok(false) };
         let secret = self.open_key(&key).await?;
-        self.lane.tag_with(Arc::new(Tags(key.primary, TagKey::new(&secret))));
+        self.recorder.set_tagger(Arc::new(Tags(key.primary, TagKey::new(&secret))));
         Ok(true)
     }
 
@@ -48,8 +48,8 @@ impl Ledger {
             self.make_key(&format!("audit-log-{}", log.cluster), Algorithm::Ed25519).await?;
         let signer =
             LogSigner::new(&self.unwrapper.unwrap(&bound, &key.wrapped).await?).ok_or_else(gone)?;
-        self.lane
-            .change_cluster(AddAuditKey { key, vkey: Some(signer.vkey(&log.origin())) }, soon())
+        self.system
+            .commit(AddAuditKey { key, vkey: Some(signer.vkey(&log.origin())) }, soon())
             .await?;
         Ok(signer)
     }
@@ -59,7 +59,7 @@ impl Ledger {
         sink: &str,
         secret: &SecretBytes,
     ) -> Result<(SinkSecret, CreateKey), Error> {
-        let name = format!("audit-sink-{}", hex::encode(self.lane.seams().id()?));
+        let name = format!("audit-sink-{}", hex::encode(self.local.seams().id()?));
         let (key, bound) = self.make_key(&name, Algorithm::Aes256Gcm).await?;
         let header = Header { suite: Suite::XAes256Gcm, key: key.id.0, version: Version::FIRST.0 };
         let open = self.unwrapper.unwrap(&bound, &key.wrapped).await?;
@@ -86,7 +86,7 @@ impl Ledger {
     async fn open_key(&self, key: &Key) -> Result<SecretBytes, Error> {
         self.unwrapper.check()?;
         let held = self.read(|view| view::version(view, key.id, key.primary))?.ok_or_else(gone)?;
-        let bound = Bound::of(self.lane.lineage(), key, key.primary);
+        let bound = Bound::of(self.local.lineage(), key, key.primary);
         self.unwrapper.unwrap(&bound, held.wrapped.as_ref().ok_or_else(gone)?).await
     }
 
@@ -96,16 +96,16 @@ impl Ledger {
         algorithm: Algorithm,
     ) -> Result<(CreateKey, Bound), Error> {
         let (id, purpose, traits) =
-            (KeyId(self.lane.seams().id()?), algorithm.purpose(), Traits::default());
+            (KeyId(self.local.seams().id()?), algorithm.purpose(), Traits::default());
         let bound = Bound {
-            lineage: self.lane.lineage(),
+            lineage: self.local.lineage(),
             key: id,
             version: Version::FIRST,
             algorithm,
             purpose,
             traits,
         };
-        let epoch = self.lane.replica().read(|view| active_epoch(view))?;
+        let epoch = self.local.read(|view| active_epoch(view))?;
         let key = CreateKey {
             wrapped: self.unwrapper.make(&epoch, &bound).await?,
             namespace: Namespace::system(),

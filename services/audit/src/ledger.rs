@@ -10,14 +10,14 @@ use futures_util::future::join_all;
 use model::{AuditHead, AuditLog, Broken, Reject, view};
 use model_types::NodeId;
 use outbound::{ClientCertificate, Folder, Hosts, Proxy};
-use pipeline::{Error, Lane};
-use raft_store::{Addresses, AuditFiles, Unheld, View};
+use pipeline::{AuditRecorder, CallerRequests, Error, LocalState, SystemChanges};
+use raft_store::{Addresses, AuditFiles, Replica, Unheld, View};
 use tokio::time::Instant;
 use transport::Peers;
 use trust::Pinned;
 use wrapping::Unwrapper;
 
-use crate::messages::{Failures, LEDGER_PREFIX, Message, Reply, Reports};
+use crate::peer_protocol::{Failures, LEDGER_PREFIX, Message, Reply, Reports};
 use crate::summary::Summary;
 
 /// For an answer of another member, and for a commit.
@@ -49,10 +49,25 @@ pub struct Options {
     pub client_certificate: Option<ClientCertificate>,
 }
 
+/// The capabilities that the audit service needs from the request pipeline and from storage.
+#[derive(Debug)]
+pub struct AuditHandles {
+    pub local: LocalState,
+    pub requests: CallerRequests,
+    pub system: SystemChanges,
+    pub recorder: AuditRecorder,
+    /// Provides this node's audit log files and its disk and replication status.
+    pub replica: Replica,
+}
+
 /// Clones are the same service.
 #[derive(Clone, Debug)]
 pub struct Ledger {
-    pub(crate) lane: Lane,
+    pub(crate) local: LocalState,
+    pub(crate) requests: CallerRequests,
+    pub(crate) system: SystemChanges,
+    pub(crate) recorder: AuditRecorder,
+    pub(crate) replica: Replica,
     pub(crate) unwrapper: Unwrapper,
     pub(crate) members: Members,
     pub(crate) options: Arc<Options>,
@@ -81,15 +96,31 @@ pub(crate) struct Shared {
 }
 
 impl Ledger {
-    pub fn new(lane: Lane, unwrapper: Unwrapper, members: Members, options: Options) -> Self {
-        Self { lane, unwrapper, members, options: options.into(), shared: Arc::default() }
+    pub fn new(
+        handles: AuditHandles,
+        unwrapper: Unwrapper,
+        members: Members,
+        options: Options,
+    ) -> Self {
+        let AuditHandles { local, requests, system, recorder, replica } = handles;
+        Self {
+            local,
+            requests,
+            system,
+            recorder,
+            replica,
+            unwrapper,
+            members,
+            options: options.into(),
+            shared: Arc::default(),
+        }
     }
 
     pub(crate) fn read<T>(
         &self,
         look: impl FnOnce(&View<'_>) -> Result<T, Broken>,
     ) -> Result<T, Error> {
-        Ok(self.lane.replica().read(look)?)
+        Ok(self.local.read(look)?)
     }
 
     pub(crate) fn log(&self) -> Result<(AuditLog, AuditHead), Error> {
@@ -102,11 +133,11 @@ impl Ledger {
         &self,
         work: impl FnOnce(&AuditFiles) -> Result<T, Unheld> + Send + 'static,
     ) -> Result<T, Error> {
-        let files = self.lane.replica().audit();
+        let files = self.replica.audit();
         let done = tokio::task::spawn_blocking(move || {
             work(&files).map_err(|why| match why {
                 Unheld::Missing(leaf) if leaf < files.kept().start => {
-                    Error::NotFound(format!("the pruned leaf {leaf}"))
+                    Error::NotFound(format!("the pruned leaf {leaf}").into())
                 }
                 Unheld::Missing(_) | Unheld::Foreign(_) | Unheld::Io(_) => {
                     Error::Internal(why.to_string())
@@ -128,7 +159,7 @@ impl Ledger {
         Ok(members
             .iter()
             .map(|member| member.node)
-            .filter(|node| *node != self.lane.node_id())
+            .filter(|node| *node != self.local.node_id())
             .collect())
     }
 

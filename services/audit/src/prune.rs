@@ -22,26 +22,26 @@ impl Ledger {
     /// Returns the new minimum.
     pub async fn prune(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         prune: &Prune,
     ) -> Result<Changed<u64>, Error> {
-        let facts = self.lane.facts::<ChangeCluster, _>(invocation, |view| {
+        let facts = self.requests.decide::<ChangeCluster, _>(invocation, |view| {
             Ok((view::is_development(view)?, view::now(view)?))
         });
         let (permit, Seen { value: (is_development, log_time), .. }) = facts.await?;
         let (&Prune { before, archived, ref consent }, (log, head)) = (prune, self.log()?);
         if before > head.tree.size() {
-            return Err(Error::Invalid(format!(
-                "`before` is {before}, the log has {} leaves",
-                head.tree.size()
-            )));
+            return Err(Error::invalid_field(
+                "before",
+                format!("`before` is {before}, the log has {} leaves", head.tree.size()),
+            ));
         }
         if before > log.minimum {
             // By the time of the log, which the clock of one node can not move far.
             if !is_development
                 && self.time_of(before - 1).await.is_none_or(|at| log_time < at.plus(YOUNG))
             {
-                let (operators, now) = ((self.members.operators)(), self.lane.now().max(log_time));
+                let (operators, now) = ((self.members.operators)(), self.local.now().max(log_time));
                 Consent::check(
                     consent.as_ref(),
                     &[Loosening::Prune { before, archived }],
@@ -53,7 +53,7 @@ impl Ledger {
             self.check_filled(before).await?;
         }
         let done = self
-            .lane
+            .requests
             .commit(
                 invocation,
                 permit,
@@ -83,7 +83,7 @@ impl Ledger {
             if let Some(leaf) = firsts.find(is_held) {
                 return Err(Error::WrongState(format!(
                     "node {node} is still fetching leaf {leaf}: try again when `audit status` shows it complete"
-                )));
+                ).into()));
             }
         }
         Ok(())

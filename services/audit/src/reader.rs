@@ -9,13 +9,13 @@ use model::view;
 use model_types::{Scope, Time};
 use pipeline::{Error, Invocation, Permit, ReadAccess, ReadAudit};
 use tokio::time::{Instant, sleep};
-use wire::{
-    AuditConsistency, AuditCopy, AuditEntry, AuditRange, AuditSigners, AuditStatus, Bytes64,
-    SignedStatement, SinkProgress,
-};
+use values::{AuditEntry, Bytes64};
 
 use crate::ledger::{Ledger, lock};
-use crate::messages::{Message, Outside};
+use crate::messages::{
+    AuditConsistency, AuditCopy, AuditSigners, AuditStatus, SignedStatement, SinkProgress,
+};
+use crate::peer_protocol::{Message, Outside};
 use crate::proofs;
 use crate::search::{Found, Search};
 
@@ -40,7 +40,7 @@ pub struct Reader {
 impl Ledger {
     /// This node has just caught up with the leader.
     pub fn reader(&self, invocation: Invocation) -> Result<Reader, Error> {
-        let scope = self.lane.admit_here::<ReadAudit>(&invocation)?.scope().clone();
+        let scope = self.requests.authorize_locally::<ReadAudit>(&invocation)?.scope().clone();
         Ok(Reader { ledger: self.clone(), invocation, scope })
     }
 
@@ -84,10 +84,10 @@ impl Ledger {
 impl Reader {
     /// For one who reads on and on: whether the token is still good, and this node would know if it were not.
     pub fn may_go_on(&self) -> bool {
-        let lane = &self.ledger.lane;
-        lane.replica().was_led_within(WAIT)
-            && lane
-                .admit_here::<ReadAudit>(&self.invocation)
+        let Ledger { replica, requests, .. } = &self.ledger;
+        replica.was_led_within(WAIT)
+            && requests
+                .authorize_locally::<ReadAudit>(&self.invocation)
                 .is_ok_and(|it| it.scope().contains(&self.scope))
     }
 
@@ -106,11 +106,11 @@ impl Reader {
         };
         let copies = reports.iter().map(|(node, report)| {
             let holes = report.iter().flat_map(|report| &report.missing);
-            let missing: Vec<_> = holes.map(AuditRange::from).collect();
+            let missing: Vec<_> = holes.cloned().collect();
             AuditCopy { id: node.0, complete: report.is_some() && missing.is_empty(), missing }
         });
         let (nodes, trouble) = (copies.collect::<Vec<_>>(), *lock(&self.ledger.shared.trouble));
-        let state = match (self.ledger.lane.replica().has_room_for_uses(), trouble) {
+        let state = match (self.ledger.replica.has_room_for_uses(), trouble) {
             (false, _) => "failing",
             (true, Some(_)) => "degraded",
             (true, None) => "ok",
@@ -120,7 +120,7 @@ impl Reader {
             size: head.tree.size(),
             minimum: log.minimum,
             checkpoint_size: log.checkpoint.as_ref().map_or(0, |it| it.size),
-            checkpoint_at: log.checkpoint.map(|it| wire::Time(it.at.0)),
+            checkpoint_at: log.checkpoint.map(|it| values::Time(it.at.0)),
             log_key: log.log_key.map(|key| key.vkey).unwrap_or_default(),
             state: state.into(),
             reason: trouble.map(Into::into),
@@ -139,7 +139,7 @@ impl Reader {
     pub async fn entry(&self, leaf: u64) -> Result<AuditEntry, Error> {
         self.check_served(leaf)?;
         let mut found = self.search(Search::all(leaf..leaf + 1, 1)).await?;
-        found.entries.pop().ok_or_else(|| Error::NotFound(format!("leaf {leaf}")))
+        found.entries.pop().ok_or_else(|| Error::NotFound(format!("leaf {leaf}").into()))
     }
 
     /// The newest checkpoint and its size, if it has at least so many leaves.
@@ -162,7 +162,7 @@ impl Reader {
                 return Ok(note);
             }
             let cosigned = cosigned && ledger.note(false)?.is_some_and(|(size, _)| size >= least);
-            match ledger.lane.leader().filter(|leader| *leader != ledger.lane.node_id()) {
+            match ledger.local.leader().filter(|leader| *leader != ledger.local.node_id()) {
                 Some(leader) => drop(ledger.ask(leader, &Message::Hurry { cosigned }).await),
                 None => ledger.hurry(cosigned),
             }
@@ -186,7 +186,7 @@ impl Reader {
             if most >= all.len() || Instant::now() >= give_up {
                 break;
             }
-            match ledger.lane.leader().filter(|leader| *leader != ledger.lane.node_id()) {
+            match ledger.local.leader().filter(|leader| *leader != ledger.local.node_id()) {
                 Some(leader) => drop(ledger.ask(leader, &Message::HurryWitnesses).await),
                 None => ledger.hurry_witnesses()?,
             }
@@ -211,9 +211,10 @@ impl Reader {
     pub async fn consistency(&self, from: u64, to: u64) -> Result<AuditConsistency, Error> {
         let size = self.size()?;
         if from > to || to > size {
-            return Err(Error::Invalid(format!(
-                "`from` is at most `to`, and `to` at most the size, which is {size}"
-            )));
+            return Err(Error::invalid_field(
+                "from",
+                format!("`from` is at most `to`, and `to` at most the size, which is {size}"),
+            ));
         }
         let hashes = self
             .ledger
@@ -234,7 +235,7 @@ impl Reader {
     }
 
     pub fn tags(&self, text: &str) -> Result<Vec<String>, Error> {
-        match self.ledger.lane.tag(text.as_bytes()) {
+        match self.ledger.recorder.tag(text.as_bytes()) {
             Tag::Untagged => Err(Error::HsmUnavailable),
             tag @ Tag::Hmac(..) => Ok(vec![tag.to_string()]),
         }
@@ -262,9 +263,9 @@ impl Reader {
         if (log.minimum..head.tree.size()).contains(&leaf) {
             Ok(())
         } else if leaf < log.minimum {
-            Err(Error::NotFound(format!("leaf {leaf} was pruned, so it")))
+            Err(Error::NotFound(format!("leaf {leaf} was pruned, so it").into()))
         } else {
-            Err(Error::NotFound(format!("leaf {leaf}")))
+            Err(Error::NotFound(format!("leaf {leaf}").into()))
         }
     }
 }

@@ -56,7 +56,7 @@ impl Ledger {
         &self,
         watching: &mut Watching,
     ) -> Result<Option<&'static str>, Error> {
-        let ((log, head), replica) = (self.log()?, self.lane.replica().clone());
+        let ((log, head), replica) = (self.log()?, self.replica.clone());
         let (level, size) = (head.segment_level, head.tree.size());
         let is_overdue = watching.short_since.is_some_and(|since| since.elapsed() > RECORD);
         let below = log.kept_from.max(if is_overdue {
@@ -93,13 +93,13 @@ impl Ledger {
             .or((signed < size).then(|| (signed, Instant::now())));
         let has_lost_young = log.pruned.is_some_and(|it| it.cause == PruneCause::Disk)
             && self.mark_before(log.minimum >> level).at.plus(YOUNG) > head.end.at;
-        let now = self.lane.now();
+        let now = self.local.now();
         let of_last_hour = bytes_from(first_kept(0..size >> level, |it| {
             self.mark_before(it + 1).at.plus(HOUR) < now
         }));
         let runs_out = settings.retention == Retention::Forever
             && room.free.saturating_sub(room.reserve) < 24 * of_last_hour;
-        let is_failing = !self.lane.replica().has_room_for_uses();
+        let is_failing = !self.replica.has_room_for_uses();
         let troubles = [
             (is_failing, "the disks have no room for records: uses of keys are refused"),
             (room.free < 2 * room.reserve, "less than twice the reserve is free"),
@@ -129,7 +129,7 @@ impl Ledger {
     fn following_witnesses(&self) -> Result<usize, Error> {
         let (all, cosigned) =
             self.read(|view| Ok((view::witnesses(view)?, view::cosigned(view)?)))?;
-        let (size, now) = (cosigned.map_or(0, |it| it.head.size), self.lane.now());
+        let (size, now) = (cosigned.map_or(0, |it| it.head.size), self.local.now());
         Ok(all.iter().filter(|(_, last)| last.size >= size || now <= last.at.plus(HOUR)).count())
     }
 
@@ -138,7 +138,9 @@ impl Ledger {
         let (level, retention) =
             (head.segment_level, self.read(|view| view::audit_settings(view))?.retention);
         let last = (head.tree.size() >> level).saturating_sub(1);
-        if !self.lane.is_leader() || retention == Retention::Forever || last << level <= log.minimum
+        if !self.local.is_leader()
+            || retention == Retention::Forever
+            || last << level <= log.minimum
         {
             return Ok(());
         }
@@ -156,9 +158,7 @@ impl Ledger {
             [(first_kept(0..spared, is_old), PruneCause::Age), (for_room, PruneCause::Disk)]
         {
             if segment << level > log.minimum {
-                self.lane
-                    .change_cluster(PruneAudit { before: segment << level, cause }, soon())
-                    .await?;
+                self.system.commit(PruneAudit { before: segment << level, cause }, soon()).await?;
             }
         }
         Ok(())

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use merkle_log::{Leaf, Stamp};
 use model_types::Namespace;
 use raft_store::{AuditFiles, Unheld};
-use wire::AuditEntry;
+use values::AuditEntry;
 
 use crate::summary::Summary;
 

@@ -7,7 +7,7 @@ use pipeline::{Counts, Error};
 use tokio::time::Instant;
 
 use crate::ledger::{Ledger, soon};
-use crate::messages::Message;
+use crate::peer_protocol::Message;
 
 const STRANGERS_EVERY: Duration = Duration::from_secs(10);
 const TEXT_MAX: usize = 64;
@@ -24,10 +24,10 @@ impl Ledger {
         if unsent.tally.is_none() {
             unsent.tally = self.take_counts(unsent.strangers_sent)?;
         }
-        let Some((tally, leader)) = unsent.tally.clone().zip(self.lane.leader()) else {
+        let Some((tally, leader)) = unsent.tally.clone().zip(self.local.leader()) else {
             return Ok(());
         };
-        if leader == self.lane.node_id() {
+        if leader == self.local.node_id() {
             self.tally(tally).await?;
         } else {
             self.ask(leader, &Message::Tally(tally)).await.ok_or(Error::OutcomeUnknown)?;
@@ -39,10 +39,11 @@ impl Ledger {
     }
 
     fn take_counts(&self, strangers_sent: Option<Instant>) -> Result<Option<Tally>, Error> {
-        let (id, node, counts) = (self.lane.seams().id()?, self.lane.node_id(), self.lane.counts());
+        let (id, node, counts) =
+            (self.local.seams().id()?, self.local.node_id(), self.recorder.counts());
         let is_due = strangers_sent.is_none_or(|at| at.elapsed() > STRANGERS_EVERY);
         let strangers = if is_due { counts.take_strangers() } else { Vec::new() };
-        let callers = counts.take_callers(self.lane.now());
+        let callers = counts.take_callers(self.local.now());
         Ok((strangers.len() + callers.len() > 0).then_some(Tally { id, node, strangers, callers }))
     }
 
@@ -56,6 +57,6 @@ impl Ledger {
         if !is_bounded || self.is_early(tally.node, "counts") {
             return Err(Error::Invalid("too many counts".into()));
         }
-        self.lane.change_cluster(tally, soon()).await
+        self.system.commit(tally, soon()).await
     }
 }

@@ -15,12 +15,12 @@ use gateway::ClusterSettingsPatch;
 use model::AuditSettingsPatch;
 use model_types::Action;
 use outbound::Hosts;
-use pipeline::Place;
+use pipeline::{Pipeline, Place};
 use service_fixture::{Caller, TestNode, new_key};
 use tokio::time::Instant;
 
 use crate::checkpoints::Sealing;
-use crate::{Ledger, Members, Options, Reader};
+use crate::{AuditHandles, Ledger, Members, Options, Reader};
 
 /// Small, so that a few dozen requests fill several segments.
 const SEGMENT_LEAVES: u64 = 8;
@@ -59,7 +59,10 @@ impl Fixture {
             client_certificate: None,
         };
         configure(&mut options);
-        let ledger = Ledger::new(node.lane().clone(), node.unwrapper().clone(), members, options);
+        let Pipeline { local, requests, system, recorder, .. } = node.pipeline().clone();
+        let handles =
+            AuditHandles { local, requests, system, recorder, replica: node.replica().clone() };
+        let ledger = Ledger::new(handles, node.unwrapper().clone(), members, options);
         Self { ledger, node }
     }
 

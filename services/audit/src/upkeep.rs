@@ -11,7 +11,7 @@ use transport::{BoxFuture, Refusal};
 
 use crate::checkpoints::Sealing;
 use crate::ledger::{Ledger, soon};
-use crate::messages::{Message, Reply};
+use crate::peer_protocol::{Message, Reply};
 use crate::retention::Watching;
 use crate::sinks::Delivering;
 use crate::summary::Summary;
@@ -26,8 +26,9 @@ impl Ledger {
     /// Runs until it is dropped. `warn` is told each second what a person should know, if anything.
     pub fn keep(self, warn: Warn) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            while !(self.lane.is_audited()
-                || (self.lane.is_leader() && self.lane.has_log(soon()).await == Ok(true)))
+            while !(self.local.is_audited()
+                || (self.local.is_leader()
+                    && self.system.ensure_audit_log(soon()).await == Ok(true)))
             {
                 sleep(OFTEN).await;
             }
@@ -120,7 +121,7 @@ impl Ledger {
                 match trust::decode(request).map_err(|why| Refusal::Invalid(why.to_string()))? {
                     Message::Report => self.report().await.map(Reply::Report),
                     Message::Leaves(range) => self.part(range).await,
-                    Message::Cosign { index } if self.lane.leader() == Some(from) => {
+                    Message::Cosign { index } if self.local.leader() == Some(from) => {
                         self.cosign(index).await
                     }
                     Message::Cosign { .. } => Err(Error::Forbidden),

@@ -5,17 +5,17 @@ use model::{SetWitnesses, Witness, view};
 use model_types::limits::{SINK_TEXT_MAX, WITNESSES_MAX};
 use outbound::Url;
 use pipeline::{ChangeCluster, Changed, Error, Invocation, ReadSinks, Seen};
-use wire::WitnessConfig;
 
 use crate::ledger::{Ledger, lock};
-use crate::messages::{Outside, Reports};
+use crate::messages::{self, WitnessConfig};
+use crate::peer_protocol::{Outside, Reports};
 
 impl Ledger {
     pub async fn witnesses(
         &self,
-        invocation: &Invocation,
-    ) -> Result<Seen<Vec<wire::Witness>>, Error> {
-        let Seen { index, .. } = self.lane.look::<ReadSinks, _>(invocation, |_| Ok(())).await?;
+        invocation: &mut Invocation,
+    ) -> Result<Seen<Vec<messages::Witness>>, Error> {
+        let Seen { index, .. } = self.requests.read::<ReadSinks, _>(invocation, |_| Ok(())).await?;
         self.log()?;
         let reports = lock(&self.shared.reports).clone();
         Ok(Seen { value: self.shown_witnesses(&reports)?, index })
@@ -23,24 +23,31 @@ impl Ledger {
 
     pub async fn set_witnesses(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         new: &[WitnessConfig],
-    ) -> Result<Changed<Vec<wire::Witness>>, Error> {
-        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
+    ) -> Result<Changed<Vec<messages::Witness>>, Error> {
+        let permit = self.requests.authorize::<ChangeCluster>(invocation).await?;
         self.log()?;
-        let done = self.lane.commit(invocation, permit, SetWitnesses(self.checked(new)?)).await?;
+        let done =
+            self.requests.commit(invocation, permit, SetWitnesses(self.checked(new)?)).await?;
         let shown = self.shown_witnesses(&Reports::new())?;
         Ok(done.map(|()| shown))
     }
 
     fn checked(&self, new: &[WitnessConfig]) -> Result<Vec<Witness>, Error> {
         if new.len() > WITNESSES_MAX {
-            return Err(Error::Invalid(format!("a cluster has at most {WITNESSES_MAX} witnesses")));
+            return Err(Error::Invalid(
+                format!("a cluster has at most {WITNESSES_MAX} witnesses").into(),
+            ));
         }
         let mut all = Vec::<Witness>::new();
         for (at, WitnessConfig { name, url, vkey }) in new.iter().enumerate() {
-            let invalid =
-                |field: &str, why: &str| Error::Invalid(format!("`witnesses[{at}].{field}` {why}"));
+            let invalid = |field: &str, why: &str| {
+                Error::invalid_field(
+                    &format!("witnesses.{field}"),
+                    format!("`witnesses[{at}].{field}` {why}"),
+                )
+            };
             // Nodes of version 0.2 read only this form.
             let (vkey, url) = (cosigner_vkey(vkey.trim()), url.clone());
             let key = Verifier::parse_witness(&vkey).ok_or_else(|| {
@@ -69,15 +76,18 @@ impl Ledger {
         Ok(all)
     }
 
-    pub(crate) fn shown_witnesses(&self, reports: &Reports) -> Result<Vec<wire::Witness>, Error> {
+    pub(crate) fn shown_witnesses(
+        &self,
+        reports: &Reports,
+    ) -> Result<Vec<messages::Witness>, Error> {
         let all = self.read(|view| view::witnesses(view))?.into_iter();
-        let shown = all.map(|(Witness { name, url, vkey }, last)| wire::Witness {
+        let shown = all.map(|(Witness { name, url, vkey }, last)| messages::Witness {
             failure: Outside::Witness(name.clone()).failure(reports),
             name,
             url,
             vkey,
             size: last.size,
-            at: (last.size > 0).then_some(wire::Time(last.at.0)),
+            at: (last.size > 0).then_some(values::Time(last.at.0)),
         });
         Ok(shown.collect())
     }

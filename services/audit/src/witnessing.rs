@@ -11,8 +11,8 @@ use pipeline::Error;
 use tokio::time::sleep;
 
 use crate::ledger::{Ledger, soon};
-use crate::messages::Outside;
 use crate::metrics::WITNESSES_FAILING;
+use crate::peer_protocol::Outside;
 use crate::proofs;
 use crate::workers::{Attempts, Failure, LOOK, Workers};
 
@@ -27,7 +27,7 @@ impl Ledger {
         loop {
             let all = self.read(|view| view::witnesses(view)).unwrap_or_default().into_iter();
             let own = all
-                .filter(|_| self.lane.is_leader())
+                .filter(|_| self.local.is_leader())
                 .map(|(it, _)| (it.clone(), self.clone().keep_witness(it)));
             workers.keep(own.collect()).await;
             sleep(LOOK).await;
@@ -55,7 +55,7 @@ impl Ledger {
         };
         let is_due = last.size == 0
             || last.size < self.shared.wants_witnessed.load(Ordering::Relaxed)
-            || last.at.plus(EVERY) <= self.lane.now().max(cosigned.head.at);
+            || last.at.plus(EVERY) <= self.local.now().max(cosigned.head.at);
         // Without it the witness may still be served.
         drop(self.keep_proof_start(witness, &last).await);
         if is_due && last.size < cosigned.head.size {
@@ -66,7 +66,7 @@ impl Ledger {
                 signature,
                 proof_start: Vec::new(),
             };
-            self.lane.change_cluster(keep, soon()).await?;
+            self.system.commit(keep, soon()).await?;
         }
         Ok(())
     }
@@ -84,11 +84,8 @@ impl Ledger {
         // The witness knows best where it is: an answer may have been lost, or its own state.
         for _ in 0..2 {
             let path = consistency_path(old, head.size);
-            let known = if head.size >= self.lane.replica().audit().segment_of(old).end {
-                start
-            } else {
-                &[]
-            };
+            let known =
+                if head.size >= self.replica.audit().segment_of(old).end { start } else { &[] };
             let rest = path.into_iter().skip(known.len()).collect();
             let proof =
                 [known, &self.with_files(move |files| proofs::hashes(files, rest)).await?].concat();
@@ -108,7 +105,7 @@ impl Ledger {
 
     /// See [`Witnessed::proof_start`]. It is known when the segment is complete, which is before it can be pruned.
     async fn keep_proof_start(&self, witness: &Witness, last: &Witnessed) -> Result<(), Error> {
-        let segment = self.lane.replica().audit().segment_of(last.size);
+        let segment = self.replica.audit().segment_of(last.size);
         if last.size == segment.start
             || !last.proof_start.is_empty()
             || self.log()?.1.tree.size() < segment.end
@@ -124,7 +121,7 @@ impl Ledger {
             signature: last.signature.clone(),
             proof_start,
         };
-        self.lane.change_cluster(keep, soon()).await
+        self.system.commit(keep, soon()).await
     }
 
     pub(crate) fn hurry_witnesses(&self) -> Result<(), Error> {

@@ -8,8 +8,8 @@ use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use crate::ledger::{Ledger, Shared, lock};
-use crate::messages::{Failures, Outside};
 use crate::metrics::{SINKS_FAILING, WITNESSES_FAILING};
+use crate::peer_protocol::{Failures, Outside};
 
 /// Between two looks for something to send. After failures it doubles, up to the second.
 pub(crate) const LOOK: Duration = Duration::from_millis(200);

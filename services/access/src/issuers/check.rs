@@ -5,10 +5,10 @@ use model::{IssuerBody, Vouches};
 use model_types::issuer::IssuerKind;
 use model_types::{Name, Time};
 use pipeline::{Caller, Credential, Error, Invocation, Seen, Sight, verify_jwt};
-use wire::{CheckCredential, CredentialCheck};
 
 use super::config::certificates_of;
 use crate::given::invalid;
+use crate::messages::{CheckCredential, CredentialCheck};
 use crate::service::Access;
 use crate::shown;
 
@@ -22,7 +22,7 @@ impl Access {
     /// Runs the checks of a login, but creates no session.
     pub async fn check_credential(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         name: &Name,
         request: &CheckCredential,
     ) -> Result<Seen<CredentialCheck>, Error> {
@@ -33,7 +33,7 @@ impl Access {
         let credential = match (jwt, &request.certificate_pem) {
             (Some(text), None) => self.check_jwt(invocation, name, text).await?,
             (None, Some(pem)) => {
-                check_chain(certificates_of("certificate_pem", pem)?, &body, self.lane.now())
+                check_chain(certificates_of("certificate_pem", pem)?, &body, self.local.now())
             }
             _ => return Err(invalid("give exactly one of `jwt` and `certificate_pem`")),
         };
@@ -61,7 +61,7 @@ impl Access {
             Ok(jwt) => jwt,
             Err(reason) => return Ok(Err(Rejection(reason.to_string()))),
         };
-        let ((issuer, mut body), now) = (self.stored_issuer(name)?, self.lane.now());
+        let ((issuer, mut body), now) = (self.stored_issuer(name)?, self.local.now());
         if body.config.jwts().is_some_and(|it| it.review) {
             let result = self.review_token(invocation, &issuer, &body.config, text).await?;
             return Ok(result.map_err(|error| Rejection(error.to_string())));
@@ -121,7 +121,7 @@ fn comparison(reason: Refused, jwt: &Jwt<'_>, body: &IssuerBody, now: Time) -> O
         Refused::TooOld => format!(
             "issued {} s ago, --max-age is {}",
             seconds_ago("iat")?,
-            wire::Span(rules.max_age.0)
+            values::Span(rules.max_age.0)
         ),
         Refused::Subject if body.config.kind == IssuerKind::Kubernetes => {
             format!(

@@ -14,9 +14,9 @@ use model_types::{Name, Span};
 use pipeline::{Error, MACHINES};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
-use wire::{IssuerOptions, PutIssuer};
 
 use crate::given::{self, invalid};
+use crate::messages::{IssuerOptions, PutIssuer};
 
 const HOUR: Span = Span::from_hours(1);
 const DAY: Span = Span::from_hours(24);
@@ -40,7 +40,10 @@ pub(super) fn read(
     let subject = asked.subject.clone().unwrap_or_default();
     let patterns = asked.groups.clone().unwrap_or_default().patterns;
     if patterns.len() > GROUPS_MAX {
-        return Err(invalid(format!("`groups.patterns` has at most {GROUPS_MAX} entries")));
+        return Err(Error::invalid_field(
+            "groups.patterns",
+            format!("`groups.patterns` has at most {GROUPS_MAX} entries"),
+        ));
     }
     for text in patterns.keys().chain(patterns.values()) {
         line("groups.patterns", text, SUBJECT_NAME_MAX)?;
@@ -73,7 +76,7 @@ fn check_fields(it: &PutIssuer, options: &IssuerOptions) -> Result<(), Error> {
     let (certificates, jwts) =
         (it.kind == IssuerKind::Certificate, it.kind != IssuerKind::Certificate);
     let (reads_claims, fetches) = (jwts && !it.review, jwts && !it.review && it.keys.is_none());
-    let is_email = matches!(subject.claim.as_deref(), Some("email" | "/email"));
+    let is_email = subject.claim.as_deref().is_some_and(JwtRules::is_email_claim);
     let fields = [
         ("url", it.url.is_some(), jwts),
         ("audiences", !it.audiences.is_empty(), jwts),
@@ -96,9 +99,10 @@ fn check_fields(it: &PutIssuer, options: &IssuerOptions) -> Result<(), Error> {
         ("options.client_secret", options.client_secret.is_some(), it.login.is_some()),
     ];
     match fields.into_iter().find(|(_, is_given, applies)| *is_given && !applies) {
-        Some((field, ..)) => {
-            Err(invalid(format!("`{field}` would do nothing for this issuer: leave it out")))
-        }
+        Some((field, ..)) => Err(Error::invalid_field(
+            field,
+            format!("`{field}` would do nothing for this issuer: leave it out"),
+        )),
         None => Ok(()),
     }
 }
@@ -109,7 +113,8 @@ fn jwts(asked: &PutIssuer) -> Result<JwtIssuer, Error> {
     let mut audiences = words("audiences", &asked.audiences)?;
     audiences.extend(usual("strongroom").filter(|_| asked.audiences.is_empty()));
     if audiences.is_empty() {
-        return Err(invalid(
+        return Err(Error::invalid_field(
+            "audiences",
             "`audiences` needs an entry: else a JWT for any other service would do",
         ));
     }
@@ -162,7 +167,10 @@ fn jwts(asked: &PutIssuer) -> Result<JwtIssuer, Error> {
 
 fn jwt_options(options: &IssuerOptions, verified_email: Option<bool>) -> Result<JwtOptions, Error> {
     if options.groups_filter.len() > GROUPS_MAX {
-        return Err(invalid(format!("`options.groups_filter` has at most {GROUPS_MAX} entries")));
+        return Err(Error::invalid_field(
+            "options.groups_filter",
+            format!("`options.groups_filter` has at most {GROUPS_MAX} entries"),
+        ));
     }
     let patterns =
         options.groups_filter.iter().map(|it| line("options.groups_filter", it, SUBJECT_NAME_MAX));
@@ -188,7 +196,10 @@ pub(super) fn pasted_keys(
         return Ok((None, Vec::new()));
     };
     if jwks.len() > ISSUER_KEYS_MAX {
-        return Err(invalid(format!("`keys` has at most {ISSUER_KEYS_MAX} entries")));
+        return Err(Error::invalid_field(
+            "keys",
+            format!("`keys` has at most {ISSUER_KEYS_MAX} entries"),
+        ));
     }
     let (mut keys, mut skipped) = (BTreeSet::new(), Vec::new());
     for (at, jwk) in jwks.iter().enumerate() {
@@ -203,7 +214,7 @@ pub(super) fn pasted_keys(
             ) => {
                 skipped.push(format!("`keys[{at}]`: {why}"));
             }
-            Err(why) => return Err(invalid(format!("`keys[{at}]`: {why}"))),
+            Err(why) => return Err(Error::invalid_field("keys", format!("`keys[{at}]`: {why}"))),
         }
     }
     if keys.is_empty()
@@ -228,11 +239,15 @@ pub(super) fn certificates_of(field: &str, text: &str) -> Result<Vec<Vec<u8>>, E
 fn certificates(asked: &PutIssuer) -> Result<CertificateRules, Error> {
     let roots = certificates_of("roots_pem", asked.roots_pem.as_deref().unwrap_or_default())?;
     if !(1..=ISSUER_KEYS_MAX).contains(&roots.len()) {
-        return Err(invalid(format!("`roots_pem` has 1 to {ISSUER_KEYS_MAX} certificates")));
+        return Err(Error::invalid_field(
+            "roots_pem",
+            format!("`roots_pem` has 1 to {ISSUER_KEYS_MAX} certificates"),
+        ));
     }
     for (at, root) in (1..).zip(&roots) {
-        identity::check_root(root)
-            .map_err(|why| invalid(format!("`roots_pem`, certificate {at}: {why}")))?;
+        identity::check_root(root).map_err(|why| {
+            Error::invalid_field("roots_pem", format!("`roots_pem`, certificate {at}: {why}"))
+        })?;
     }
     let subject_from = asked.subject.as_ref().and_then(|it| it.from).unwrap_or(SubjectSource::Uri);
     let trust_domain =
@@ -241,7 +256,8 @@ fn certificates(asked: &PutIssuer) -> Result<CertificateRules, Error> {
     if trust_domain
         .is_some_and(|it| subject_from != SubjectSource::Uri || !it.chars().all(is_plain))
     {
-        return Err(invalid(
+        return Err(Error::invalid_field(
+            "trust_domain",
             "`trust_domain` is small letters, digits, `.`, `-` and `_`, and its subjects are URIs",
         ));
     }
@@ -253,12 +269,16 @@ fn certificates(asked: &PutIssuer) -> Result<CertificateRules, Error> {
 /// The certificates alone: a private key that was pasted with them is not kept.
 fn pem_of(field: &str, text: &str) -> Result<String, Error> {
     let pem = files::pem::certificates(text.as_bytes());
-    pem.map(|it| it.as_str().to_owned()).map_err(|why| invalid(format!("`{field}`: {why}")))
+    pem.map(|it| it.as_str().to_owned())
+        .map_err(|why| Error::invalid_field(field, format!("`{field}`: {why}")))
 }
 
 fn words(field: &str, given: &[String]) -> Result<BTreeSet<String>, Error> {
     if given.len() > WORDS_MAX {
-        return Err(invalid(format!("`{field}` has at most {WORDS_MAX} entries")));
+        return Err(Error::invalid_field(
+            field,
+            format!("`{field}` has at most {WORDS_MAX} entries"),
+        ));
     }
     given.iter().map(|word| line(field, word, SUBJECT_NAME_MAX)).collect()
 }
@@ -267,7 +287,8 @@ fn line(field: &str, text: &str, most: usize) -> Result<String, Error> {
     if (1..=most).contains(&text.len()) && is_plain_line(text) {
         return Ok(text.to_owned());
     }
-    Err(invalid(format!(
-        "`{field}` takes 1 to {most} bytes without control or invisible characters"
-    )))
+    Err(Error::invalid_field(
+        field,
+        format!("`{field}` takes 1 to {most} bytes without control or invisible characters"),
+    ))
 }

@@ -3,9 +3,10 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use model::{Issuer, IssuerBody, KeysFetched, Vouches};
-use wire::{IssuerGroups, IssuerLogin, IssuerMfa, IssuerSubject, KeysState, Span};
+use values::Span;
 
 use super::warnings::warnings;
+use crate::messages::{self, IssuerGroups, IssuerLogin, IssuerMfa, IssuerSubject, KeysState};
 use crate::shown;
 
 pub(super) fn show(
@@ -13,7 +14,7 @@ pub(super) fn show(
     IssuerBody { config, keys }: &IssuerBody,
     fetched: KeysFetched,
     review_failure: Option<String>,
-) -> wire::Issuer {
+) -> messages::Issuer {
     let (jwts, fetching) = (config.jwts(), config.fetching());
     let rules = jwts.map(|it| &it.rules);
     let certificates =
@@ -28,7 +29,7 @@ pub(super) fn show(
     });
     let KeysFetched { succeeded_at, by, error, .. } = fetched;
     let options = config.options().clone();
-    wire::Issuer {
+    messages::Issuer {
         name: issuer.name.to_string(),
         kind: issuer.kind.into(),
         url: rules.map(|it| it.url.clone()),
@@ -61,7 +62,7 @@ pub(super) fn show(
         login: jwts
             .and_then(|it| it.login.clone())
             .map(|(client_id, scopes)| IssuerLogin { client_id, scopes }),
-        options: wire::IssuerOptions {
+        options: messages::IssuerOptions {
             require_groups: options.require_groups,
             groups_filter: options.groups_filter.into_iter().collect(),
             require_verified_email: options.require_verified_email,

@@ -1,6 +1,6 @@
 //! Role bindings: what they grant, where they apply, and how they are listed.
 
-use gateway::asks;
+use gateway::requests;
 use model_types::Span;
 use model_types::TokenRole::{Auditor, Officer, Operator, User};
 use pipeline::{Page, Place};
@@ -90,7 +90,7 @@ fn lists_are_filtered_by_subject_and_role_and_paged_by_id() {
         loop {
             let (place, subject) = (Place::Namespace, subject.map(String::from));
             let (found, after) =
-                root.send(&asks::ListBindings { place, subject, role, page }).unwrap().value;
+                root.send(&requests::ListBindings { place, subject, role, page }).unwrap().value;
             listed.extend(found.into_iter().map(|binding| binding.id));
             if after.is_none() {
                 break;
@@ -113,7 +113,7 @@ fn revoking_a_principal_rejects_earlier_jwts_and_keeps_its_bindings() {
     ann.encrypt("k").unwrap();
 
     node.advance(Span(5_000));
-    root.send(&asks::RevokePrincipal { asked: parse(json!({"principal": ann.principal})) })
+    root.send(&requests::RevokePrincipal { asked: parse(json!({"principal": ann.principal})) })
         .unwrap();
     ann.encrypt("k").assert_code("unauthenticated");
     bob.show_self().unwrap();

@@ -1,6 +1,7 @@
 //! `explain`, `who-can` and policy tests must agree with the decisions that requests really get.
 
-use gateway::asks;
+use access_service::messages;
+use gateway::requests;
 use model_types::TokenRole::{Auditor, User};
 use pipeline::Place;
 use serde_json::{Value, json};
@@ -20,9 +21,9 @@ fn users(node: &TestNode) -> [Caller<'_>; 2] {
 }
 
 /// Explains an encryption with the key `k`.
-fn explain(auditor: &Caller<'_>, mut body: Value) -> wire::Explanation {
+fn explain(auditor: &Caller<'_>, mut body: Value) -> messages::Explanation {
     (body["action"], body["key"]) = ("encrypt".into(), "k".into());
-    auditor.send(&asks::Explain { place: on_key("k"), asked: parse(body) }).unwrap().value
+    auditor.send(&requests::Explain { place: on_key("k"), asked: parse(body) }).unwrap().value
 }
 
 #[test]
@@ -91,7 +92,7 @@ fn who_can_lists_subjects_and_marks_those_that_depend_on_a_condition() {
     root.put_policy(Place::Namespace, "mfa", &permit_when(BOB, "encrypt", "context.mfa")).unwrap();
     let check = |context: Value, expected: &[(&str, bool)]| {
         let asked = parse(json!({"action": "encrypt", "key": "k", "context": context}));
-        let found = root.send(&asks::WhoCan { place: on_key("k"), asked }).unwrap().value.subjects;
+        let found = root.send(&requests::WhoCan { place: on_key("k"), asked }).unwrap().value.subjects;
         let mut found: Vec<_> = found.iter().map(|it| (&*it.subject, it.conditional)).collect();
         found.sort_unstable();
         assert_eq!(found, expected);
@@ -109,7 +110,7 @@ fn a_policy_test_reports_the_recorded_calls_that_a_draft_would_change() {
     let ([ann, bob], root) = (users(&node), node.root().namespace_with_key("default"));
     root.bind(Place::Namespace, STAFF, User).unwrap();
     let [allowed, denied] = [&ann, &bob].map(|user| {
-        let request = asks::Encrypt { name: key_name("k"), items: vec![encrypt_item(b"")] };
+        let request = requests::Encrypt { name: key_name("k"), items: vec![encrypt_item(b"")] };
         user.send_audited(&request).1.unwrap()
     });
     // The audit log does not record associated data.
@@ -121,7 +122,7 @@ fn a_policy_test_reports_the_recorded_calls_that_a_draft_would_change() {
         (on_aad, None, 1),
     ] {
         let asked = parse(json!({"put": [{"id": "draft", "text": draft}]}));
-        let report = root.send(&asks::TestPolicy { place: Place::Namespace, asked }).unwrap().value;
+        let report = root.send(&requests::TestPolicy { place: Place::Namespace, asked }).unwrap().value;
         let examples: Vec<_> = report.examples.iter().map(|it| (it.position, &*it.after)).collect();
         assert_eq!(
             (examples, report.undecidable),

@@ -1,9 +1,10 @@
 //! The JWT issuer `corp`, for tests that need users and groups.
 
+use access_service::messages;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crypto::key::{Key, Signed};
-use gateway::asks;
+use gateway::requests;
 use model_types::{Algorithm, Encoding, Scheme};
 use serde_json::{Value, json};
 use service_fixture::{Caller, TestNode, name};
@@ -31,14 +32,16 @@ impl<'n> Issuer<'n> {
     }
 
     /// Puts the issuer with these fields replaced.
-    pub(crate) fn put(&self, changes: &Value) -> Result<wire::Issuer, pipeline::Error> {
+    pub(crate) fn put(&self, changes: &Value) -> Result<messages::Issuer, pipeline::Error> {
         let body = json!({
             "kind": "jwt", "url": URL, "audiences": ["strongroom"], "keys": [self.jwk()],
             "groups": {"claim": "groups"}, "mfa": {"amr": ["mfa"]},
         });
-        let wire::Extended { base: asked, extension: options } =
-            parse(merged(body, changes.clone()));
-        Ok(self.node.root().send(&asks::PutIssuer { name: name("corp"), asked, options })?.value.0)
+        let mut body = merged(body, changes.clone());
+        let options =
+            body.as_object_mut().unwrap().remove("options").map(parse).unwrap_or_default();
+        let asked = parse(body);
+        Ok(self.node.root().send(&requests::PutIssuer { name: name("corp"), asked, options })?.value.0)
     }
 
     /// `user:corp/<subject>`, with a JWT that is valid for ten minutes and has these additional claims.

@@ -1,6 +1,7 @@
 //! The options of issuers, their warnings, and the reasons that `issuer check` gives.
 
-use gateway::asks;
+use access_service::messages;
+use gateway::requests;
 use model_types::Span;
 use serde_json::{Value, json};
 use service_fixture::{Options, Outcome, TestNode, name};
@@ -10,10 +11,10 @@ use crate::support::parse;
 
 /// Also asserts that a real request gets the same verdict.
 #[track_caller]
-fn check(node: &TestNode, jwt: &str) -> wire::CredentialCheck {
-    let request = asks::CheckIssuer { name: name("corp"), credential: parse(json!({"jwt": jwt})) };
+fn check(node: &TestNode, jwt: &str) -> messages::CredentialCheck {
+    let request = requests::CheckIssuer { name: name("corp"), credential: parse(json!({"jwt": jwt})) };
     let result = node.root().send(&request).unwrap().value;
-    assert_eq!(node.root().with_bearer(jwt, "").send(&asks::ShowSelf {}).is_ok(), result.accepted);
+    assert_eq!(node.root().with_bearer(jwt, "").send(&requests::ShowSelf {}).is_ok(), result.accepted);
     result
 }
 
@@ -47,13 +48,13 @@ fn a_check_names_the_cause_of_a_rejection() {
     assert_eq!(check(&node, &ann).principal.unwrap(), "user:corp/ann");
     node.advance(Span(2_000));
     node.root()
-        .send(&asks::RevokePrincipal { asked: parse(json!({"principal": "user:corp/ann"})) })
+        .send(&requests::RevokePrincipal { asked: parse(json!({"principal": "user:corp/ann"})) })
         .unwrap();
     assert_rejected(&node, &ann, "principal revoke");
     let asked = parse(
         json!({"sha256": hex::encode(crypto::sha256(bob.as_bytes())), "until": "2099-01-01T00:00:00Z"}),
     );
-    node.root().send(&asks::RefuseCredential { asked }).unwrap();
+    node.root().send(&requests::RefuseCredential { asked }).unwrap();
     assert_rejected(&node, &bob, "credential refuse");
 }
 
@@ -150,7 +151,7 @@ fn an_issuer_of_format_4_keeps_working_and_gets_a_warning() {
         .assert_error("wrong_state", "format 5");
 
     let deadline = tokio::time::Instant::now() + std::time::Duration::from_mins(1);
-    node.block_on(node.lane().change_cluster(model::SwitchFormat { to: 5 }, deadline)).unwrap();
+    node.block_on(node.pipeline().system.commit(model::SwitchFormat { to: 5 }, deadline)).unwrap();
     assert_eq!(issuer.put(&by_email).unwrap(), before);
     assert!(check(&node, &issuer.jwt("1", json!({"email": "a@corp.test"}))).accepted);
 }

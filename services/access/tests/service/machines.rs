@@ -1,6 +1,6 @@
 //! Machines, their secrets, and the sessions that a login creates.
 
-use gateway::{Shown, asks};
+use gateway::{Shown, requests};
 use model_types::Span;
 use model_types::TokenRole::User;
 use pipeline::{Error, Place};
@@ -22,8 +22,8 @@ fn log_in_with<'n>(
     ttl: Option<Span>,
 ) -> Result<Caller<'n>, Error> {
     let (text, of) = (secret.to_owned().into(), machine.map(String::from));
-    let shown = Shown { method: wire::LoginMethod::Machine, text, of, ttl };
-    let (session, token) = caller.send(&asks::Login { shown, recipient: None })?.value;
+    let shown = Shown { method: values::LoginMethod::Machine, text, of, ttl };
+    let (session, token) = caller.send(&requests::Login { shown, recipient: None })?.value;
     Ok(caller.with_bearer(&text_of(&token), &session.principal))
 }
 
@@ -42,9 +42,9 @@ fn a_session_has_the_roles_of_its_machine_until_it_logs_out() {
     root.bind(Place::Namespace, &machine.principal, User).unwrap();
     session.encrypt("k").unwrap();
 
-    session.send(&asks::Logout {}).unwrap();
+    session.send(&requests::Logout {}).unwrap();
     session.encrypt("k").assert_code("unauthenticated");
-    root.send(&asks::Logout {}).assert_code("invalid_argument");
+    root.send(&requests::Logout {}).assert_code("invalid_argument");
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn concurrent_logins_use_a_secret_exactly_as_often_as_it_allows() {
     codes.sort_unstable();
     assert_eq!(codes[..3], ["ok"; 3]);
     assert_eq!(codes[3..], ["unauthenticated"; 3]);
-    assert_eq!(root.send(&asks::ShowMachine { name: name("m") }).unwrap().value.secrets, []);
+    assert_eq!(root.send(&requests::ShowMachine { name: name("m") }).unwrap().value.secrets, []);
 }
 
 #[test]
@@ -81,7 +81,7 @@ fn a_secret_expires_after_its_ttl_or_after_one_day() {
 fn a_session_lasts_as_requested_but_no_longer_than_its_machine_allows() {
     let node = TestNode::start();
     let root = node.root();
-    root.send(&asks::CreateMachine { new: parse(json!({"name": "m", "session_ttl": "10m"})) })
+    root.send(&requests::CreateMachine { new: parse(json!({"name": "m", "session_ttl": "10m"})) })
         .unwrap();
     let (_, secret) = root.create_secret("m", json!({})).unwrap();
     for (requested, minutes) in [(None, 10), (Some(2), 2), (Some(30), 10)] {
@@ -99,7 +99,7 @@ fn logins_and_sessions_need_a_source_that_machine_and_secret_both_allow() {
     let node = TestNode::start();
     let root = node.root();
     let new = parse(json!({"name": "m", "source": ["192.0.2.0/24"]}));
-    root.send(&asks::CreateMachine { new }).unwrap();
+    root.send(&requests::CreateMachine { new }).unwrap();
     let options = json!({"source": ["192.0.2.0/28", "198.51.100.0/24"]});
     let (_, secret) = root.create_secret("m", options).unwrap();
     let session = log_in(&root, &secret).unwrap();
@@ -126,7 +126,7 @@ fn revoking_a_secret_or_a_machine_ends_its_sessions() {
             log_in(&root, secret).assert_code(expected);
         }
     };
-    root.send(&asks::RevokeMachineSecret { name: name("m"), id }).unwrap();
+    root.send(&requests::RevokeMachineSecret { name: name("m"), id }).unwrap();
     check(["unauthenticated", "ok"]);
     root.revoke_machine("m").unwrap();
     check(["unauthenticated"; 2]);
@@ -142,7 +142,7 @@ fn invalid_machines_and_secrets_are_rejected() {
     root.create_machine("m").unwrap();
     root.create_machine("m").assert_code("already_exists");
     root.create_machine("two words").assert_error("invalid_argument", "`name`");
-    root.send(&asks::CreateMachine { new: parse(json!({"name": "n", "session_ttl": "61m"})) })
+    root.send(&requests::CreateMachine { new: parse(json!({"name": "n", "session_ttl": "61m"})) })
         .assert_error("invalid_argument", "`session_ttl`");
     root.create_secret("absent", json!({})).assert_code("not_found");
     for (options, field) in [

@@ -1,6 +1,7 @@
 //! Namespaces: isolation, quotas, freezing and deletion.
 
-use gateway::{ClusterSettingsPatch, DecryptItem, KeyFilter, asks};
+use access_service::messages;
+use gateway::{ClusterSettingsPatch, DecryptItem, KeyFilter, requests};
 use model_types::TokenRole::{self, Admin, Auditor, Officer, User};
 use model_types::{Span, State};
 use pipeline::{Error, Place};
@@ -9,14 +10,14 @@ use service_fixture::{
     Caller, Outcome, PLAINTEXT, TestNode, first_page, key_name, new_key, plaintext_of, single,
 };
 use trust::Loosening;
-use wire::NamespaceState;
+use values::NamespaceState;
 
 use crate::support::{AccessRequests, forbid, parse};
 
 const TENANT: [TokenRole; 4] = [Officer, User, Auditor, Admin];
 
-fn update(caller: &Caller<'_>, patch: Value) -> Result<wire::Namespace, Error> {
-    caller.send(&asks::UpdateNamespace { patch: parse(patch) }).map(|updated| updated.value)
+fn update(caller: &Caller<'_>, patch: Value) -> Result<messages::Namespace, Error> {
+    caller.send(&requests::UpdateNamespace { patch: parse(patch) }).map(|updated| updated.value)
 }
 
 #[test]
@@ -30,7 +31,7 @@ fn a_tenant_sees_and_uses_only_its_own_namespace() {
     }
     a.decrypt("k", &b.encrypt("k").unwrap().bytes).assert_code("cryptographic_failure");
     for (caller, expected) in [(&tenant, &["a"][..]), (&a, &["a", "b", "default"])] {
-        let (listed, _) = caller.send(&asks::ListNamespaces { page: first_page(9) }).unwrap().value;
+        let (listed, _) = caller.send(&requests::ListNamespaces { page: first_page(9) }).unwrap().value;
         assert_eq!(listed.iter().map(|it| &it.name).collect::<Vec<_>>(), expected);
     }
 }
@@ -43,7 +44,7 @@ fn concurrent_requests_fill_each_quota_exactly() {
         "keys": 3, "versions_per_key": 4, "tokens": 3, "machines": 3, "policies": 3, "bindings": 3,
     });
     let new = parse(json!({"name": "a", "quotas": quotas}));
-    node.root().send(&asks::CreateNamespace { new }).unwrap();
+    node.root().send(&requests::CreateNamespace { new }).unwrap();
     let root = &node.root().in_namespace("a");
     root.create_key(new_key("first")).unwrap();
     let subjects: Vec<_> =
@@ -98,7 +99,7 @@ fn concurrent_requests_fill_each_quota_exactly() {
             create(quota, 7).assert_code("quota_exceeded");
         }
     }
-    let shown = root.send(&asks::ShowNamespace {}).unwrap().value;
+    let shown = root.send(&requests::ShowNamespace {}).unwrap().value;
     let full = json!({"keys": 3, "tokens": 3, "machines": 3, "policies": 3, "bindings": 3});
     assert_eq!((json!(shown.counts), json!(shown.quotas)), (full, quotas));
     // Replacing a policy needs no capacity.
@@ -140,10 +141,10 @@ fn a_frozen_namespace_allows_revocations_but_no_uses_or_other_changes() {
     let (tenant, roleless) = (root.create_token(&TENANT).unwrap(), root.create_token(&[]).unwrap());
     let ciphertext = tenant.encrypt("k").unwrap().bytes;
 
-    assert_eq!(tenant.send(&asks::FreezeNamespace {}).unwrap().value.state, NamespaceState::Frozen);
+    assert_eq!(tenant.send(&requests::FreezeNamespace {}).unwrap().value.state, NamespaceState::Frozen);
     for caller in [&tenant, &root] {
         let items = vec![DecryptItem { ciphertext: ciphertext.clone(), ..DecryptItem::default() }];
-        caller.send(&asks::DecryptAny { items, recipients: Vec::new() }).assert_code("frozen");
+        caller.send(&requests::DecryptAny { items, recipients: Vec::new() }).assert_code("frozen");
         caller.rotate("k").assert_code("frozen");
     }
     tenant.create_child(&[]).assert_code("frozen");
@@ -152,10 +153,10 @@ fn a_frozen_namespace_allows_revocations_but_no_uses_or_other_changes() {
     tenant.revoke_token(&roleless).unwrap();
 
     // A stolen token of the tenant's admin must not be able to end the freeze.
-    tenant.send(&asks::ThawNamespace {}).assert_code("forbidden");
-    assert_eq!(root.send(&asks::ThawNamespace {}).unwrap().value.state, NamespaceState::Active);
+    tenant.send(&requests::ThawNamespace {}).assert_code("forbidden");
+    assert_eq!(root.send(&requests::ThawNamespace {}).unwrap().value.state, NamespaceState::Active);
     let items = vec![DecryptItem { ciphertext, ..DecryptItem::default() }];
-    let decrypted = single(tenant.send(&asks::DecryptAny { items, recipients: Vec::new() }));
+    let decrypted = single(tenant.send(&requests::DecryptAny { items, recipients: Vec::new() }));
     assert_eq!(plaintext_of(&decrypted.unwrap()), PLAINTEXT);
 }
 
@@ -167,10 +168,10 @@ fn only_an_empty_namespace_can_be_deleted_and_its_name_stays_reserved() {
     patch.consent = Some(node.consent(Loosening::MinDestructionAfter(Span(0))));
     node.update_settings(patch);
     let root = node.root().namespace_with_key("a");
-    let delete = || root.send(&asks::DeleteNamespace {});
+    let delete = || root.send(&requests::DeleteNamespace {});
 
     delete().assert_code("wrong_state");
-    root.send(&asks::ScheduleKeyDestruction { name: key_name("k"), after: None, force: false })
+    root.send(&requests::ScheduleKeyDestruction { name: key_name("k"), after: None, force: false })
         .unwrap();
     node.advance(Span(1));
     assert_eq!(root.show_key("k").unwrap().key.state.word(), State::Destroyed);
@@ -184,15 +185,15 @@ fn only_an_empty_namespace_can_be_deleted_and_its_name_stays_reserved() {
     // A binding does not prevent the deletion, and has no effect afterwards.
     let auditor = root.create_namespace("b").create_token(&[]).unwrap().in_namespace("a");
     root.bind(Place::Namespace, &auditor.principal, Auditor).unwrap();
-    auditor.send(&asks::ShowNamespace {}).unwrap();
+    auditor.send(&requests::ShowNamespace {}).unwrap();
     delete().unwrap();
     for (caller, expected) in [(&root, "not_found"), (&auditor, "forbidden")] {
-        caller.send(&asks::ShowNamespace {}).assert_code(expected);
-        let list = asks::ListKeys { filter: KeyFilter::default(), page: first_page(9) };
+        caller.send(&requests::ShowNamespace {}).assert_code(expected);
+        let list = requests::ListKeys { filter: KeyFilter::default(), page: first_page(9) };
         caller.send(&list).assert_code(expected);
         caller.show_key("k").assert_code(expected);
     }
     let new = parse(json!({"name": "a"}));
-    node.root().send(&asks::CreateNamespace { new }).assert_code("already_exists");
-    assert!(node.root().send(&asks::DeleteNamespace {}).is_err(), "`default` must be permanent");
+    node.root().send(&requests::CreateNamespace { new }).assert_code("already_exists");
+    assert!(node.root().send(&requests::DeleteNamespace {}).is_err(), "`default` must be permanent");
 }

@@ -1,6 +1,6 @@
 //! Policies: what their conditions see, how they combine, and how they are validated and stored.
 
-use gateway::{DecryptItem, ExportItem, NewKey, ReencryptItem, asks};
+use gateway::{DecryptItem, ExportItem, NewKey, ReencryptItem, requests};
 use model::{Edit, KeyPatch, LifePatch};
 use model_types::TokenRole::{Officer, User};
 use model_types::{Algorithm, Export, Label, Purpose, Span};
@@ -36,7 +36,7 @@ fn a_condition_on_a_label_follows_each_change_of_the_key() {
     for team in [Some("a"), Some("b"), Some("a"), None] {
         let label = (Label::name("team").unwrap(), team.map(|it| Label::value(it).unwrap()));
         let patch = KeyPatch { labels: [label].into(), ..KeyPatch::default() };
-        root.send(&asks::UpdateKey {
+        root.send(&requests::UpdateKey {
             name: key_name("k"),
             patch,
             life: LifePatch::default(),
@@ -54,7 +54,7 @@ fn a_condition_on_associated_data_is_evaluated_for_each_item_of_a_batch() {
     let (own, other): (&[u8], &[u8]) = (br#"{"tenant":"a"}"#, br#"{"tenant":"b"}"#);
     let encrypt = |batch: &[&[u8]]| {
         let items = batch.iter().map(|aad| encrypt_item(aad)).collect();
-        caller.send(&asks::Encrypt { name: key_name("k"), items })
+        caller.send(&requests::Encrypt { name: key_name("k"), items })
     };
     for condition in [
         r#"context has aad && context.aad like "*\"a\"*""#,
@@ -97,7 +97,7 @@ fn a_cached_decision_does_not_outlast_a_time_condition() {
     let node = TestNode::start();
     let (root, caller) = setup(&node);
     let end = node.now().plus(Span(3_000));
-    let condition = format!(r#"context.now < datetime("{}")"#, wire::Time(end.0));
+    let condition = format!(r#"context.now < datetime("{}")"#, values::Time(end.0));
     permit_only_when(&root, &caller, "encrypt", &condition);
     // Only the node's clock moves: no record changes that could invalidate the cache.
     for (step, expected) in [(0, "ok"), (2_999, "ok"), (1, "forbidden")] {
@@ -151,7 +151,7 @@ fn reencryption_needs_a_permission_on_each_of_its_keys() {
     let reencrypt = |to: &str| {
         let items =
             vec![ReencryptItem { from: item.clone(), to_key: Some(to.into()), to_aad: None }];
-        single(caller.send(&asks::Reencrypt { name: key_name("k"), items }))
+        single(caller.send(&requests::Reencrypt { name: key_name("k"), items }))
     };
     for (from, to, expected) in [
         ("reencrypt_from", "reencrypt_to", "ok"),
@@ -170,7 +170,7 @@ fn reencryption_needs_a_permission_on_each_of_its_keys() {
     assert_eq!(reencrypt("to").unwrap_err(), reencrypt("absent").unwrap_err());
     for ciphertext in [ciphertext, b"not a ciphertext".to_vec()] {
         let items = vec![DecryptItem { ciphertext, ..DecryptItem::default() }];
-        let result = single(caller.send(&asks::DecryptAny { items, recipients: Vec::new() }));
+        let result = single(caller.send(&requests::DecryptAny { items, recipients: Vec::new() }));
         assert_eq!(result.unwrap_err(), Error::Cryptographic);
     }
 }
@@ -186,10 +186,10 @@ fn every_form_of_export_needs_a_policy_because_no_role_includes_it() {
         let export = |under| {
             let item = ExportItem { version: None, format: None, accept_compromised: false };
             caller
-                .send(&asks::ExportKey { name: key_name("k"), item, recipient: None, under })
+                .send(&requests::ExportKey { name: key_name("k"), item, recipient: None, under })
                 .code()
         };
-        let backup = caller.send(&asks::BackUpKey { name: key_name("k"), recipient: None });
+        let backup = caller.send(&requests::BackUpKey { name: key_name("k"), recipient: None });
         [export(None), export(Some((key_name("w"), None))), backup.code()]
     };
     for (on_exported, on_wrapping, expected) in [
@@ -210,7 +210,7 @@ fn a_policy_only_key_ignores_roles_and_wider_permits_but_not_wider_forbids() {
     let (root, caller) = setup(&node);
     let set_policy_only = |caller: &Caller<'_>, value| {
         let life = LifePatch { policy_only: Edit::Set(value), ..LifePatch::default() };
-        caller.send(&asks::UpdateKey {
+        caller.send(&requests::UpdateKey {
             name: key_name("k"),
             patch: KeyPatch::default(),
             life,
@@ -225,7 +225,7 @@ fn a_policy_only_key_ignores_roles_and_wider_permits_but_not_wider_forbids() {
     root.rotate("k").assert_code("forbidden");
     set_policy_only(&root, false).assert_code("forbidden");
     root.show_key("k").unwrap();
-    root.dry_run().send(&asks::DisableKey { name: key_name("k") }).assert_code("dry_run");
+    root.dry_run().send(&requests::DisableKey { name: key_name("k") }).assert_code("dry_run");
 
     let both = permit(&caller.principal, "encrypt") + &permit(&caller.principal, "update_key");
     root.put_policy(on_key("k"), "p", &both).unwrap();
@@ -256,7 +256,7 @@ fn an_invalid_policy_is_rejected_with_the_offset_of_the_mistake() {
         let range = start..=start + mistake.len();
         assert!(errors.iter().any(|(at, _)| range.contains(&(*at as usize))), "{text}: {errors:?}");
     }
-    root.send(&asks::ShowPolicy { place: Place::Namespace, id: name("bad") })
+    root.send(&requests::ShowPolicy { place: Place::Namespace, id: name("bad") })
         .assert_code("not_found");
     root.put_policy(on_key("absent"), "p", &format!("{head};")).assert_code("not_found");
 }
@@ -295,7 +295,7 @@ fn policy_writes_honour_revisions_idempotency_keys_and_dry_runs() {
             .delete_policy(place.clone(), "p")
             .assert_code("revision_mismatch");
         put(root.dry_run(), &old).assert_code("dry_run");
-        let shown = root.send(&asks::ShowPolicy { place: place.clone(), id: name("p") });
+        let shown = root.send(&requests::ShowPolicy { place: place.clone(), id: name("p") });
         assert_eq!(shown.unwrap().value, second);
 
         // A caller who read the deleted policy must not overwrite a new one with the same id.
@@ -341,7 +341,7 @@ fn names_that_match_nothing_cause_a_warning_at_put_and_at_show() {
         let warnings = root.put_policy(Place::Namespace, "p", &text).unwrap().warnings;
         assert_eq!(warnings.len(), expected.iter().len(), "{text}: {warnings:?}");
         assert!(expected.is_none_or(|it| warnings[0].message.contains(it)), "{text}: {warnings:?}");
-        let shown = root.send(&asks::ShowPolicy { place: Place::Namespace, id: name("p") });
+        let shown = root.send(&requests::ShowPolicy { place: Place::Namespace, id: name("p") });
         assert_eq!(shown.unwrap().value.warnings, warnings);
     }
     for (namespace, count) in [("default", 0), ("shop", 1)] {

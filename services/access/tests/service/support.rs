@@ -1,6 +1,7 @@
 //! Shorthands for the requests of the access service.
 
-use gateway::asks;
+use access_service::messages;
+use gateway::requests;
 use model_types::{BindingId, Export, TokenId, TokenRole};
 use pipeline::{Error, Place};
 use serde::de::DeserializeOwned;
@@ -14,11 +15,16 @@ pub(crate) trait AccessRequests: Sized {
     /// Creates a token whose roles are bound at the cluster.
     fn cluster_token(&self, roles: &[TokenRole]) -> Self;
     fn revoke_token(&self, holder: &Self) -> Result<(), Error>;
-    fn show_self(&self) -> Result<wire::Caller, Error>;
-    fn bind(&self, place: Place, subject: &str, role: TokenRole) -> Result<wire::Binding, Error>;
-    fn unbind(&self, place: Place, binding: &wire::Binding) -> Result<(), Error>;
+    fn show_self(&self) -> Result<messages::Caller, Error>;
+    fn bind(
+        &self,
+        place: Place,
+        subject: &str,
+        role: TokenRole,
+    ) -> Result<messages::Binding, Error>;
+    fn unbind(&self, place: Place, binding: &messages::Binding) -> Result<(), Error>;
     fn delete_policy(&self, place: Place, id: &str) -> Result<(), Error>;
-    fn create_machine(&self, machine: &str) -> Result<wire::Machine, Error>;
+    fn create_machine(&self, machine: &str) -> Result<messages::Machine, Error>;
     fn revoke_machine(&self, machine: &str) -> Result<(), Error>;
     /// Returns the id and the text of the secret.
     fn create_secret(&self, machine: &str, options: Value) -> Result<(TokenId, String), Error>;
@@ -47,39 +53,44 @@ impl AccessRequests for Caller<'_> {
     }
 
     fn revoke_token(&self, holder: &Self) -> Result<(), Error> {
-        self.send(&asks::RevokeToken { id: token_id(holder) }).map(drop)
+        self.send(&requests::RevokeToken { id: token_id(holder) }).map(drop)
     }
 
-    fn show_self(&self) -> Result<wire::Caller, Error> {
-        self.send(&asks::ShowSelf {}).map(|seen| seen.value)
+    fn show_self(&self) -> Result<messages::Caller, Error> {
+        self.send(&requests::ShowSelf {}).map(|seen| seen.value)
     }
 
-    fn bind(&self, place: Place, subject: &str, role: TokenRole) -> Result<wire::Binding, Error> {
-        let new = wire::CreateBinding { subject: subject.into(), role };
-        self.send(&asks::CreateBinding { place, new }).map(|created| created.value)
+    fn bind(
+        &self,
+        place: Place,
+        subject: &str,
+        role: TokenRole,
+    ) -> Result<messages::Binding, Error> {
+        let new = messages::CreateBinding { subject: subject.into(), role };
+        self.send(&requests::CreateBinding { place, new }).map(|created| created.value)
     }
 
-    fn unbind(&self, place: Place, binding: &wire::Binding) -> Result<(), Error> {
+    fn unbind(&self, place: Place, binding: &messages::Binding) -> Result<(), Error> {
         let id = BindingId::parse(&binding.id).unwrap();
-        self.send(&asks::DeleteBinding { place, id }).map(drop)
+        self.send(&requests::DeleteBinding { place, id }).map(drop)
     }
 
     fn delete_policy(&self, place: Place, id: &str) -> Result<(), Error> {
-        self.send(&asks::DeletePolicy { place, id: name(id) }).map(drop)
+        self.send(&requests::DeletePolicy { place, id: name(id) }).map(drop)
     }
 
-    fn create_machine(&self, machine: &str) -> Result<wire::Machine, Error> {
+    fn create_machine(&self, machine: &str) -> Result<messages::Machine, Error> {
         let new = parse(json!({"name": machine}));
-        self.send(&asks::CreateMachine { new }).map(|created| created.value)
+        self.send(&requests::CreateMachine { new }).map(|created| created.value)
     }
 
     fn revoke_machine(&self, machine: &str) -> Result<(), Error> {
-        self.send(&asks::RevokeMachine { name: name(machine) }).map(drop)
+        self.send(&requests::RevokeMachine { name: name(machine) }).map(drop)
     }
 
     fn create_secret(&self, machine: &str, options: Value) -> Result<(TokenId, String), Error> {
         let request =
-            asks::CreateMachineSecret { name: name(machine), new: parse(options), recipient: None };
+            requests::CreateMachineSecret { name: name(machine), new: parse(options), recipient: None };
         let (id, secret) = self.send(&request)?.value;
         Ok((id, text_of(&secret)))
     }

@@ -1,6 +1,6 @@
 //! Tokens and child tokens: validation, expiry, renewal and revocation.
 
-use gateway::asks;
+use gateway::requests;
 use model_types::TokenRole::{Admin, Officer, Operator, User};
 use model_types::limits::TOKEN_NAME_MAX;
 use model_types::{Span, Time};
@@ -13,12 +13,12 @@ use crate::support::{AccessRequests, forbid, parse, token_id};
 const HOUR: Span = Span::from_hours(1);
 
 fn token_for_an_hour<'n>(creator: &Caller<'n>) -> Caller<'n> {
-    creator.create_token_with(&[], |request| request.new.ttl = Some(wire::Span(HOUR.0))).unwrap()
+    creator.create_token_with(&[], |request| request.new.ttl = Some(values::Span(HOUR.0))).unwrap()
 }
 
 /// Returns the new expiry time.
 fn renew(caller: &Caller<'_>, holder: &Caller<'_>, ttl: Option<Span>) -> Result<Time, Error> {
-    let request = asks::RenewToken { id: token_id(holder), ttl: ttl.map(|it| wire::Span(it.0)) };
+    let request = requests::RenewToken { id: token_id(holder), ttl: ttl.map(|it| values::Span(it.0)) };
     caller.send(&request).map(|renewed| Time(renewed.value.expires_at.unwrap().0))
 }
 
@@ -32,7 +32,7 @@ fn invalid_requests_are_rejected_with_the_name_of_the_field() {
         (json!({"name": "t", "ttl": "0s"}), "`ttl`"),
         (json!({"name": "t", "source": ["192.0.2.0/24", "nowhere"]}), "`source[1]`"),
     ] {
-        let request = asks::CreateToken { new: parse(body), is_confined: true };
+        let request = requests::CreateToken { new: parse(body), is_confined: true };
         node.root().send(&request).assert_error("invalid_argument", field);
     }
     node.root().create_token(&[Operator]).assert_error("invalid_argument", "`operator`");
@@ -181,7 +181,7 @@ fn pages_list_each_token_of_the_namespace_once() {
     for size in [1, 3, 4, 6, 7] {
         let (mut listed, mut page) = (Vec::new(), first_page(size));
         loop {
-            let request = asks::ListTokens { kind: wire::TokenKind::Token, page };
+            let request = requests::ListTokens { kind: values::TokenKind::Token, page };
             let (tokens, after) = root.send(&request).unwrap().value;
             assert!((1..=size).contains(&tokens.len()));
             listed.extend(tokens.into_iter().map(|token| token.id));

@@ -8,12 +8,12 @@ use outbound::{Batch, Outlet, Record, SinkSecrets, Undelivered};
 use pipeline::Error;
 use raft_store::{Stretch, Unheld};
 use tokio::time::sleep;
-use wire::AuditEntry;
+use values::AuditEntry;
 
 use super::{filter, options};
 use crate::ledger::Ledger;
-use crate::messages::Outside;
 use crate::metrics::SINK_MISSED;
+use crate::peer_protocol::Outside;
 use crate::workers::{Attempts, Failure, LOOK};
 
 /// A batch ends with the record that passes this. As OTLP it is still below the MiB that nginx takes.
@@ -91,11 +91,14 @@ impl Delivery {
         let (records, end) = if gone.is_empty() {
             self.read(size).await?
         } else {
-            (vec![Record::gap(gone.clone(), wire::Time(head.end.at.0))], gone.end)
+            (vec![Record::gap(gone.clone(), values::Time(head.end.at.0))], gone.end)
         };
         if !records.is_empty() {
-            let batch =
-                Batch { origin: log.origin(), node: self.ledger.lane.node().name.clone(), records };
+            let batch = Batch {
+                origin: log.origin(),
+                node: self.ledger.local.node().name.clone(),
+                records,
+            };
             let missed = self.send(batch).await?.min(end - first).max(gone.end - first);
             if missed > 0 {
                 SINK_MISSED.add(missed);

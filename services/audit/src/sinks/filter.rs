@@ -5,7 +5,9 @@ use model::SinkFilter;
 use model_types::limits::SINK_TEXT_MAX;
 use model_types::text::is_plain_line;
 use pipeline::Error;
-use wire::Patch;
+use values::Patch;
+
+use crate::messages;
 
 pub(super) fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
     let has = |words: &[String], word: &str| words.is_empty() || words.iter().any(|it| it == word);
@@ -25,7 +27,7 @@ pub(super) fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
 
 pub(super) fn patched(
     old: SinkFilter,
-    patch: &Patch<wire::SinkFilter>,
+    patch: &Patch<messages::SinkFilter>,
 ) -> Result<SinkFilter, Error> {
     let patch = match patch {
         Patch::Keep => return Ok(old),
@@ -39,10 +41,10 @@ pub(super) fn patched(
         outcomes: words("outcome", old.outcomes, &patch.outcome)?,
     };
     if filter.outcomes.iter().any(|word| !Outcome::WORDS.contains(&word.as_str())) {
-        return Err(Error::Invalid(format!(
-            "`filter.outcome`: expected some of {}",
-            Outcome::WORDS.join(", ")
-        )));
+        return Err(Error::invalid_field(
+            "filter.outcome",
+            format!("`filter.outcome`: expected some of {}", Outcome::WORDS.join(", ")),
+        ));
     }
     Ok(filter)
 }
@@ -53,9 +55,12 @@ fn words(field: &str, old: Vec<String>, patch: &Patch<String>) -> Result<Vec<Str
     let is_word =
         |word: &String| !word.is_empty() && word.bytes().all(|byte| byte.is_ascii_graphic());
     if text.len() > SINK_TEXT_MAX || !words.iter().all(is_word) {
-        return Err(Error::Invalid(format!(
-            "`filter.{field}` must be words with commas between them, at most {SINK_TEXT_MAX} bytes"
-        )));
+        return Err(Error::invalid_field(
+            &format!("filter.{field}"),
+            format!(
+                "`filter.{field}` must be words with commas between them, at most {SINK_TEXT_MAX} bytes"
+            ),
+        ));
     }
     Ok(words)
 }
@@ -64,9 +69,12 @@ fn principals(old: Vec<String>, patch: &Patch<String>) -> Result<Vec<String>, Er
     let Patch::Set(text) = patch else { return words("principal", old, patch) };
     let all = join_principals(text.split(','));
     if text.len() > SINK_TEXT_MAX || all.iter().any(|it| it.is_empty() || !is_plain_line(it)) {
-        return Err(Error::Invalid(format!(
-            "`filter.principal` must be principals with commas between them, at most {SINK_TEXT_MAX} bytes"
-        )));
+        return Err(Error::invalid_field(
+            "filter.principal",
+            format!(
+                "`filter.principal` must be principals with commas between them, at most {SINK_TEXT_MAX} bytes"
+            ),
+        ));
     }
     Ok(all)
 }
@@ -95,9 +103,9 @@ pub(super) fn join_principals<'a>(pieces: impl Iterator<Item = &'a str>) -> Vec<
     all.iter().map(|principal| principal.trim_end().to_owned()).collect()
 }
 
-pub(super) fn shown(filter: &SinkFilter) -> Option<wire::SinkFilter> {
+pub(super) fn shown(filter: &SinkFilter) -> Option<messages::SinkFilter> {
     let text = |words: &[String]| (!words.is_empty()).then(|| words.join(",")).into();
-    (*filter != SinkFilter::default()).then(|| wire::SinkFilter {
+    (*filter != SinkFilter::default()).then(|| messages::SinkFilter {
         key: text(&filter.keys),
         principal: text(&filter.principals),
         action: text(&filter.actions),

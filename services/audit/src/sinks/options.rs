@@ -5,9 +5,10 @@ use model_types::Revision;
 use model_types::limits::{KEEP_MAX, ROTATE_BYTES_MIN, SINK_TEXT_MAX};
 use outbound::{LogFile, Outlet, Remote, Unfit, Url};
 use pipeline::Error;
-use wire::{Patch, SinkKind, SinkOptions, SinkOptionsPatch, SinkTransport, SyslogFraming};
+use values::{Patch, SinkKind, SyslogFraming};
 
 use crate::ledger::Options;
+use crate::messages::{SinkOptions, SinkOptionsPatch, SinkTransport};
 
 const ROTATE_BYTES: u64 = 100 << 20;
 const KEEP: u32 = 5;
@@ -27,7 +28,7 @@ pub(super) fn names(kind: SinkKind) -> &'static [&'static str] {
 }
 
 pub(super) fn invalid(option: &str, why: impl std::fmt::Display) -> Error {
-    Error::Invalid(format!("`options.{option}` {why}"))
+    Error::invalid_field(&format!("options.{option}"), format!("`options.{option}` {why}"))
 }
 
 pub(super) fn patched(
@@ -77,7 +78,10 @@ pub(super) fn patched(
         keep.over(old.keep).unwrap_or(KEEP),
     );
     if kind != SinkKind::Syslog && !transport.framing.is_keep() {
-        return Err(Error::Invalid(format!("`transport.framing` is not for the kind {kind}")));
+        return Err(Error::invalid_field(
+            "transport.framing",
+            format!("`transport.framing` is not for the kind {kind}"),
+        ));
     }
     let framing = transport.framing.over(old_transport.framing.over(None));
     let old_header = sink.and_then(header_name);
@@ -130,7 +134,7 @@ fn patched_header(
     } else {
         return Ok(has_value.then_some(name));
     };
-    Err(Error::Invalid(format!("`transport.header` {rule}")))
+    Err(Error::invalid_field("transport.header", format!("`transport.header` {rule}")))
 }
 
 pub(super) fn check_length(option: &str, text: &str) -> Result<(), Error> {

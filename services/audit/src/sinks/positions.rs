@@ -10,8 +10,8 @@ use pipeline::Error;
 
 use super::delivery::deliver;
 use crate::ledger::{Ledger, lock, soon};
-use crate::messages::Message;
 use crate::metrics::{SINK_LAG, SINKS_FAILING};
+use crate::peer_protocol::Message;
 use crate::workers::{LOOK, Workers};
 
 /// How far this node has got with each sink, by [`Sink::positioned`].
@@ -63,10 +63,10 @@ impl Ledger {
         };
         let moves: Vec<_> =
             self.read(|view| view::sinks(view))?.into_iter().filter_map(moved).collect();
-        match self.lane.leader().filter(|_| !moves.is_empty()) {
+        match self.local.leader().filter(|_| !moves.is_empty()) {
             None => Ok(()),
-            Some(leader) if leader == self.lane.node_id() => {
-                self.lane.change_cluster(MoveSinks(moves), soon()).await
+            Some(leader) if leader == self.local.node_id() => {
+                self.system.commit(MoveSinks(moves), soon()).await
             }
             Some(leader) => self
                 .ask(leader, &Message::Written(moves))
@@ -89,12 +89,12 @@ impl Ledger {
         if !(1..=SINKS_MAX).contains(&moves.len()) || self.is_early(from, "positions") {
             return Err(Error::Invalid("these are not its positions".into()));
         }
-        self.lane.change_cluster(MoveSinks(moves), soon()).await
+        self.system.commit(MoveSinks(moves), soon()).await
     }
 
     /// `None` if another node sends to it.
     fn sender(&self, sink: &Sink) -> Option<Sender> {
-        Some(sink.destination.sender(self.lane.node_id()))
-            .filter(|it| *it != Sender::Leader || self.lane.is_leader())
+        Some(sink.destination.sender(self.local.node_id()))
+            .filter(|it| *it != Sender::Leader || self.local.is_leader())
     }
 }

@@ -7,10 +7,11 @@ use crypto::SecretBytes;
 use model::{Destination, Sink};
 use outbound::SinkSecrets;
 use pipeline::Error;
-use wire::{Patch, SecretText, SinkKind, SinkOptionsPatch};
+use values::{Patch, SecretText, SinkKind};
 
 use super::options::{check_length, header_name, invalid};
 use crate::ledger::Ledger;
+use crate::messages::SinkOptionsPatch;
 
 impl Ledger {
     pub(crate) async fn sink_secrets(&self, sink: &Sink) -> Result<SinkSecrets, Error> {

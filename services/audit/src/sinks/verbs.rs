@@ -3,32 +3,33 @@
 use model::{DeleteSink, PutSink, Reject, Sink, SinkFilter, view};
 use model_types::Revision;
 use pipeline::{
-    ChangeCluster, Changed, Error, Invocation, Page, Permit, ReadSinks, Seen, Sight, TRIES,
+    ChangeCluster, Changed, EntityKind, Error, Invocation, Page, Permit, ReadSinks, Seen, Sight,
 };
 use transport::BoxFuture;
-use wire::{CreateSink, SinkKind, SinkOptionsPatch, SinkTransport, UpdateSink};
+use values::SinkKind;
 
 use super::{filter, options};
 use crate::ledger::{Ledger, lock};
-use crate::messages::Outside;
+use crate::messages::{self, CreateSink, SinkOptionsPatch, SinkTransport, UpdateSink};
+use crate::peer_protocol::Outside;
 
 const ID_MAX: usize = 63;
 
-type Putting<'a> = BoxFuture<'a, Result<Changed<wire::Sink>, Error>>;
+type Putting<'a> = BoxFuture<'a, Result<Changed<messages::Sink>, Error>>;
 
 impl Ledger {
     pub async fn create_sink(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         new: &CreateSink,
         transport: &SinkTransport,
-    ) -> Result<Changed<wire::Sink>, Error> {
-        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
+    ) -> Result<Changed<messages::Sink>, Error> {
+        let permit = self.requests.authorize::<ChangeCluster>(invocation).await?;
         self.log()?;
         let put = PutSink {
             id: match &new.id {
                 Some(id) => checked_id(id)?,
-                None => hex::encode(self.lane.seams().id()?),
+                None => hex::encode(self.local.seams().id()?),
             },
             replaces: None,
             destination: options::patched(new.kind, None, &new.options, transport)?,
@@ -42,13 +43,13 @@ impl Ledger {
 
     pub async fn update_sink(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         id: &str,
         patch: &UpdateSink,
         transport: &SinkTransport,
-    ) -> Result<Changed<wire::Sink>, Error> {
+    ) -> Result<Changed<messages::Sink>, Error> {
         let (permit, Seen { value: old, .. }) =
-            self.lane.facts(invocation, |view| find(view, id)).await?;
+            self.requests.decide(invocation, |view| find(view, id)).await?;
         let (kind, _) = options::shown(old.destination.clone());
         let put = PutSink {
             id: old.id.clone(),
@@ -64,8 +65,8 @@ impl Ledger {
 
     fn put_sink<'a>(
         &'a self,
-        invocation: &'a Invocation,
-        mut permit: Permit<ChangeCluster>,
+        invocation: &'a mut Invocation,
+        permit: Permit<ChangeCluster>,
         mut put: PutSink,
         (kind, given): (SinkKind, &'a SinkOptionsPatch),
         old: Option<&'a Sink>,
@@ -76,48 +77,49 @@ impl Ledger {
             let has_secret = put.secret.is_some() || secret.value().is_some();
             options::outlet(&self.options, &put.destination, has_secret, Revision::default())
                 .map_err(|why| options::invalid(options::names(kind)[0], why))?;
-            for _ in 0..TRIES {
-                if let Some(secret) = secret.value() {
-                    (put.secret, put.key) = Some(self.seal_secret(&put.id, secret).await?).unzip();
-                }
-                match self.lane.propose(invocation, permit, put.clone()).await? {
-                    Err(Reject::StaleEpoch { .. }) => permit = self.lane.admit(invocation).await?,
-                    // No attempt was made with it yet.
-                    done => {
-                        return Ok(
-                            done?.map(|sink| wire::Sink { failure: None, ..self.shown_sink(sink) })
-                        );
-                    }
+            if let Some(secret) = secret.value() {
+                (put.secret, put.key) = Some(self.seal_secret(&put.id, secret).await?).unzip();
+            }
+            match self.requests.propose(invocation, permit, put).await? {
+                Err(Reject::StaleEpoch { .. }) => Err(invocation.retry_or(Error::WrongState(
+                    "the KEK changed at the same time, try again".into(),
+                ))),
+                // No attempt was made with it yet.
+                done => {
+                    Ok(done?.map(|sink| messages::Sink { failure: None, ..self.shown_sink(sink) }))
                 }
             }
-            Err(Error::WrongState("the KEK changed at the same time, try again".into()))
         })
     }
 
     pub async fn delete_sink(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         id: &str,
     ) -> Result<Changed<()>, Error> {
-        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
+        let permit = self.requests.authorize::<ChangeCluster>(invocation).await?;
         self.log()?;
         let id = checked_id(id).map_err(|_| no_such_sink())?;
-        self.lane.commit(invocation, permit, DeleteSink { id }).await
+        self.requests.commit(invocation, permit, DeleteSink { id }).await
     }
 
-    pub async fn sink(&self, invocation: &Invocation, id: &str) -> Result<Seen<wire::Sink>, Error> {
+    pub async fn sink(
+        &self,
+        invocation: &mut Invocation,
+        id: &str,
+    ) -> Result<Seen<messages::Sink>, Error> {
         let Seen { value, index } =
-            self.lane.look::<ReadSinks, _>(invocation, |view| find(view, id)).await?;
+            self.requests.read::<ReadSinks, _>(invocation, |view| find(view, id)).await?;
         Ok(Seen { value: self.shown_sink(value), index })
     }
 
     pub async fn sinks(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         page: &Page,
-    ) -> Result<Seen<(Vec<wire::Sink>, Option<String>)>, Error> {
+    ) -> Result<Seen<(Vec<messages::Sink>, Option<String>)>, Error> {
         let Seen { value, index } =
-            self.lane.look::<ReadSinks, _>(invocation, |view| Ok(view::sinks(view)?)).await?;
+            self.requests.read::<ReadSinks, _>(invocation, |view| Ok(view::sinks(view)?)).await?;
         self.log()?;
         let mut rest = value.into_iter().filter(|sink| Some(&sink.id) > page.after.as_ref());
         let sinks: Vec<_> =
@@ -126,12 +128,12 @@ impl Ledger {
         Ok(Seen { value: (sinks, last), index })
     }
 
-    fn shown_sink(&self, sink: Sink) -> wire::Sink {
+    fn shown_sink(&self, sink: Sink) -> messages::Sink {
         let transport = options::shown_transport(&sink.destination);
         let (position, (kind, options)) = (sink.position(), options::shown(sink.destination));
         let lag = self.log().map_or(0, |(_, head)| head.tree.size().saturating_sub(position));
         let failure = Outside::Sink(sink.id.clone()).failure(&lock(&self.shared.reports));
-        wire::Sink {
+        messages::Sink {
             id: sink.id,
             kind,
             options,
@@ -149,15 +151,18 @@ fn find(view: &Sight<'_>, id: &str) -> Result<Sink, Error> {
 }
 
 fn no_such_sink() -> Error {
-    Error::NotFound("a sink with this id".into())
+    Error::not_found(EntityKind::Sink, "a sink with this id")
 }
 
 fn checked_id(id: &str) -> Result<String, Error> {
     let is_plain = id.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-'));
     if !is_plain || !(1..=ID_MAX).contains(&id.len()) || id.starts_with('-') {
-        return Err(Error::Invalid(format!(
-            "`id` must be 1 to {ID_MAX} small letters, digits or `-`, and not begin with `-`"
-        )));
+        return Err(Error::invalid_field(
+            "id",
+            format!(
+                "`id` must be 1 to {ID_MAX} small letters, digits or `-`, and not begin with `-`"
+            ),
+        ));
     }
     Ok(id.to_owned())
 }

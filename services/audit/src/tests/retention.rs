@@ -28,9 +28,9 @@ impl Fixture {
     }
 
     pub(super) fn prune(&self, before: u64, consent: Option<Consent>) -> Result<u64, Error> {
-        let invocation = self.node.root().invocation(Action::PruneAudit, About::default());
+        let mut invocation = self.node.root().invocation(Action::PruneAudit, About::default());
         let prune = Prune { before, archived: None, consent };
-        self.node.block_on(self.ledger.prune(&invocation, &prune)).map(|pruned| pruned.value)
+        self.node.block_on(self.ledger.prune(&mut invocation, &prune)).map(|pruned| pruned.value)
     }
 
     pub(super) fn consent_to_prune(&self, before: u64) -> Consent {

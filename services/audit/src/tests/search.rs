@@ -4,7 +4,7 @@ use model_types::TokenRole::{Auditor, User};
 use model_types::{Action, Namespace, Span};
 use pipeline::Place;
 use service_fixture::{Outcome, Random, for_each_seed, new_key, wait_until};
-use wire::AuditEntry;
+use values::AuditEntry;
 
 use super::Fixture;
 use crate::{Reader, Search};
@@ -130,7 +130,7 @@ fn reading_needs_the_auditor_role_and_ends_when_the_token_expires() {
     let invocation = user.invocation(Action::SearchAudit, Place::Widest.into());
     fixture.ledger.reader(invocation).assert_code("forbidden");
 
-    let auditor = root.create_token_with(&[Auditor], |it| it.new.ttl = Some(wire::Span(1_000)));
+    let auditor = root.create_token_with(&[Auditor], |it| it.new.ttl = Some(values::Span(1_000)));
     let reader = fixture.reader_for(&auditor.unwrap());
     wait_until("the reader may continue", &|| reader.may_go_on());
     fixture.node.advance(Span(1_000));

@@ -9,30 +9,37 @@ use serde_json::{Value, json};
 use service_fixture::Outcome;
 
 use super::{Fixture, SEGMENT_LEAVES};
+use crate::messages;
 use crate::sinks::Delivering;
 
+/// Splits a JSON body into a sink request and its optional `transport` member.
+fn parse_request<T: serde::de::DeserializeOwned>(mut body: Value) -> (T, messages::SinkTransport) {
+    let transport = body.as_object_mut().unwrap().remove("transport").unwrap_or_else(|| json!({}));
+    (serde_json::from_value(body).unwrap(), serde_json::from_value(transport).unwrap())
+}
+
 impl Fixture {
-    fn create_sink(&self, body: Value) -> Result<wire::Sink, Error> {
-        let invocation = self.node.root().invocation(Action::CreateSink, About::default());
-        let wire::Extended { base, extension } = serde_json::from_value(body).unwrap();
+    fn create_sink(&self, body: Value) -> Result<messages::Sink, Error> {
+        let mut invocation = self.node.root().invocation(Action::CreateSink, About::default());
+        let (request, transport) = parse_request(body);
         self.node
-            .block_on(self.ledger.create_sink(&invocation, &base, &extension))
+            .block_on(self.ledger.create_sink(&mut invocation, &request, &transport))
             .map(|created| created.value)
     }
 
     /// Creates the sink `s`, which writes to the file `s`.
-    fn create_file_sink(&self, position: Option<u64>, filter: &Value) -> wire::Sink {
+    fn create_file_sink(&self, position: Option<u64>, filter: &Value) -> messages::Sink {
         self.create_sink(json!({
             "id": "s", "kind": "file", "options": {"path": "s"}, "position": position, "filter": filter,
         }))
         .unwrap()
     }
 
-    fn update_sink(&self, body: Value) -> Result<wire::Sink, Error> {
-        let invocation = self.node.root().invocation(Action::UpdateSink, About::default());
-        let wire::Extended { base, extension } = serde_json::from_value(body).unwrap();
+    fn update_sink(&self, body: Value) -> Result<messages::Sink, Error> {
+        let mut invocation = self.node.root().invocation(Action::UpdateSink, About::default());
+        let (request, transport) = parse_request(body);
         let updated =
-            self.node.block_on(self.ledger.update_sink(&invocation, "s", &base, &extension));
+            self.node.block_on(self.ledger.update_sink(&mut invocation, "s", &request, &transport));
         updated.map(|updated| updated.value)
     }
 
