@@ -77,8 +77,9 @@ pub struct Caller {
 #[cfg_attr(feature = "openapi", derive(utoipa::ToSchema))]
 pub struct RevokePrincipal {
     pub principal: String,
-    /// Credentials issued before this time are rejected. Defaults to now. An existing cutoff never
-    /// moves to an earlier time.
+    /// Credentials issued before this time are rejected. Defaults to now. An existing cutoff can
+    /// only be moved earlier while it is still in the future, and only by a caller who may create
+    /// cluster-wide role bindings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_before: Option<Time>,
 }

@@ -1,4 +1,4 @@
-//! Roles are given to principals and groups, at the cluster or in a namespace.
+//! Role bindings, which grant a role to a principal or group in the cluster or in a namespace.
 
 use model::{Binding, CreateBinding, DeleteBinding, Holder, Principal, view};
 use model_types::{BindingId, Right, Scope, TokenRole};
@@ -10,10 +10,11 @@ use crate::messages;
 use crate::service::{Access, Listed, paged};
 use crate::shown;
 
-/// Records that are looked at for one page of one role.
+/// The maximum number of bindings to scan for one page when filtering by role.
 const LOOKED_AT: usize = 10_000;
 
 impl Access {
+    /// Grants a role in the request's scope, subject to the privilege-escalation check.
     pub async fn create_binding(
         &self,
         invocation: &mut Invocation,
@@ -25,7 +26,7 @@ impl Access {
                 (given::holder(sight, "subject", subject)?, sight.request().scope());
             if *role == TokenRole::Operator && scope != Scope::Cluster {
                 return Err(invalid(
-                    "`operator` is a role of the cluster: bind it at /v1/cluster/bindings",
+                    "`operator` is a cluster-wide role: bind it at /v1/cluster/bindings",
                 ));
             }
             given::check_exists(sight, "subject", &holder)?;
@@ -35,7 +36,8 @@ impl Access {
         Ok(self.change_rules(invocation, decide).await?.map(|made| shown::binding(&made)))
     }
 
-    /// In the order of their ids. With a role, a page may be short though more follow.
+    /// Lists role bindings in id order. With a role filter, a page may be short even though more
+    /// pages follow.
     pub async fn bindings(
         &self,
         invocation: &mut Invocation,
@@ -44,7 +46,10 @@ impl Access {
     ) -> Result<Listed<messages::Binding>, Error> {
         let look = |sight: &Sight<'_>| {
             let foreign = || {
-                Error::invalid_field("page_token", "`page_token` is not one that this list gave")
+                Error::invalid_field(
+                    "page_token",
+                    "`page_token` must be a `next_page_token` returned by this list",
+                )
             };
             let after = page.after.as_deref().map(|id| BindingId::parse(id).ok_or_else(foreign));
             let (after, scope) = (after.transpose()?, sight.request().scope());
@@ -82,7 +87,7 @@ impl Access {
     }
 }
 
-/// Those of a caller and of his groups.
+/// Returns the role bindings of a caller and of the caller's groups.
 pub(crate) fn of_caller(sight: &Sight<'_>, caller: &Caller) -> Result<Vec<Binding>, Error> {
     let groups =
         caller.subject.groups().iter().filter_map(|id| Holder::parse(&format!("group:{id}")));
@@ -93,14 +98,16 @@ pub(crate) fn of_caller(sight: &Sight<'_>, caller: &Caller) -> Result<Vec<Bindin
     Ok(all)
 }
 
-/// Those of a token or a machine that is to be ended or renewed. With a role at the cluster that takes the right
-/// there: an admin of `default` must not end the cluster's admins.
+/// Returns the bindings of a token or machine that the caller wants to revoke or renew. If any is
+/// cluster-wide, the caller needs `right` at cluster scope, so that a namespace admin cannot revoke
+/// a cluster admin.
 pub(crate) fn in_reach(
     sight: &Sight<'_>,
     principal: Principal,
     right: Right,
 ) -> Result<Vec<Binding>, Error> {
-    // Its revision stands for them.
+    // Add the principal's account to the read set, because its revision changes whenever its
+    // bindings do.
     view::account(sight, &principal)?;
     let bindings = view::bindings_of(sight, &Holder::Principal(principal))?;
     if bindings.iter().any(|binding| binding.scope == Scope::Cluster) {

@@ -1,9 +1,12 @@
-//! The ceiling: nobody gives to his own person what he does not hold.
+//! The privilege-escalation check: callers cannot grant themselves a permission that they do not
+//! have.
 //!
-//! Who makes a token or a secret sees it, so it is his. Each of them keeps the *persons* that may have it: the
-//! principals at the beginning of its line of makers. Two principals are one person if they have one of those in
-//! common. The line is cut behind a maker who holds every role at the cluster, or all tokens would be one person
-//! with the bootstrap token.
+//! The creator of a token or machine secret sees it, so a grant to that credential counts as a
+//! grant to its creator. Each credential therefore stores its `persons`: the principals at the
+//! start of its chain of creators. Two principals count as the same person if these sets overlap.
+//!
+//! A creator with every role at cluster scope is not recorded. Otherwise all tokens would count as
+//! the same person as the bootstrap token.
 
 use std::collections::BTreeSet;
 
@@ -12,15 +15,16 @@ use model_types::{MachineId, Minting, Right, Scope, TokenRole};
 use pipeline::{Caller, Error, Sight, Site, principal_of};
 use policy::{Effect, Kind, Policy, Principals, Statement};
 
-/// Policies that are searched for a forbid of the caller. Where there are more, one is taken to be there.
+/// The maximum number of policies to search for a `forbid` that targets the caller. If there are
+/// more, the check assumes that one does.
 const SINGLING_MAX: usize = 1_000;
 
 pub(crate) struct Ceiling<'a> {
     sight: &'a Sight<'a>,
     is_open: bool,
-    /// The caller holds every role at the cluster.
+    /// Whether the caller has every role at cluster scope.
     holds_all: bool,
-    /// The caller among them.
+    /// The caller, and the principals that created the caller's credential and so may know it.
     persons: BTreeSet<Principal>,
 }
 
@@ -35,16 +39,17 @@ impl<'a> Ceiling<'a> {
         })
     }
 
-    /// Those of a token or a secret that the caller makes.
+    /// The principals to record as possibly knowing a token or secret that the caller creates.
     pub(crate) fn heirs(&self) -> BTreeSet<Principal> {
         let maker = &self.sight.caller().principal;
-        // A token in the middle of a line says nothing that its beginning does not.
+        // Omit an intermediate token in a chain of creators, because the start of the chain already
+        // identifies the person.
         let is_passed = matches!(maker, Principal::Token(_)) && self.persons.len() > 1;
         let is_heir = |person: &&Principal| !(self.holds_all || (is_passed && *person == maker));
         self.persons.iter().filter(is_heir).cloned().collect()
     }
 
-    /// For a role of a credential whose secret the caller sees.
+    /// Checks that the caller may grant `role` to a credential that the caller controls.
     pub(crate) fn check_role(&self, role: TokenRole, scope: &Scope) -> Result<(), Error> {
         let site = self.sight.site_of(scope)?;
         if self.is_lifted(&site) {
@@ -56,7 +61,8 @@ impl<'a> Ceiling<'a> {
         self.check_forbids(&site, &|right| role.has(right))
     }
 
-    /// A child is held back by its parent at each use, so forbids need no look.
+    /// Checks that the caller may grant `role` to a child token. `forbid` policies need no check,
+    /// because every request of a child is also authorized as its parent.
     pub(crate) fn check_child(&self, role: TokenRole, scope: &Scope) -> Result<(), Error> {
         if has_role(&self.sight.site_of(scope)?, self.sight.caller(), role) {
             return Ok(());
@@ -82,10 +88,12 @@ impl<'a> Ceiling<'a> {
         Ok(())
     }
 
-    /// Who has a secret of a machine has all that the machine has.
+    /// Checks that the caller already has all permissions of a machine, because a new secret lets
+    /// the caller log in as that machine.
     pub(crate) fn check_secret(&self, id: MachineId) -> Result<(), Error> {
         let principal = Principal::Machine(id);
-        // It reads the account, whose revision stands for the rest.
+        // This adds the machine's account to the read set. Its revision covers the bindings and
+        // policies read below.
         let machine = self.sight.imagine(&principal, &[], None, false)?;
         let Some(machine) = machine.filter(|_| !self.holds_all) else { return Ok(()) };
         for binding in view::bindings_of(self.sight, &Holder::Principal(principal))? {
@@ -103,7 +111,8 @@ impl<'a> Ceiling<'a> {
         Ok(())
     }
 
-    /// What policies permit the caller does not count: their conditions may be narrower.
+    /// Checks that the caller's roles include everything that `permit` grants. Permissions from
+    /// other policies do not count, because they may have narrower conditions.
     fn check_permit(&self, permit: &Statement, site: &Site) -> Result<(), Error> {
         if self.is_lifted(site) {
             return Ok(());
@@ -121,9 +130,10 @@ impl<'a> Ceiling<'a> {
         }
     }
 
-    /// A forbid that singles the caller out, there or in a narrower scope, would not hold for his new token.
+    /// Rejects a grant that would let the caller escape a `forbid` policy by using a new
+    /// credential. Checks this scope and all scopes inside it.
     fn check_forbids(&self, site: &Site, is_given: &dyn Fn(Right) -> bool) -> Result<(), Error> {
-        // Conditions are not evaluated, for they may ask for a key or a call.
+        // Ignore policy conditions, because they may depend on a specific key or request.
         let binds = |forbid: &Statement, Caller { subject, .. }: &Caller| {
             let is_named = *forbid.principals() != Principals::Any || forbid.names(subject);
             forbid.is_about(subject) && (is_named || !self.holds_all)
@@ -141,7 +151,8 @@ impl<'a> Ceiling<'a> {
             return Ok(());
         }
         check(site)?;
-        // A token that is decided beside a new forbid is as one that was made before it.
+        // This scan need not be validated at commit: a token that races with a new `forbid` is
+        // equivalent to one created just before it.
         let mut scopes = view::singling_out(self.sight, site.scope.namespace(), SINGLING_MAX + 1)?;
         if scopes.len() > SINGLING_MAX && !self.holds_all {
             return Err(singled_out(&site.scope));
@@ -156,7 +167,8 @@ impl<'a> Ceiling<'a> {
         self.is_open && (has(TokenRole::Admin) || has(TokenRole::Operator))
     }
 
-    /// Tokens and machines that do not exist yet count too.
+    /// Whether a policy's principal constraint could match the caller, or a token or machine that
+    /// the caller has or could create.
     fn may_be_own(&self, principals: &Principals) -> Result<bool, Error> {
         let holder = match principals {
             Principals::Any | Principals::All(Kind::Token | Kind::Service) => return Ok(true),
@@ -178,7 +190,8 @@ impl<'a> Ceiling<'a> {
                 Ok(!persons.is_disjoint(&self.persons) || owner.as_ref() == Some(&caller.principal))
             }
             Holder::Group(issuer, name) => {
-                // A token does not know the groups of its maker, so it counts as in all of that issuer.
+                // A token does not record its creator's groups, so treat it as a member of every
+                // group of the creator's issuer.
                 let is_of_issuer =
                     |it: &Principal| *it != caller.principal && it.issuer() == Some(issuer);
                 Ok(caller.subject.groups().contains(&format!("{issuer}/{name}"))
@@ -188,7 +201,8 @@ impl<'a> Ceiling<'a> {
     }
 }
 
-/// The persons of a principal, itself among them, and who made it.
+/// Returns the principals that may know this principal's credential (including itself), and its
+/// direct creator.
 fn origin(
     sight: &Sight<'_>,
     principal: &Principal,
@@ -219,14 +233,14 @@ fn permits(policy: &Policy) -> impl Iterator<Item = &Statement> {
 
 fn singled_out(scope: &Scope) -> Error {
     Error::AboveCeiling(format!(
-        "a forbid in {scope} may hold for you and not for what you make: make a child, which it binds too, or \
-         ask another admin"
+        "a forbid in {scope} may apply to you but not to the credential that gets this grant: \
+         create a child token, which inherits the restriction, or ask another admin"
     ))
 }
 
 fn above(what: std::fmt::Arguments<'_>) -> Error {
     Error::AboveCeiling(format!(
-        "you do not hold {what}, and nobody gives to his own person (himself, his groups, tokens and machines) \
-         what he does not hold: another admin can give it, or you can give it to another person by name"
+        "you do not hold {what}, so you cannot grant it to yourself or to your own groups, \
+         tokens or machines: ask another admin, or grant it to another person by name"
     ))
 }

@@ -1,4 +1,5 @@
-//! Why a call would be permitted or denied: the same decision as that of a request, with nothing kept.
+//! Explains why a request would be allowed or denied, using the same policy evaluation as a real
+//! request.
 
 use std::sync::Arc;
 
@@ -14,18 +15,19 @@ use crate::policies::check_key;
 use crate::service::Access;
 use crate::{bindings, shown};
 
-/// A call that is only asked about.
+/// A hypothetical request whose authorization is evaluated without performing it.
 pub(crate) struct Supposed<'a> {
     pub(crate) right: Right,
     pub(crate) site: Site,
     pub(crate) context: Context<'a>,
-    /// What of the context was given.
+    /// The context attributes that the caller supplied.
     pub(crate) known: Mentions,
-    /// Whether the asker may read the policies of the cluster too.
+    /// Whether the caller may also read cluster-wide policies.
     sees_cluster: bool,
 }
 
 impl Access {
+    /// Evaluates a hypothetical request, and returns the decision with its reasons.
     pub async fn explain(
         &self,
         invocation: &mut Invocation,
@@ -40,7 +42,8 @@ impl Access {
         self.read(invocation, look).await
     }
 
-    /// So that an answer has the groups of one who called a moment ago.
+    /// On the leader, commits recently observed group memberships, so that the analysis includes
+    /// the latest callers.
     pub(crate) async fn note_groups_for(&self, invocation: &Invocation) {
         if !invocation.stale && self.local.is_leader() {
             drop(self.note_groups().await);
@@ -58,15 +61,16 @@ impl<'a> Supposed<'a> {
         let right: Right = right.ok_or_else(|| {
             Error::invalid_field(
                 "action",
-                "`action` is none of those in /v1/policies/schema, groups excepted",
+                "`action` must be an action listed in /v1/policies/schema, and not an action \
+                 group",
             )
         })?;
         check_key(sight)?;
         let place = match sight.request().about.key() {
-            // Any key without labels and policies of its own.
-            None if right.levels() == [Level::Key] => {
-                Place::Key(KeyName::new("0".repeat(KeyName::MAX)).expect("it fits the rule"))
-            }
+            // No key was specified, so use a placeholder key that has no labels or policies.
+            None if right.levels() == [Level::Key] => Place::Key(
+                KeyName::new("0".repeat(KeyName::MAX)).expect("digits are a valid key name"),
+            ),
             None | Some(_) => sight.request().about.place.clone(),
         };
         let scope = place.scope(right, &sight.request().namespace);
@@ -78,7 +82,7 @@ impl<'a> Supposed<'a> {
         let algorithm = given.algorithm.unwrap_or(Algorithm::Aes256Gcm);
         let context = Context {
             source: source.map_err(|_| {
-                Error::invalid_field("context.source", "`context.source` is an IP address")
+                Error::invalid_field("context.source", "`context.source` must be an IP address")
             })?,
             now: given.now.map_or(sight.now(), |now| Time(now.0)),
             is_forwarded: given.forwarded.unwrap_or(false),
@@ -99,7 +103,8 @@ impl<'a> Supposed<'a> {
         Ok(Self { right, site: sight.site_of(&scope)?, context, known: known(given), sees_cluster })
     }
 
-    /// Whether roles and the policies of this scope can permit the call.
+    /// Whether roles and policies in `scope` can permit the request. A `policy_only` key ignores
+    /// wider scopes for most actions.
     pub(crate) fn heeds(&self, scope: &Scope) -> bool {
         scope.level() == Level::Key
             || !self.site.is_policy_only()
@@ -165,7 +170,7 @@ fn whom(
         Some(given) if given.len() > GROUPS_MAX => {
             return Err(Error::invalid_field(
                 "groups",
-                format!("`groups` has at most {GROUPS_MAX} entries"),
+                format!("`groups` must have at most {GROUPS_MAX} entries"),
             ));
         }
         Some(given) => {
@@ -177,7 +182,8 @@ fn whom(
     found.map(Arc::new).ok_or_else(|| {
         Error::invalid_field(
             "principal",
-            "`principal` can not call: it or its issuer does not exist, has ended or is revoked",
+            "`principal` cannot authenticate: it or its issuer does not exist, has expired or is \
+             revoked",
         )
     })
 }
@@ -191,7 +197,8 @@ fn group(of: &Principal, text: &str) -> Result<String, Error> {
         Some(Holder::Group(issuer, name)) if Some(&issuer) == of.issuer() => Ok(name),
         Some(_) | None => Err(Error::invalid_field(
             "groups",
-            "`groups` are group:<issuer>/<name>, of the issuer of the principal",
+            "each entry of `groups` must be group:<issuer>/<name>, with the principal's own \
+             issuer",
         )),
     }
 }
@@ -223,11 +230,12 @@ fn explain(
     let note = if !verdict.is_allowed {
         (by.is_empty() && !call.heeds(&Scope::Cluster)).then_some("the key is policy_only")
     } else if !caller.line().skip(1).all(|parent| decide(parent).is_allowed) {
-        Some("its parent may not")
+        Some("the parent token is not allowed to do this")
     } else {
         call.is_frozen().then_some("the namespace is frozen")
     };
-    // A token has one method and no second factor; the present is as good as a time that was given.
+    // Do not report attributes as missing that have a known value: the time defaults to now, and a
+    // token has a fixed method and no MFA.
     let is_certain = caller.principal.issuer().is_none() || Arc::ptr_eq(caller, sight.caller());
     let known = call.known | Mentions::NOW | Mentions::METHOD;
     let known = if is_certain { known | Mentions::MFA } else { known };

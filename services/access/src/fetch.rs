@@ -1,7 +1,8 @@
-//! The leader fetches the keys of issuers.
+//! Fetches the signing keys of issuers on the leader.
 //!
-//! Admins choose where that goes, so it is bounded: in time, in size, by `[access] hosts`, and for a JWT with an
-//! unknown key, which anybody can send, to once a minute.
+//! Admins choose the URLs, so each fetch has time and size limits and is restricted by `[access]
+//! hosts`. Any client can send a JWT with an unknown key, so that triggers at most one fetch per
+//! minute.
 
 use std::path::PathBuf;
 use std::sync::{Arc, PoisonError};
@@ -20,10 +21,11 @@ use crate::metrics::{FETCH_FAILURES, FETCHES};
 use crate::service::{Access, Fetches, Kubernetes};
 
 const UNKNOWN_KEY_EVERY: Duration = Duration::from_mins(1);
-/// After a failure, unless `refresh` is shorter.
+/// How long to wait before retrying a failed fetch, unless the issuer's `refresh` interval is
+/// shorter.
 const AGAIN_AFTER: Duration = Duration::from_mins(1);
 const COMMIT: Duration = Duration::from_secs(5);
-/// Characters of an error that are kept.
+/// The maximum number of characters of a fetch error to store.
 const ERROR_MAX: usize = 256;
 const DISCOVERY: &str = "/.well-known/openid-configuration";
 
@@ -53,7 +55,8 @@ impl Access {
         Arc::clone(all.entry(issuer.clone()).or_default())
     }
 
-    /// After a JWT with a key that the state does not know. Returns whether there are other keys now.
+    /// Refetches an issuer's keys after a JWT with an unknown key id, at most once a minute.
+    /// Returns whether the keys changed.
     pub async fn look_for_key(&self, issuer: &Name) -> bool {
         let Ok(mut held) = self.fetches_of(issuer).try_lock_owned() else { return false };
         if !self.local.is_leader()
@@ -62,7 +65,8 @@ impl Access {
             return false;
         }
         held.for_unknown_key = Some(Instant::now());
-        // A caller who goes away must not use up the fetch of this minute.
+        // Fetch in a separate task, so that a client that disconnects cannot cancel this minute's
+        // only fetch.
         let (access, issuer) = (self.clone(), issuer.clone());
         tokio::spawn(async move { access.renew_keys(&issuer, &held).await }).await.unwrap_or(false)
     }
@@ -82,7 +86,8 @@ impl Access {
         let again = refresh.min(AGAIN_AFTER);
         let age = Duration::from_millis(self.local.now().0.saturating_sub(last.tried_at.0));
         let held = self.fetches_of(&issuer.name).try_lock_owned().ok();
-        // Its own memory counts too: what it fetched may not have been committed.
+        // Also check the local time of the last fetch, because its result may not have been
+        // committed.
         let held = held.filter(|it| it.when_due.is_none_or(|at| at.elapsed() >= again));
         let mut held = held.filter(|_| age >= if last.error.is_some() { again } else { refresh });
         if let Some(held) = &mut held {
@@ -91,7 +96,7 @@ impl Access {
         Ok(held)
     }
 
-    /// As the cluster. Returns whether the keys changed.
+    /// Fetches and commits an issuer's keys as a system change. Returns whether the keys changed.
     pub(crate) async fn renew_keys(&self, issuer: &Name, _: &Fetches) -> bool {
         let renewing = async {
             let note = self.fetch_for(issuer).await?;
@@ -99,7 +104,7 @@ impl Access {
             self.system.commit(note, Instant::now() + COMMIT).await.map(|()| has_changed)
         };
         renewing.await.unwrap_or_else(|error: Error| {
-            tracing::debug!(%issuer, %error, "the keys of an issuer stay as they are");
+            tracing::debug!(%issuer, %error, "could not update the issuer's keys; keeping the current keys");
             false
         })
     }
@@ -108,7 +113,7 @@ impl Access {
         let (issuer, body) = self.stored_issuer(name)?;
         if body.config.fetching().is_none() {
             return Err(Error::WrongState(
-                format!("the issuer {name} has no keys that are fetched").into(),
+                format!("the issuer {name} is not configured to fetch keys").into(),
             ));
         }
         Ok((issuer, body))
@@ -163,7 +168,7 @@ impl Access {
         Ok(identity::read_keys(&jwks, &of.rules.algorithms)?)
     }
 
-    /// Refuses an issuer that could never be asked.
+    /// Rejects an issuer configuration with a URL that this node is not allowed to connect to.
     pub(crate) fn check_reach(&self, config: &IssuerConfig) -> Result<(), Error> {
         let is_asked = |of: &&JwtIssuer| of.review || of.fetching.is_some();
         let Some(of) = config
@@ -180,7 +185,8 @@ impl Access {
             .map_err(|why| Error::invalid_field(field, format!("`{field}`: {why}")))
     }
 
-    /// The node's own API server, if it is the one that issues this issuer's tokens.
+    /// Returns the API server of the Kubernetes cluster that this node runs in, if that server
+    /// issues this issuer's tokens.
     pub(crate) async fn own_kubernetes(
         &self,
         kind: IssuerKind,
@@ -192,13 +198,15 @@ impl Access {
             Ok(document) => Ok((identity::jwks_uri(&document, &of.rules.url)
                 != Err(identity::Unfit::OtherIssuer))
             .then_some(own)),
-            // Discovery can be turned off. A review is still safe, because the server accepts only its own tokens.
+            // The API server may have OIDC discovery disabled. A token review is still safe,
+            // because the server only accepts its own tokens.
             Err(Undelivered::Refused { status: 403 | 404, .. }) if of.review => Ok(Some(own)),
             Err(error) => Err(error.into()),
         }
     }
 
-    /// An issuer with its own CA, key URL or reviewer is always another cluster.
+    /// Returns the local Kubernetes API server, unless the issuer has its own CA, JWKS URL or
+    /// reviewer and so belongs to another cluster.
     fn candidate_kubernetes(&self, kind: IssuerKind, of: &JwtIssuer) -> Option<&Kubernetes> {
         let is_elsewhere = of.ca_pem.is_some()
             || of.fetching.as_ref().is_some_and(|it| it.jwks_url.is_some())
@@ -223,7 +231,8 @@ impl Access {
 }
 
 impl Kubernetes {
-    /// The files are read each time: the kubelet replaces the token.
+    /// Returns the API server URL for `path` and the service account token. The files are reread
+    /// each time, because the kubelet rotates the token.
     pub(crate) fn at(&self, path: &str) -> Result<(Url, Zeroizing<String>), Unfetched> {
         let ca = self.ca_file.as_deref().map(files::read_text).transpose()?;
         let url = Url::parse(

@@ -1,4 +1,4 @@
-//! What callers give as text, parsed. An error names the field and never repeats its value.
+//! Parses and validates request fields. Errors name the field but never repeat its value.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub(crate) fn sources(given: &[String]) -> Result<Vec<Network>, Error> {
     if given.len() > SOURCES_MAX {
         return Err(Error::invalid_field(
             "source",
-            format!("`source` has at most {SOURCES_MAX} networks"),
+            format!("`source` must have at most {SOURCES_MAX} networks"),
         ));
     }
     let parse = |(at, text): (usize, &String)| {
@@ -28,7 +28,7 @@ pub(crate) fn sources(given: &[String]) -> Result<Vec<Network>, Error> {
     given.iter().enumerate().map(parse).collect()
 }
 
-/// From a second up to `most`.
+/// Validates an optional duration, which must be between one second and the given maximum.
 pub(crate) fn span(
     field: &str,
     given: Option<values::Span>,
@@ -39,10 +39,13 @@ pub(crate) fn span(
     if (Span(1_000)..=most).contains(&span) {
         return Ok(span);
     }
-    Err(Error::invalid_field(field, format!("`{field}` is from 1s to {}", values::Span(most.0))))
+    Err(Error::invalid_field(
+        field,
+        format!("`{field}` must be from 1s to {}", values::Span(most.0)),
+    ))
 }
 
-/// Lays a merge patch over labels.
+/// Applies a merge patch to a set of labels.
 pub(crate) fn labels<'t>(
     mut labels: BTreeMap<Label, Label>,
     patch: impl IntoIterator<Item = (&'t String, Option<&'t String>)>,
@@ -59,7 +62,8 @@ pub(crate) fn labels<'t>(
     patched().map_err(|why| invalid(why.to_string()))
 }
 
-/// A principal or a group. A machine may be given by its name in the namespace of the request.
+/// Parses a principal or group. A machine can also be specified by its name in the request's
+/// namespace.
 pub(crate) fn holder(sight: &Sight<'_>, field: &str, text: &str) -> Result<Holder, Error> {
     if let Some(holder) = Holder::parse(text) {
         return Ok(holder);
@@ -68,8 +72,8 @@ pub(crate) fn holder(sight: &Sight<'_>, field: &str, text: &str) -> Result<Holde
         return Err(Error::invalid_field(
             field,
             format!(
-                "`{field}` is token:<id>, user:<issuer>/<subject>, service:<issuer>/<subject>, \
-             machine:<id> or group:<issuer>/<name>"
+                "`{field}` must be token:<id>, user:<issuer>/<subject>, \
+                 service:<issuer>/<subject>, machine:<id> or group:<issuer>/<name>"
             ),
         ));
     };
@@ -93,7 +97,8 @@ pub(crate) fn principal(sight: &Sight<'_>, field: &str, text: &str) -> Result<Pr
     }
 }
 
-/// Refuses one that could never call: a mistyped name must not look as if it had worked.
+/// Rejects a subject whose token, machine or issuer does not exist, so that a typo does not appear
+/// to succeed.
 pub(crate) fn check_exists(sight: &Sight<'_>, field: &str, holder: &Holder) -> Result<(), Error> {
     let (exists, what) = match holder {
         Holder::Group(issuer, _)

@@ -1,4 +1,4 @@
-//! Issuers are put, shown and deleted.
+//! Creates, reads and deletes issuers: the identity providers and CAs that the cluster trusts.
 
 mod check;
 mod config;
@@ -15,7 +15,8 @@ use crate::messages;
 use crate::service::{Access, Listed, begun, paged};
 
 impl Access {
-    /// Says whether it is new. If its keys can not be fetched it is put all the same, and says why.
+    /// Creates or replaces an issuer, and returns whether it is new. If fetching its keys fails,
+    /// the issuer is still stored and reports the error.
     pub async fn put_issuer(
         &self,
         invocation: &mut Invocation,
@@ -49,6 +50,7 @@ impl Access {
         })
     }
 
+    /// Fetches the issuer's signing keys immediately.
     pub async fn refresh_issuer(
         &self,
         invocation: &mut Invocation,
@@ -63,7 +65,8 @@ impl Access {
         self.change(invocation, |_| Ok(note)).await?.try_map(|()| self.shown_issuer(name))
     }
 
-    /// Its bindings stay, and hold for the next issuer of this name.
+    /// Deletes an issuer. The role bindings of its principals remain, and apply to a later issuer
+    /// with the same name.
     pub async fn delete_issuer(
         &self,
         invocation: &mut Invocation,
@@ -106,7 +109,8 @@ impl Access {
         self.read(invocation, look).await
     }
 
-    /// For everybody, by this node's own state.
+    /// Lists the issuers that support interactive login. Requires no authentication and reads this
+    /// node's local state.
     pub fn login_issuers(&self) -> Result<messages::LoginIssuers, Error> {
         self.local.read(|view| {
             let mut all = Vec::new();
@@ -133,13 +137,15 @@ impl Access {
         })
     }
 
-    /// Whether a client's certificate could name somebody. Without that none is asked for, or browsers would prompt.
+    /// Whether any issuer accepts client certificates. If none does, TLS does not request one,
+    /// which avoids browser prompts.
     pub fn wants_certificates(&self) -> bool {
         let issuers = self.local.read(|view| view::issuers(view)).unwrap_or_default();
         issuers.iter().any(|issuer| issuer.kind == IssuerKind::Certificate)
     }
 
-    /// Nothing is fetched for one who may not.
+    /// Authorizes the caller early, so that an unauthorized request cannot trigger an outbound
+    /// fetch.
     async fn admit_to_fetch(&self, invocation: &mut Invocation) -> Result<(), Error> {
         self.system.ensure_access_control(invocation.deadline).await?;
         self.requests
@@ -160,7 +166,8 @@ impl Access {
         Ok(show(issuer, &body, fetched, self.reviews.last_failure(issuer)))
     }
 
-    /// The stricter default applies to new issuers only, so running an old script again locks no user out.
+    /// The default for `require_verified_email`. Only new issuers default to true, so that
+    /// rerunning an old setup script does not lock users out.
     fn verified_email_default(&self, name: &Name) -> Result<Option<bool>, Error> {
         match self.stored_issuer(name) {
             Ok((_, body)) if body.config.jwts().is_some_and(|it| it.rules.has_email_subject()) => {

@@ -24,13 +24,14 @@ pub(crate) enum ReviewError {
          set `reviewers` in the [access] section of every node"
     )]
     NoReviewer,
-    /// The token may be valid.
+    /// The review could not be performed, so the token's validity is unknown.
     #[error("tokens cannot be reviewed: {0}")]
     Unavailable(#[from] Unfetched),
 }
 
 impl Access {
-    /// The reviewed credential of a login, or `None` if its issuer does not use reviews.
+    /// Verifies a login's token with a Kubernetes TokenReview. Returns `None` if the issuer does
+    /// not use reviews.
     pub(crate) async fn review(
         &self,
         invocation: &Invocation,
@@ -48,7 +49,8 @@ impl Access {
                 continue;
             }
             let (issuer, body) = self.stored_issuer(&issuer.name)?;
-            // Another cluster's `url` is that of its API server, which need not be the `iss` of its tokens.
+            // Skip the `iss` comparison if the login names the issuer, because a remote cluster's
+            // API server URL may differ from the `iss` of its tokens.
             if !body
                 .config
                 .jwts()
@@ -61,7 +63,8 @@ impl Access {
                 Err(ReviewError::Rejected(_) | ReviewError::NoReviewer) => {
                     Err(Error::Unauthenticated)
                 }
-                // An older node can relay this error, and clients retry it too.
+                // Older nodes cannot relay `IssuerUnavailable`, so return `RateLimited`, which
+                // clients also retry.
                 Err(ReviewError::Unavailable(_))
                     if self.local.state_format()? < ISSUER_OPTIONS_FORMAT =>
                 {
@@ -73,7 +76,8 @@ impl Access {
         Ok(None)
     }
 
-    /// Also records whether the issuer's reviews work.
+    /// Requests a TokenReview within the concurrency limits, and records whether the API server was
+    /// available.
     pub(crate) async fn review_token(
         &self,
         invocation: &Invocation,
@@ -96,7 +100,8 @@ impl Access {
     ) -> Result<Credential, ReviewError> {
         let (jwt, of) = (Jwt::parse(token.as_bytes())?, config.jwts().ok_or(Refused::Issuer)?);
         let (url, reviewer) = match self.own_kubernetes(issuer.kind, of).await? {
-            // Our API server accepts its tokens whichever issuer the login names.
+            // Check `iss` here, because the local API server would accept its tokens regardless of
+            // which issuer the login names.
             Some(_) if of.rules.url != jwt.issuer() => return Err(Refused::Issuer.into()),
             Some(own) => own.at(REVIEWS).map(|(url, reviewer)| (url, Some(reviewer)))?,
             None => {
@@ -129,7 +134,8 @@ impl Access {
             Err(Refused::Malformed) => return Err(Unfetched::NoReview.into()),
             result => result?,
         };
-        // Otherwise a revoked principal could log in again with its old token.
+        // Use the JWT's issue time instead of the review time. Otherwise a revoked principal could
+        // log in again with an old token.
         identity.issued_at = identity.issued_at.min(jwt.issued_at().unwrap_or_default());
         Ok(Credential::Reviewed {
             issuer: issuer.name.clone(),

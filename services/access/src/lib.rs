@@ -1,9 +1,10 @@
-//! Who may do what: the verbs that give and take access, and those that explain it.
+//! The access service manages tokens, sessions, machines, issuers, role bindings, policies and
+//! namespaces, and explains access decisions.
 //!
-//! A request is decided in `decision`. This service changes what is decided on, and keeps everybody below the
-//! ceiling: nobody gives to his own person what he does not hold.
+//! The `pipeline` crate authorizes requests. This service changes the data that authorization
+//! reads, and prevents callers from granting themselves permissions that they do not have.
 //!
-//! Deliberately absent: slots and key bytes. No change of access needs an HSM.
+//! The service has no access to HSM slots or key material, so access changes work without an HSM.
 
 #![forbid(unsafe_code)]
 

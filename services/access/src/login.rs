@@ -1,4 +1,4 @@
-//! What a login brings.
+//! The login request.
 
 use model_types::Span;
 use pipeline::Credential;
@@ -6,20 +6,21 @@ use serde::{Deserialize, Serialize};
 use values::LoginMethod;
 use zeroize::Zeroizing;
 
-/// What a login shows, and what it asks for.
+/// The credential that a login presents, and the requested session lifetime.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Shown {
     pub method: LoginMethod,
-    /// A JWT or a secret. A certificate comes with the request.
+    /// The JWT or machine secret. Empty for a certificate login, which uses the connection's
+    /// certificate.
     pub text: Zeroizing<String>,
-    /// The issuer or the machine that it must be of.
+    /// If set, the name of the issuer or machine that the credential must belong to.
     pub of: Option<String>,
     pub ttl: Option<Span>,
 }
 
 impl Shown {
-    /// `None` for a certificate.
+    /// The credential in the login request. `None` for a certificate login.
     pub fn credential(&self) -> Option<Credential> {
         match self.method {
             LoginMethod::Jwt | LoginMethod::Kubernetes => {
@@ -33,6 +34,6 @@ impl Shown {
 
 impl std::fmt::Debug for Shown {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Shown").field("method", &self.method).finish_non_exhaustive()
+        f.debug_struct("LoginRequest").field("method", &self.method).finish_non_exhaustive()
     }
 }

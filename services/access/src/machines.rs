@@ -92,6 +92,8 @@ impl Access {
         self.change(invocation, decide).await
     }
 
+    /// Creates a login secret for a machine. Returns its id and the secret, of which only a hash is
+    /// stored.
     pub async fn create_secret(
         &self,
         invocation: &mut Invocation,
@@ -103,7 +105,7 @@ impl Access {
             let (machine, ceiling) = (named(sight, name)?, Ceiling::of(sight)?);
             ceiling.check_secret(machine.id)?;
             if new.uses == Some(0) {
-                return Err(Error::invalid_field("uses", "`uses` is at least 1"));
+                return Err(Error::invalid_field("uses", "`uses` must be at least 1"));
             }
             Ok(CreateSecret {
                 id,

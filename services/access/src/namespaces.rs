@@ -1,4 +1,4 @@
-//! Namespaces: made, changed, frozen and deleted.
+//! Creates, lists, updates, freezes and deletes namespaces.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,7 +61,8 @@ impl Access {
         self.read(invocation, |sight| show(sight, named(sight)?)).await
     }
 
-    /// All for those who may list them at the cluster; for others those that their bindings lead to, and `default`.
+    /// Lists all namespaces if the caller has cluster-wide permission. Other callers see at most
+    /// their own namespace and those in which they have a role.
     pub async fn namespaces(
         &self,
         invocation: &mut Invocation,
@@ -100,7 +101,8 @@ impl Access {
                 }
             };
             let wanted = patched(quotas, &patch.quotas);
-            // They bound the tenant, so they are not his to change.
+            // Changing quotas requires cluster-wide permission, so that a tenant cannot raise its
+            // own limits.
             if wanted != quotas {
                 sight.permit(Right::UpdateNamespace, &Scope::Cluster, sight.context())?;
             }
@@ -110,7 +112,7 @@ impl Access {
         self.changed_namespace(self.change_rules(invocation, decide).await?)
     }
 
-    /// Or thaws it.
+    /// Freezes the request's namespace, or unfreezes it if `is_frozen` is false.
     pub async fn freeze_namespace(
         &self,
         invocation: &mut Invocation,
@@ -139,7 +141,8 @@ impl Access {
     }
 }
 
-/// Refuses a caller who may see none.
+/// Returns the namespaces that the caller belongs to and may view. Denies the request if there are
+/// none.
 fn own_namespaces(sight: &Sight<'_>) -> Result<Vec<NamespaceRecord>, Error> {
     let bound = bindings::of_caller(sight, sight.caller())?;
     let home = sight.caller().details().map(|it| it.namespace.clone()).unwrap_or_default();
@@ -158,9 +161,7 @@ fn own_namespaces(sight: &Sight<'_>) -> Result<Vec<NamespaceRecord>, Error> {
     Ok(own)
 }
 
-fn named(
-    sight: &Sight<'_>,
-) -> Result<NamespaceRecord, Error> {
+fn named(sight: &Sight<'_>) -> Result<NamespaceRecord, Error> {
     let namespace = &sight.request().namespace;
     view::namespace(sight, namespace)?.ok_or_else(|| {
         Error::not_found(EntityKind::Namespace, format!("the namespace {namespace}"))

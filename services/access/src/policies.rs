@@ -1,4 +1,4 @@
-//! Policies of the cluster, of a namespace and of a key.
+//! Manages the Cedar policies attached to the cluster, a namespace or a key.
 
 mod references;
 
@@ -18,22 +18,27 @@ use crate::service::{Access, Listed, paged};
 const WARNINGS_MAX: usize = 32;
 
 impl Access {
-    /// Says whether it is new.
+    /// Creates or replaces a policy, and returns whether it is new.
     pub async fn put_policy(
         &self,
         invocation: &mut Invocation,
         id: &Name,
         messages::PutPolicy { text, description }: &messages::PutPolicy,
     ) -> Result<Changed<(messages::Policy, bool)>, Error> {
-        // Validating takes milliseconds, so it is done for those who may, and holds up nobody.
+        // Validation takes milliseconds, so authorize the caller first, and validate before taking
+        // any lock.
         self.requests.decide::<ChangeAccess, _>(invocation, check_key).await?.0.spend();
         if *id == "schema" {
-            return Err(invalid("`schema` is the path of the schema, and no id of a policy"));
+            return Err(invalid(
+                "a policy's id must not be `schema`, because that path serves the policy schema",
+            ));
         }
         if description.len() > POLICY_DESCRIPTION_MAX || !is_plain(description) {
             return Err(Error::invalid_field(
                 "description",
-                format!("`description` is at most {POLICY_DESCRIPTION_MAX} bytes of visible text"),
+                format!(
+                    "`description` must be at most {POLICY_DESCRIPTION_MAX} bytes of visible text"
+                ),
             ));
         }
         let policy = validated(invocation.scope(), id.clone(), text.clone()).await?;
@@ -81,7 +86,8 @@ impl Access {
         Ok(seen)
     }
 
-    /// Reads outside of the request's read set, because no decision depends on a warning.
+    /// Lints a policy and checks the names that it refers to. These reads are not validated at
+    /// commit, because warnings do not affect any decision.
     async fn policy_warnings(
         &self,
         scope: &Scope,
@@ -178,7 +184,7 @@ fn check_format(sight: &Sight<'_>, policy: &Policy) -> Result<(), Error> {
     ))
 }
 
-/// Where the request is about a key, that has to exist.
+/// Fails with "not found" if the request targets a key that does not exist.
 pub(crate) fn check_key(sight: &Sight<'_>) -> Result<(), Error> {
     match (&sight.site().scope, &sight.site().key) {
         (Scope::Key(_, name), None) => {

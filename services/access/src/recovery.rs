@@ -1,4 +1,4 @@
-//! The way back in when nobody has access: the operators sign for one token with every role.
+//! Emergency access recovery: with the operators' signatures, issues one token that has every role.
 
 use model::{RecoverAccess, Reject, view};
 use model_types::{ClusterId, Span, TokenId};
@@ -11,7 +11,7 @@ use crate::service::Access;
 
 const TTL_MAX: Span = Span::from_hours(24);
 
-/// What the operators have to sign for.
+/// The parameters that operators need to sign an access recovery.
 #[derive(Clone, Debug)]
 pub struct Recovery {
     pub cluster: ClusterId,
@@ -20,7 +20,7 @@ pub struct Recovery {
 }
 
 impl Access {
-    /// By this node's own state.
+    /// Returns the parameters of the next access recovery, from this node's local state.
     pub fn next_recovery(&self) -> Result<Recovery, Error> {
         let found =
             self.local.read(|view| Ok::<_, Error>(view::cluster(view)?.zip(view::access(view)?)));
@@ -32,6 +32,8 @@ impl Access {
         })
     }
 
+    /// Verifies the operators' signatures and issues a token with every role, valid for at most 24
+    /// hours.
     pub async fn recover(
         &self,
         invocation: &Invocation,

@@ -1,4 +1,5 @@
-//! Tries a draft of policies on calls that the audit log has recorded: each is decided as today, and as it would be.
+//! Tests draft policies by evaluating requests from the audit log under both the current and the
+//! draft policies.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,11 +21,14 @@ use crate::shown;
 
 const TESTED_USUALLY: u32 = 1_000;
 const EXAMPLES_MAX: usize = 100;
-/// Nothing is applied while so many statements are evaluated. A call counts as 20 at least.
+/// How many policy statements to evaluate per state read, which blocks Raft apply. Each replayed
+/// request counts as at least 20.
 const AT_ONCE: u32 = 1_000;
 
 impl Access {
-    /// `recorded` finds the newest entries of the permit's scope since a time that [`Access::is_call`] takes.
+    /// Evaluates draft policies against recorded requests. `recorded` must fetch the newest audit
+    /// records in the permit's scope that satisfy [`Access::is_call`], given a start time and a
+    /// limit.
     pub async fn test_policies<F: Future<Output = Result<Vec<AuditEntry>, Error>>>(
         &self,
         invocation: &mut Invocation,
@@ -43,7 +47,7 @@ impl Access {
         if !(1..=TESTED_CALLS_MAX).contains(&last) {
             return Err(Error::invalid_field(
                 "last",
-                format!("`last` is from 1 to {TESTED_CALLS_MAX}"),
+                format!("`last` must be from 1 to {TESTED_CALLS_MAX}"),
             ));
         }
         let groups = groups.into_iter().filter_map(|it| {
@@ -74,7 +78,8 @@ impl Access {
         Ok(Seen { value: test, index })
     }
 
-    /// Whether an entry records a call that a right was asked for, and its last attempt.
+    /// Whether an audit record describes the final attempt of a caller's request that required a
+    /// permission.
     pub fn is_call(entry: &AuditEntry) -> bool {
         right_of(entry).is_some()
             && Principal::parse(&entry.principal).is_some()
@@ -84,10 +89,11 @@ impl Access {
     }
 }
 
-/// Early enough for the answer to arrive: a client would repeat what timed out.
+/// Fails two seconds before the deadline, so that the client gets an error instead of timing out
+/// and retrying.
 fn check_time(invocation: &Invocation) -> Result<(), Error> {
     if Instant::now() + Duration::from_secs(2) >= invocation.deadline {
-        return Err(invalid("that takes too long: test fewer drafts, or lower `last`"));
+        return Err(invalid("the policy test takes too long: test fewer drafts, or lower `last`"));
     }
     Ok(())
 }
@@ -100,7 +106,7 @@ async fn drafted(
     if asked.put.len().max(asked.delete.len()) > NAMESPACE_POLICIES_MAX as usize {
         return Err(Error::invalid_field(
             "put",
-            format!("`put` and `delete` have at most {NAMESPACE_POLICIES_MAX} entries"),
+            format!("`put` and `delete` must each have at most {NAMESPACE_POLICIES_MAX} entries"),
         ));
     }
     for id in &asked.delete {
@@ -123,7 +129,8 @@ fn right_of(entry: &AuditEntry) -> Option<Right> {
     entry.action.parse().ok().and_then(Action::right)
 }
 
-/// Returns how many statements it evaluated.
+/// Evaluates one recorded request and adds the result to `test`. Returns the number of policy
+/// statements evaluated.
 fn replay(
     sight: &Sight<'_>,
     draft: &Arc<Rules>,
@@ -161,8 +168,8 @@ fn replay(
     Ok(evaluated)
 }
 
-/// Today's, the draft's, and whether the record has all that they ask for: nothing is guessed. `None` where its
-/// caller or its key is gone.
+/// Returns the current decision, the draft's decision, and whether the audit record has every
+/// attribute that they read. Returns `None` if the caller or key cannot be resolved any more.
 fn verdicts(
     sight: &Sight<'_>,
     draft: &Arc<Rules>,

@@ -1,4 +1,5 @@
-//! The token reviews that are under way, and those that failed. Anybody can cause one, so no address gets all places.
+//! Limits concurrent Kubernetes token reviews and tracks their failures. Unauthenticated clients
+//! can trigger reviews, so each address gets only part of the capacity.
 
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
@@ -19,7 +20,7 @@ const AT_ONCE_OF_ONE: usize = 4;
 #[derive(Debug)]
 pub(crate) struct Reviews {
     all: Semaphore,
-    /// By a byte of the hash of an address.
+    /// Per-address concurrency limits, indexed by one byte of the client address's hash.
     queues: Vec<Semaphore>,
     hash: RandomState,
     /// Why the last review of an issuer failed, and the revision of its configuration at that time.
@@ -62,7 +63,9 @@ impl Reviews {
         invocation: &Invocation,
     ) -> Result<[SemaphorePermit<'_>; 2], Error> {
         self.place_for(invocation.origin.source, invocation.deadline).await.ok_or_else(|| {
-            Error::RateLimited("too many tokens wait for a review by Kubernetes".into())
+            Error::RateLimited(
+                "too many logins are waiting for a Kubernetes token review: try again later".into(),
+            )
         })
     }
 

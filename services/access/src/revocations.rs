@@ -1,4 +1,4 @@
-//! Ends what others have issued, which no list of the cluster has.
+//! Revokes externally issued JWTs and certificates, of which the cluster has no list.
 
 use model::{Holder, RefuseCredential, RevokePrincipal};
 use model_types::{Right, Scope, Time};
@@ -9,6 +9,7 @@ use crate::messages;
 use crate::service::Access;
 
 impl Access {
+    /// Revokes all credentials that were issued to a principal before a cutoff time.
     pub async fn revoke_principal(
         &self,
         invocation: &mut Invocation,
@@ -18,7 +19,8 @@ impl Access {
             let principal = given::principal(sight, "principal", &asked.principal)?;
             given::check_exists(sight, "principal", &Holder::Principal(principal.clone()))?;
             let not_before = asked.not_before.map(|at| Time(at.0));
-            // That gives access back, which the right to revoke does not allow.
+            // Moving a future cutoff earlier restores access, so it also requires permission to
+            // grant roles.
             let may_shorten =
                 not_before.is_some() && sight.may(Right::CreateBinding, &Scope::Cluster)?;
             Ok(RevokePrincipal { principal, not_before, may_shorten })
@@ -26,6 +28,7 @@ impl Access {
         self.change_rules(invocation, decide).await
     }
 
+    /// Adds the hash of a JWT or certificate to the deny list.
     pub async fn refuse_credential(
         &self,
         invocation: &mut Invocation,

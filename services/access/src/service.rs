@@ -1,4 +1,4 @@
-//! The service, and what its verbs share.
+//! The access service type, and the helpers that its operations use to read and commit.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -18,20 +18,23 @@ use trust::Pinned;
 
 use crate::reviews::Reviews;
 
-/// A page of a list, and where the next one begins.
+/// One page of a list, and the cursor for the next page.
 pub type Listed<T> = Seen<(Vec<T>, Option<String>)>;
 
+/// This node's configuration for contacting issuers.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Options {
-    /// From where keys may be fetched.
+    /// The hosts from which issuers' keys may be fetched.
     pub hosts: Hosts,
     pub kubernetes: Option<Kubernetes>,
-    /// From the URL of another Kubernetes API server to the file with a token that may create `TokenReview`s there.
+    /// Maps the URL of a remote Kubernetes API server to a file with a token that may create
+    /// `TokenReview`s there.
     pub reviewers: BTreeMap<String, PathBuf>,
     pub proxy: Option<Proxy>,
 }
 
-/// The API server of the Kubernetes cluster in which this node runs. Its token goes nowhere else.
+/// The API server of the Kubernetes cluster that this node runs in. The node's service account
+/// token is only ever sent there.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Kubernetes {
     pub url: String,
@@ -39,7 +42,7 @@ pub struct Kubernetes {
     pub ca_file: Option<PathBuf>,
 }
 
-/// Clones are the same service.
+/// Manages credentials, role bindings, policies and namespaces. Clones share the same state.
 #[derive(Clone)]
 pub struct Access {
     pub(crate) local: LocalState,
@@ -47,7 +50,8 @@ pub struct Access {
     pub(crate) system: SystemChanges,
     pub(crate) options: Arc<Options>,
     pub(crate) operators: Arc<dyn Fn() -> Pinned + Send + Sync>,
-    /// One for each issuer, held from a fetch to its commit: older keys must not land behind newer ones.
+    /// One lock per issuer, held from fetching its keys until they are committed, so that older
+    /// keys cannot overwrite newer ones.
     pub(crate) fetches: Arc<std::sync::Mutex<BTreeMap<Name, Arc<Mutex<Fetches>>>>>,
     pub(crate) reviews: Arc<Reviews>,
 }
@@ -61,7 +65,7 @@ pub(crate) struct Fetches {
 
 impl fmt::Debug for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Access").field("options", &self.options).finish_non_exhaustive()
+        f.debug_struct("AccessService").field("options", &self.options).finish_non_exhaustive()
     }
 }
 
@@ -85,7 +89,8 @@ impl Access {
         }
     }
 
-    /// A read of what older formats do not have.
+    /// Runs an authorized read of access control data. Fails if the cluster's state format predates
+    /// access control.
     pub(crate) async fn read<T>(
         &self,
         invocation: &mut Invocation,
@@ -97,7 +102,8 @@ impl Access {
             .await
     }
 
-    /// Commits the change that `decide` makes of one view. All that it read is compared at the commit.
+    /// Authorizes the request and commits the change that `decide` returns. The commit fails if
+    /// anything that `decide` read has changed.
     pub(crate) async fn change<C>(
         &self,
         invocation: &mut Invocation,
@@ -113,7 +119,8 @@ impl Access {
         self.requests.commit(invocation, permit, seen.value).await
     }
 
-    /// The same for a change that supersedes the decisions of others.
+    /// Like [`Self::change`], but holds a lock, because changing access rules invalidates
+    /// concurrent authorization decisions.
     pub(crate) async fn change_rules<C>(
         &self,
         invocation: &mut Invocation,
@@ -132,7 +139,8 @@ pub(crate) fn begun(sight: &Sight<'_>) -> Result<(), Error> {
     Ok(view::access(sight)?.map(drop).ok_or_else(Reject::no_access)?)
 }
 
-/// One page of `found`, which has more than that if more follow.
+/// Truncates the results to one page. Returns a cursor for the next page if there were more
+/// results.
 pub(crate) fn paged<T>(
     mut found: Vec<T>,
     page: &Page,

@@ -1,5 +1,5 @@
-//! A login exchanges a credential for a token that acts as the same principal, and rests on all that the
-//! credential rested on.
+//! Logins exchange a credential for a session token. The session acts as the same principal, and is
+//! revoked together with that credential.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ use crate::{bindings, shown};
 pub(crate) const SESSION_MAX: Span = Span::from_hours(1);
 
 impl Access {
-    /// The answer has no token yet: that is the second value.
+    /// Creates a session, and returns its metadata and its secret token separately.
     pub async fn log_in(
         &self,
         invocation: &mut Invocation,
@@ -38,12 +38,13 @@ impl Access {
             Ok(token)
         };
         let result = self.requests.commit_self_service(&mut login, decide).await;
-        // The gateway needs the audit receipt and the issuer to refresh even if the login failed.
+        // Copy the progress back even if the login failed: it contains the audit record's index,
+        // and any issuer whose keys must be refetched.
         invocation.progress = login.progress;
         let made = result?;
         let (Some(Session { principal, groups, .. }), Some(end)) = (begun, made.value.expires_at)
         else {
-            return Err(Error::Internal("a login made no session".into()));
+            return Err(Error::Internal("the login did not create a session".into()));
         };
         let session = messages::Session {
             id: id.to_string(),
@@ -56,14 +57,18 @@ impl Access {
         Ok(made.map(|_| (session, text)))
     }
 
+    /// Revokes the session that authenticates this request.
     pub async fn log_out(&self, invocation: &mut Invocation) -> Result<Changed<()>, Error> {
         let decide = |sight: &Sight<'_>| match &sight.caller().token {
             Some((id, details)) if details.session.is_some() => Ok(RevokeToken { id: *id }),
-            Some(_) | None => Err(invalid("this credential is no session: only a login makes one")),
+            Some(_) | None => {
+                Err(invalid("this credential is not a session, so it cannot be logged out"))
+            }
         };
         self.requests.commit_self_service(invocation, decide).await
     }
 
+    /// Returns the caller's identity and role bindings.
     pub async fn caller(
         &self,
         invocation: &mut Invocation,
@@ -124,11 +129,11 @@ fn session(
                 (Some(secret.id), machine.namespace, secret.source);
             (machine.session_ttl, None)
         }
-        // A token is no ground for a session: that would outlive it.
+        // A token cannot be exchanged for a session, because the session could outlive the token.
         _ => return Err(Error::Unauthenticated),
     };
     if shown.ttl == Some(Span(0)) {
-        return Err(Error::invalid_field("ttl", "`ttl` must be longer than nothing"));
+        return Err(Error::invalid_field("ttl", "`ttl` must be greater than zero"));
     }
     (details.ttl, details.session) =
         (Some(shown.ttl.unwrap_or(longest).min(longest)), Some(session));

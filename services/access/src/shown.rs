@@ -1,4 +1,4 @@
-//! Records as answers have them.
+//! Converts stored values to their form in responses.
 
 use model::{Binding, BindingOrigin, Principal};
 use model_types::{Network, Time};

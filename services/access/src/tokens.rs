@@ -1,4 +1,4 @@
-//! Bearer tokens: `sr.<id>.<secret>`, of which the state knows the SHA-256.
+//! Bearer tokens of the form `sr.<id>.<secret>`. The cluster stores only their SHA-256 hash.
 
 use std::collections::BTreeSet;
 
@@ -22,16 +22,18 @@ use crate::messages;
 use crate::service::{Access, Listed, begun, paged};
 use crate::shown;
 
-/// Each use of a child reads all of them.
+/// The maximum number of ancestors of a child token. Every request with the child reads all of
+/// them.
 const PARENTS_MAX: usize = 3;
 
 impl Access {
-    /// Whether a valid credential is shown, whatever it allows.
+    /// Checks that the request has a valid credential, without requiring any permission.
     pub async fn authenticate(&self, invocation: &mut Invocation) -> Result<(), Error> {
         self.requests.authorize::<BeKnown>(invocation).await.map(|permit| drop(permit.spend()))
     }
 
-    /// `is_confined`: the path names the namespace, and all roles are bound to that.
+    /// Creates a token and returns its id and secret. If `is_confined`, all its roles are granted
+    /// in the request's namespace.
     pub async fn create_token(
         &self,
         invocation: &mut Invocation,
@@ -48,9 +50,7 @@ impl Access {
             self.change(invocation, |sight| within_ceiling(sight, token?)).await?
         } else {
             let permit = self.requests.authorize::<ChangeAccess>(invocation).await?;
-            self.requests
-                .commit(invocation, permit, of_older_format(token?, is_confined)?)
-                .await?
+            self.requests.commit(invocation, permit, of_older_format(token?, is_confined)?).await?
         };
         Ok(made.map(|token| (token.id, text)))
     }
@@ -89,7 +89,7 @@ impl Access {
         self.requests.read::<ReadAccess, _>(invocation, look).await
     }
 
-    /// Whoever has a token may give it up, and end its children.
+    /// Revokes a token. A token needs no permission to revoke itself or its descendants.
     pub async fn revoke_token(
         &self,
         invocation: &mut Invocation,
@@ -109,7 +109,8 @@ impl Access {
         self.requests.commit(invocation, permit, RevokeToken { id }).await
     }
 
-    /// For who could make it anew, and for its parent.
+    /// Extends a token's lifetime. The caller must be an ancestor of the token, or be allowed to
+    /// create an equivalent token.
     pub async fn renew_token(
         &self,
         invocation: &mut Invocation,
@@ -121,7 +122,8 @@ impl Access {
             let whole = details.ttl.filter(|_| details.session.is_none() && !details.is_recovery);
             let never = || {
                 Error::WrongState(
-                    "a session, a recovery and a token without an end are not renewed".into(),
+                    "sessions, recovery tokens and tokens that never expire cannot be renewed"
+                        .into(),
                 )
             };
             let whole = whole.ok_or_else(never)?;
@@ -154,7 +156,8 @@ impl Access {
         })
     }
 
-    /// The tokens that have a leaf since a member joined: it may have seen them.
+    /// Lists the tokens used since `node` joined the cluster, whose secrets that node may have
+    /// seen.
     pub async fn seen_by(
         &self,
         invocation: &mut Invocation,
@@ -166,7 +169,8 @@ impl Access {
             let (mut seen, mut page) = (Vec::new(), view::tokens_after(view, None)?);
             while let Some(last) = page.last().map(|token| token.id) {
                 for token in &page {
-                    // The time is kept to the second.
+                    // Allow one second of slack, because a token's last use is only recorded to the
+                    // second.
                     let used = view::token_use(view, token.id)?;
                     if used.is_some_and(|at| at.plus(Span(1_000)) >= member.joined_at) {
                         seen.push(show(view, token, true)?);
@@ -180,7 +184,7 @@ impl Access {
     }
 }
 
-/// As it was asked for, before anybody's ceiling is looked at.
+/// Validates the request and builds the token to issue. Does not check for privilege escalation.
 fn token(
     invocation: &Invocation,
     (id, digest): (TokenId, [u8; 32]),
@@ -198,10 +202,10 @@ fn token(
     }
     let ttl = new.ttl.map(|ttl| Span(ttl.0));
     if ttl == Some(Span(0)) {
-        return Err(Error::invalid_field("ttl", "`ttl` must be longer than nothing"));
+        return Err(Error::invalid_field("ttl", "`ttl` must be greater than zero"));
     }
     if is_confined && new.roles.contains(&TokenRole::Operator) {
-        return Err(invalid("`operator` is a role of the cluster: ask at /v1/tokens"));
+        return Err(invalid("`operator` is a cluster-wide role: create the token at /v1/tokens"));
     }
     let scope =
         |role| if is_confined { Scope::Namespace(namespace.clone()) } else { usual_scope(role) };
@@ -225,17 +229,20 @@ fn within_ceiling(sight: &Sight<'_>, mut token: IssueToken) -> Result<IssueToken
 fn child(sight: &Sight<'_>, mut token: IssueToken) -> Result<IssueToken, Error> {
     begun(sight)?;
     let (caller, ceiling) = (sight.caller(), Ceiling::of(sight)?);
-    let (parent, of_parent) =
-        caller.token.as_ref().ok_or_else(|| invalid("only a token has children: log in first"))?;
+    let (parent, of_parent) = caller
+        .token
+        .as_ref()
+        .ok_or_else(|| invalid("only a token or session can create a child token: log in first"))?;
     token.roles.iter().try_for_each(|(scope, role)| ceiling.check_child(*role, scope))?;
-    // It needs no right, so it must not fill a namespace in which its parent has no business.
+    // Creating a child requires no permission, so keep a child without roles in its parent's
+    // namespace. Otherwise it could use up another namespace's quota.
     if token.roles.is_empty() {
         token.details.namespace = of_parent.namespace.clone();
         token.details.is_of_cluster = of_parent.is_of_cluster;
     }
     check_home(sight, &token.details)?;
     if of_parent.parents.len() >= PARENTS_MAX {
-        return Err(invalid(format!("a token has at most {PARENTS_MAX} ancestors")));
+        return Err(invalid(format!("a token must have at most {PARENTS_MAX} ancestors")));
     }
     token.details.parents = of_parent.parents.iter().chain([parent]).copied().collect();
     token.details.owner = Some(caller.principal.clone());
@@ -243,7 +250,8 @@ fn child(sight: &Sight<'_>, mut token: IssueToken) -> Result<IssueToken, Error> 
     Ok(IssueToken { until: caller.expires_at, ..token })
 }
 
-/// For what a parent does without a right.
+/// Checks that a child token's namespace exists and is not frozen. A parent's requests for its
+/// child skip the usual authorization, which would check this.
 fn check_home(sight: &Sight<'_>, child: &TokenDetails) -> Result<(), Error> {
     let home = sight.site_of(&Scope::Namespace(child.namespace.clone()))?;
     if !home.namespace_exists() {
@@ -269,7 +277,8 @@ fn is_ancestor(sight: &Sight<'_>, id: TokenId) -> Result<bool, Error> {
     Ok(both.is_some_and(|((shown, _), details)| details.parents.contains(shown)))
 }
 
-/// The bindings of a token of this namespace. One that has a role at the cluster is the cluster's business.
+/// Returns the bindings of a token in the request's namespace. Managing a cluster-wide token
+/// requires `right` at cluster scope.
 fn reach(sight: &Sight<'_>, id: TokenId, right: Right) -> Result<Vec<Binding>, Error> {
     let details = view::token_details(sight, id)?;
     if details.as_ref().is_some_and(|it| it.namespace != sight.request().namespace) {
@@ -286,7 +295,8 @@ fn missing(id: TokenId) -> Error {
     Error::not_found(EntityKind::Token, format!("the token {id}"))
 }
 
-/// Without `sees_all`, nothing of other namespaces than its own.
+/// Converts a token to its response type. Unless `sees_all` is set, bindings in other namespaces
+/// are hidden.
 fn show(records: &impl Records, token: &Token, sees_all: bool) -> Result<messages::Token, Error> {
     let (details, own) = (view::token_details(records, token.id)?, Principal::Token(token.id));
     let mut bindings = view::bindings_of(records, &Holder::Principal(own.clone()))?;

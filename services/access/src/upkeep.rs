@@ -1,4 +1,5 @@
-//! What the leader does without being asked.
+//! Background tasks on the leader: refreshing issuers' keys, counting keys for quotas and recording
+//! group memberships.
 
 use std::time::Duration;
 
@@ -12,14 +13,16 @@ use crate::service::Access;
 
 const LOOK: Duration = Duration::from_millis(500);
 const LIMIT: Duration = Duration::from_secs(5);
-/// Principals in one entry.
+/// The maximum number of principals whose groups are recorded in one Raft entry.
 const NOTED_AT_ONCE: usize = 32;
-/// The same groups are written down again after this time.
+/// How often a principal's group memberships are recorded again if they have not changed.
 const SEEN_AGAIN: Span = Span::from_hours(24);
 
 impl Access {
+    /// Runs the background tasks until the future is dropped.
     pub async fn keep(self) {
-        // An issuer that is slow holds up no other.
+        // Fetch each issuer's keys in its own task, so that a slow issuer does not delay the
+        // others.
         let mut fetches = JoinSet::new();
         loop {
             sleep(LOOK).await;
@@ -27,7 +30,7 @@ impl Access {
             if self.local.is_leader()
                 && let Err(error) = self.lead(&mut fetches).await
             {
-                tracing::debug!(%error, "the upkeep of access control waits");
+                tracing::debug!(%error, "an access control background task failed and will be retried");
             }
         }
     }
@@ -48,7 +51,8 @@ impl Access {
         self.note_groups().await
     }
 
-    /// Writes down the groups that are new of the credentials that were seen.
+    /// Commits the group memberships seen in recent credentials, if they have changed or their
+    /// record is old.
     pub(crate) async fn note_groups(&self) -> Result<(), Error> {
         let (now, mut seen) = (self.local.now(), Vec::from_iter(self.requests.sightings().take()));
         let is_news = |(principal, groups): &(Principal, Vec<String>)| match self

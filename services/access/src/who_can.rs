@@ -1,4 +1,5 @@
-//! Who may do something: read off the bindings and the heads of policies, since nobody knows all callers.
+//! Lists who may perform an action. The cluster has no list of all callers, so the result is
+//! derived from role bindings and the principal constraints of policies.
 
 use std::cell::Cell;
 use std::collections::HashMap;
@@ -14,14 +15,15 @@ use crate::service::Access;
 use crate::shown;
 
 const LISTED_MAX: usize = 10_000;
-/// Bindings of one scope, and principals with groups, that are looked at.
+/// The maximum number of role bindings per scope, and of principals with recorded groups, to scan.
 const LOOKED_AT: usize = 100_000;
-/// Nothing is applied meanwhile, so the work is bounded: in steps, of which comparing a head is one.
+/// The work budget of one search, which blocks Raft apply while it runs. Matching one statement's
+/// principal constraint costs one step.
 const STEPS_MAX: usize = 1_000_000;
-/// To read a principal, or to evaluate a condition.
+/// The cost, in budget steps, of reading a principal or evaluating a policy condition.
 const STEPS_OF_MORE: usize = 50;
 
-/// Those whom one binding or one permit is for.
+/// The principals that a role binding or `permit` statement applies to.
 enum Whom {
     Holder(Holder),
     All(Option<Kind>),
@@ -30,17 +32,18 @@ enum Whom {
 struct Finding<'a> {
     sight: &'a Sight<'a>,
     call: &'a Supposed<'a>,
-    /// How callers are supposed to have come in.
+    /// The authentication method and MFA status to assume for all principals.
     came_by: (Option<AuthMethod>, bool),
-    /// Those that were last seen in each group. Empty unless they were asked for.
+    /// The last known members of each group. Empty unless the request asked for them.
     members: HashMap<String, Vec<&'a Principal>>,
-    /// Those that may hold, each with whether it does for everybody that it is about.
+    /// The `forbid` statements that may apply, each with its condition's result if that is the same
+    /// for all principals.
     forbids: Vec<(&'a Policy, &'a Statement, Option<bool>)>,
     steps: Cell<usize>,
     found: Vec<PermittedSubject>,
 }
 
-/// What permits.
+/// A role binding or `permit` statement that grants access.
 #[derive(Clone, Copy)]
 enum Way<'a> {
     Binding(&'a Binding),
@@ -48,6 +51,7 @@ enum Way<'a> {
 }
 
 impl Access {
+    /// Lists the principals and groups that may perform an action.
     pub async fn who_can(
         &self,
         invocation: &mut Invocation,
@@ -60,8 +64,15 @@ impl Access {
             let seen =
                 if asked.seen { view::sightings(sight, None, LOOKED_AT)? } else { Vec::new() };
             let came_by = (context.method, context.mfa.unwrap_or(false));
-            let (members, (forbids, steps, found)) = (members(&seen), Default::default());
-            let mut finding = Finding { sight, call, came_by, members, forbids, steps, found };
+            let mut finding = Finding {
+                sight,
+                call,
+                came_by,
+                members: members(&seen),
+                forbids: Vec::new(),
+                steps: Cell::new(0),
+                found: Vec::new(),
+            };
             let is_whole = call.is_frozen() || (finding.run()? && seen.len() < LOOKED_AT);
             let is_cut = !is_whole || finding.is_spent();
             finding.found.truncate(LISTED_MAX);
@@ -73,11 +84,12 @@ impl Access {
 }
 
 impl<'a> Finding<'a> {
-    /// Returns whether everything was looked at.
+    /// Collects the permitted subjects. Returns false if there were too many role bindings to scan.
     fn run(&mut self) -> Result<bool, Error> {
         let call = self.call;
         let forbids = self.statements(Effect::Forbid);
-        // A token has one method, and no second factor, whatever is supposed.
+        // Evaluate conditions on the method or MFA separately for each principal, because tokens
+        // have fixed values for both.
         let is_common =
             |it: &Statement| !it.mentions().intersects(Mentions::METHOD | Mentions::MFA);
         let for_all = |it| is_common(it).then(|| self.holds(it, None)).flatten();
@@ -134,7 +146,8 @@ impl<'a> Finding<'a> {
         self.found.len() > LISTED_MAX || self.steps.get() > STEPS_MAX
     }
 
-    /// Unless a condition is known to fail, or a forbid to match.
+    /// Adds the subject to the results, unless the grant's condition is known to be false or a
+    /// `forbid` is known to match.
     fn list(&mut self, whom: &Whom, way: Way<'_>, via: &str) -> Result<(), Error> {
         if self.is_spent() {
             return Ok(());
@@ -189,7 +202,7 @@ impl<'a> Finding<'a> {
         Ok(())
     }
 
-    /// Those that are about this right on this resource.
+    /// Returns the policy statements with this effect that cover the requested action and resource.
     fn statements(
         &self,
         effect: Effect,
@@ -202,7 +215,8 @@ impl<'a> Finding<'a> {
         })
     }
 
-    /// `None` where its conditions ask for what is not known.
+    /// Evaluates a statement's conditions. Returns `None` if they read unknown attributes or the
+    /// work budget is exhausted.
     fn holds(&self, statement: &Statement, caller: Option<&Caller>) -> Option<bool> {
         let Supposed { site, right, context, known, .. } = self.call;
         let known = if caller.is_some() { *known | Mentions::PRINCIPAL } else { *known };
@@ -228,7 +242,8 @@ fn members(seen: &[Sighting]) -> HashMap<String, Vec<&Principal>> {
     members
 }
 
-/// Whether a forbid is about all of them (`true`), about some (`false`), or about none.
+/// Whether a `forbid` applies to all of the given principals (`Some(true)`), possibly to some
+/// (`Some(false)`), or to none (`None`).
 fn covers(forbid: &Statement, whom: &Whom, caller: Option<&Caller>) -> Option<bool> {
     if let Some(caller) = caller {
         return forbid.is_about(&caller.subject).then_some(true);

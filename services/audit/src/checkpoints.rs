@@ -1,5 +1,6 @@
-//! The leader signs the head with the log key. Each member signs the root that its own replica computed with
-//! the identity key in its slot, so the leader alone can not show a history that the others did not apply.
+//! Signs checkpoints of the audit log. The leader signs with the log key. Each member cosigns the
+//! root hash that it computed itself with its HSM identity key, so the leader alone cannot forge a
+//! history.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -15,10 +16,11 @@ use trust::Statement;
 use crate::ledger::{Ledger, soon};
 use crate::peer_protocol::{Message, Reply};
 
-/// However many wait for signatures, the slots are not asked more often.
+/// The minimum interval between cosigning rounds. It limits HSM load however many callers are
+/// waiting.
 const COSIGN_PAUSE: Duration = Duration::from_secs(1);
 
-/// What a leader remembers from one look to the next.
+/// The leader's cached checkpoint signer, and the time when it last signed.
 #[derive(Default)]
 pub(crate) struct Sealing {
     signer: Option<LogSigner>,
@@ -84,7 +86,8 @@ impl Ledger {
         self.system.commit(Cosign { size, members }, soon()).await
     }
 
-    /// Whoever asks chooses nothing of what is signed.
+    /// Cosigns the proposed checkpoint from this node's own state, so the requester has no control
+    /// over the signed bytes.
     pub(crate) async fn cosign(&self, index: u64) -> Result<Reply, Error> {
         self.local.applied(index, soon()).await?;
         self.unwrapper.check()?;
@@ -102,7 +105,8 @@ impl Ledger {
         self.shared.wants_cosigned.fetch_or(cosigned, Ordering::Relaxed);
     }
 
-    /// The newest signed note, and its size.
+    /// Returns the tree size and signed-note text of the newest checkpoint, or of the newest
+    /// cosigned one.
     pub(crate) fn note(&self, cosigned: bool) -> Result<Option<(u64, String)>, Error> {
         let (log, _) = self.log()?;
         let found = if cosigned {
@@ -128,7 +132,8 @@ impl Ledger {
     }
 }
 
-/// The origin is checked because the identity key signs TLS handshakes too, and a snapshot may say anything.
+/// Returns the size and text of the checkpoint to cosign. The origin is validated because it could
+/// come from a forged snapshot, and the same key also signs TLS handshakes.
 fn offered(log: &AuditLog) -> Result<(u64, String), Error> {
     let head = log.offered.as_ref().filter(|_| merkle_log::is_name(&log.origin()));
     let head = head.ok_or_else(|| Error::WrongState("no checkpoint is offered".into()))?;

@@ -1,4 +1,5 @@
-//! Every member keeps all leaves. One that joined by a snapshot, or found damage, fetches what it lacks.
+//! Keeps a full copy of the audit log on every member. A member that joined from a snapshot or
+//! detected corruption fetches the missing leaves from its peers.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -24,7 +25,7 @@ impl Ledger {
         Ok(Report { missing, floor: self.floor(), failures: lock(&self.shared.failures).clone() })
     }
 
-    /// This node has no room for the leaves below.
+    /// The index below which this node has no disk space for audit leaves.
     pub(crate) fn floor(&self) -> u64 {
         self.shared.floor.load(Ordering::Relaxed).max(self.shared.dropped.load(Ordering::Relaxed))
     }
@@ -45,14 +46,16 @@ impl Ledger {
         Ok(all)
     }
 
-    /// Asks the members ahead of the callers, who would wait for one that is down.
+    /// Refreshes the leader's cache of member reports, so that status requests need not wait for an
+    /// unreachable member.
     pub(crate) async fn gather_reports(&self) -> Result<(), Error> {
         let reports = if self.local.is_leader() { self.reports().await? } else { Vec::new() };
         *lock(&self.shared.reports) = reports;
         Ok(())
     }
 
-    /// `None` unless this node leads, and has asked.
+    /// Returns the audit leaves that each member is missing. `None` unless this node is the leader
+    /// and has collected reports.
     pub fn copies(&self) -> Option<AuditCopies> {
         let (minimum, reports) = (self.log().ok()?.0.minimum, lock(&self.shared.reports).clone());
         let missing = reports
@@ -62,7 +65,8 @@ impl Ledger {
         Some(AuditCopies { minimum, missing }).filter(|copies| !copies.missing.is_empty())
     }
 
-    /// The last of these leaves, as far back as this node has them without a gap.
+    /// Serves audit leaves to a peer, working backwards from the end of `range` until a gap or the
+    /// size limit.
     pub(crate) async fn part(&self, range: Range<u64>) -> Result<Reply, Error> {
         self.with_files(move |files| {
             let mut bytes = 0;
@@ -75,10 +79,11 @@ impl Ledger {
         .await
     }
 
-    /// Fills holes, the newest first. Returns whether any was left.
+    /// Fetches missing audit leaves from peers, newest first. Returns whether some could not be
+    /// fetched.
     pub(crate) async fn back_fill(&self) -> Result<bool, Error> {
         let (mut others, mut is_left) = (self.others()?, false);
-        // The leader has enough to do.
+        // Try the leader last, because it is the busiest node.
         others.sort_by_key(|node| Some(*node) == self.local.leader());
         for Range { start, mut end } in self.report().await?.missing.into_iter().rev() {
             let mut refusals = 0;
@@ -90,7 +95,8 @@ impl Ledger {
                     break;
                 }
                 if refusals == others.len() {
-                    // Nobody has the end of this segment. The one before has a root of its own.
+                    // No peer has the end of this segment. Continue with the previous segment,
+                    // which can be verified against its own root hash.
                     (end, refusals, is_left) =
                         (self.replica.audit().segment_of(end - 1).start, 0, true);
                 } else if let Some(first) = self.fetch(others[0], wanted).await {
@@ -104,7 +110,8 @@ impl Ledger {
         Ok(is_left)
     }
 
-    /// Returns the first leaf that was taken.
+    /// Fetches and stores the end of the `wanted` range from one peer. Returns the index of the
+    /// first stored leaf.
     async fn fetch(&self, from: NodeId, wanted: Range<u64>) -> Option<u64> {
         let Reply::Leaves(part) = self.ask(from, &Message::Leaves(wanted.clone())).await? else {
             return None;
@@ -115,14 +122,14 @@ impl Ledger {
         let first = first.filter(|first| wanted.contains(first))?;
         let kept = self.with_files(move |files| files.fill(&part)).await;
         kept.inspect_err(
-            |why| tracing::error!(%from, %why, "leaves of the audit log are not taken"),
+            |why| tracing::error!(%from, %why, "could not store audit leaves fetched from a peer"),
         )
         .ok()
         .map(|()| first)
     }
 
-    /// From another member, the leaves from `first` on that this node has dropped for lack of room. They are
-    /// verified from the end of their segment backwards, and not stored.
+    /// Fetches audit leaves starting at `first` that this node deleted for lack of space. They are
+    /// verified backwards from the end of their segment, and are not stored.
     pub(crate) async fn borrow(&self, first: u64) -> Result<VecDeque<Stretch>, Error> {
         let level = self.log()?.1.segment_level;
         let segment = Subtree { level, index: first >> level };
@@ -153,10 +160,13 @@ impl Ledger {
                 }
             }
         }
-        Err(Error::WrongState(format!("no member that answers has leaf {first}").into()))
+        Err(Error::WrongState(
+            format!("no reachable member has leaf {first} of the audit log").into(),
+        ))
     }
 
-    /// The first leaf from this one on that some member may still have.
+    /// Returns the first index at or after `leaf` that some member may still have, skipping leaves
+    /// that all members have lost.
     pub(crate) async fn end_of_loss(&self, leaf: u64) -> Result<u64, Error> {
         if self.holds(leaf).await? {
             return Ok(leaf);
@@ -168,7 +178,7 @@ impl Ledger {
         Ok(ends.min().flatten().unwrap_or(leaf))
     }
 
-    /// Refuses to let a member go that has leaves which no other one is known to have.
+    /// Rejects the removal of a member that has the only known copy of some audit leaves.
     pub async fn check_spared(
         &self,
         invocation: &mut Invocation,

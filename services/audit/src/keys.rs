@@ -1,5 +1,5 @@
-//! The keys of the audit log, wrapped in `_system` like any other. One signs, one makes tags, and one encrypts
-//! each secret of a sink.
+//! The audit log's internal keys, stored wrapped in the `_system` namespace: a checkpoint signing
+//! key, an HMAC key for tags, and an encryption key for each sink secret.
 
 use std::sync::Arc;
 
@@ -25,7 +25,8 @@ impl Tagger for Tags {
 }
 
 impl Ledger {
-    /// Followers open it too, so that the first uses after a failover have tags. Returns whether it is open.
+    /// Loads the HMAC key that tags AAD in audit records, and returns whether it exists yet.
+    /// Followers load it too, so that tagging works immediately after a failover.
     pub(crate) async fn open_tag_key(&self) -> Result<bool, Error> {
         let find = || self.read(|view| view::key(view, &Namespace::system(), TAG_KEY));
         if self.local.is_leader() && find()?.is_none() {
@@ -38,7 +39,7 @@ impl Ledger {
         Ok(true)
     }
 
-    /// Makes the key where this origin has none yet.
+    /// Loads the checkpoint signing key, creating it if this audit log has none yet.
     pub(crate) async fn open_log_key(&self, log: &AuditLog) -> Result<LogSigner, Error> {
         if let Some(log_key) = &log.log_key {
             let key = self.read(|view| view::key_by_id(view, log_key.key))?.ok_or_else(gone)?;
@@ -75,10 +76,11 @@ impl Ledger {
         secret: &SinkSecret,
     ) -> Result<SecretBytes, Error> {
         let key = self.read(|view| view::key_by_id(view, secret.key))?;
-        // Tombstones that are newer than a backup can do that.
-        let key = key
-            .filter(|key| key.state == model::KeyState::Enabled)
-            .ok_or_else(|| Error::WrongState("its secret was destroyed: give it again".into()))?;
+        // A restore may have destroyed this key, if the key was destroyed after the backup was
+        // taken.
+        let key = key.filter(|key| key.state == model::KeyState::Enabled).ok_or_else(|| {
+            Error::WrongState("its secret was destroyed: update the sink with the secret".into())
+        })?;
         crypto::decrypt(&self.open_key(&key).await?, sink.as_bytes(), &secret.ciphertext)
             .map_err(|_| Error::Cryptographic)
     }
@@ -109,7 +111,7 @@ impl Ledger {
         let key = CreateKey {
             wrapped: self.unwrapper.make(&epoch, &bound).await?,
             namespace: Namespace::system(),
-            name: KeyName::new(name).expect("the names above fit the rule"),
+            name: KeyName::new(name).expect("internal key names are valid"),
             id,
             algorithm,
             purpose,
@@ -124,5 +126,5 @@ impl Ledger {
 }
 
 fn gone() -> Error {
-    Error::Internal("a key of the audit log is gone".into())
+    Error::Internal("an internal key of the audit log is missing".into())
 }

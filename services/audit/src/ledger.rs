@@ -1,4 +1,4 @@
-//! What the parts of the service share.
+//! The audit service type, its configuration, and the state that its tasks share.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -20,32 +20,34 @@ use wrapping::Unwrapper;
 use crate::peer_protocol::{Failures, LEDGER_PREFIX, Message, Reply, Reports};
 use crate::summary::Summary;
 
-/// For an answer of another member, and for a commit.
+/// The timeout for a request to another member, and for a commit.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(2);
 
-/// A correct member tells the leader its counts, and its positions, once a second.
+/// The minimum interval between a member's reports of request counts or sink positions. A healthy
+/// member sends each once per second.
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 
-/// The way to the other members.
+/// What the audit service needs to contact other members and to verify operator signatures.
 #[derive(Clone)]
 pub struct Members {
     pub peers: Peers,
     pub addresses: Arc<dyn Addresses>,
-    /// The operators as this node has verified them. The state alone can not name others.
+    /// Returns the operator keys that this node has verified. Tampering with the replicated state
+    /// cannot add to them.
     pub operators: Arc<dyn Fn() -> Arc<Pinned> + Send + Sync>,
 }
 
-/// What the configuration of this node says.
+/// This node's audit log configuration.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// Of leaves on its disk.
+    /// The maximum disk space for the audit log on this node, in bytes.
     pub bytes_max: Option<u64>,
     pub folder: Folder,
     pub hosts: Hosts,
-    /// For sinks, and for witnesses unless they have their own.
+    /// The proxy for sinks, and for witnesses unless `witness_proxy` is set.
     pub proxy: Option<Proxy>,
     pub witness_proxy: Option<Proxy>,
-    /// Presented to sinks that ask for one.
+    /// The TLS client certificate to present to sinks that request one.
     pub client_certificate: Option<ClientCertificate>,
 }
 
@@ -60,7 +62,7 @@ pub struct AuditHandles {
     pub replica: Replica,
 }
 
-/// Clones are the same service.
+/// Signs, replicates, searches, delivers and prunes the audit log. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Ledger {
     pub(crate) local: LocalState,
@@ -78,20 +80,21 @@ pub struct Ledger {
 pub(crate) struct Shared {
     pub(crate) wants_checkpoint: AtomicBool,
     pub(crate) wants_cosigned: AtomicBool,
-    /// This node has no room for the leaves below this.
+    /// This node has no disk space for audit leaves below this index.
     pub(crate) floor: AtomicU64,
-    /// It has removed the leaves below this for lack of room. That needs a record even if there is room again.
+    /// This node has deleted the audit leaves below this index for lack of space. The deletion must
+    /// be recorded even if space becomes available again.
     pub(crate) dropped: AtomicU64,
-    /// Why the log is degraded.
+    /// Why the audit log is degraded, if it is.
     pub(crate) trouble: Mutex<Option<&'static str>>,
-    /// Of the newest segment, as far as it was read.
+    /// The search index of the newest audit log segment, built incrementally.
     pub(crate) newest: Mutex<Summary>,
-    /// Somebody waits for the witnesses to cosign this size.
+    /// The largest checkpoint size for which a caller has requested witness cosignatures.
     pub(crate) wants_witnessed: AtomicU64,
     pub(crate) failures: Mutex<Failures>,
-    /// On the leader: what the members said a moment ago.
+    /// The members' latest audit log reports. Only the leader collects them.
     pub(crate) reports: Mutex<Reports>,
-    /// When each member last had something of a kind committed.
+    /// When each member last submitted each kind of report, for rate limiting.
     told: Mutex<BTreeMap<(NodeId, &'static str), Instant>>,
 }
 
@@ -128,7 +131,7 @@ impl Ledger {
         Ok(found.ok_or_else(Reject::no_audit_log)?)
     }
 
-    /// On a thread that may wait for the disk.
+    /// Runs `work` on the audit log files, on a thread that may block.
     pub(crate) async fn with_files<T: Send + 'static>(
         &self,
         work: impl FnOnce(&AuditFiles) -> Result<T, Unheld> + Send + 'static,
@@ -147,7 +150,8 @@ impl Ledger {
         done.await.map_err(|_| Error::ShuttingDown)?
     }
 
-    /// No member may fill the Raft log with what it tells.
+    /// Whether `node` sent this kind of report too recently. The rate limit stops a member from
+    /// flooding the Raft log.
     pub(crate) fn is_early(&self, node: NodeId, kind: &'static str) -> bool {
         lock(&self.shared.told)
             .insert((node, kind), Instant::now())
@@ -163,7 +167,7 @@ impl Ledger {
             .collect())
     }
 
-    /// `None` whatever went wrong: everything here is tried again.
+    /// Sends a request to a peer. Returns `None` on any failure, because all callers retry later.
     pub(crate) async fn ask(&self, node: NodeId, message: &Message) -> Option<Reply> {
         let address = self.members.addresses.peer_address(node)?;
         let request = [vec![LEDGER_PREFIX], trust::encode(message)].concat();
@@ -188,7 +192,7 @@ impl Ledger {
 
 impl fmt::Debug for Members {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Members(..)")
+        f.write_str("AuditPeers(..)")
     }
 }
 

@@ -1,7 +1,9 @@
-//! The audit log as a service: it is signed, witnessed, copied, searched, sent on and pruned here.
+//! The audit service signs, replicates, searches and prunes the audit log, and sends it to sinks
+//! and witnesses.
 //!
-//! Nothing here is on the way of a use. `decision` commits the records, `domain` makes the leaves, and
-//! `raft-store` keeps them; if all of this crate stood still, uses would go on until the disks are full.
+//! Cryptographic operations never wait for this crate: `pipeline` commits their audit records,
+//! `model` builds the leaves, and `raft-store` stores them. If this service stalled, operations
+//! would continue until the disks were full.
 
 #![forbid(unsafe_code)]
 

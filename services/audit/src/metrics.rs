@@ -1,22 +1,24 @@
-//! What is measured of the audit log.
+//! Metrics for the audit log, its sinks and its witnesses.
 
 use telemetry::{Counter, Gauge, Open};
 
 telemetry::metrics! {
-    /// Leaves in the audit log, pruned ones too.
+    /// Records in the audit log, including pruned records.
     SIZE: Gauge = "strongroom_audit_size";
-    /// Leaves under the newest checkpoint.
+    /// Audit records covered by the newest signed checkpoint.
     CHECKPOINT_SIZE: Gauge = "strongroom_audit_checkpoint_size";
-    /// Leaves that this node should have and has not.
+    /// Audit records missing from this node's copy of the log.
     MISSING: Gauge = "strongroom_audit_missing_leaves";
-    /// The audit log as this node sees it: 0 ok, 1 degraded, 2 failing (uses are refused).
+    /// Audit log health on this node: 0 ok, 1 degraded, 2 failing (cryptographic operations are
+    /// rejected).
     STATE: Gauge = "strongroom_audit_state";
-    /// Leaves that a sink has not got yet.
+    /// Audit records not yet delivered to a sink.
     SINK_LAG: Open<Gauge> = "strongroom_audit_sink_lag_leaves" by ["sink"];
-    /// Leaves that a sink will never get: they were gone, or it dropped them.
+    /// Audit records that a sink will never receive, because they were no longer available or the
+    /// sink dropped them.
     SINK_MISSED: Counter = "strongroom_audit_sink_missed_leaves_total";
-    /// Sinks that the last attempt of this node did not reach.
+    /// Sinks for which this node's last delivery attempt failed.
     SINKS_FAILING: Gauge = "strongroom_audit_sinks_failing";
-    /// Witnesses that did not cosign at the last attempt of this node.
+    /// Witnesses for which this node's last cosigning request failed.
     WITNESSES_FAILING: Gauge = "strongroom_audit_witnesses_failing";
 }

@@ -1,4 +1,5 @@
-//! What members ask one another about the audit log. Postcard: new variants come last.
+//! The messages that nodes exchange about the audit log. They are encoded with postcard, so add new
+//! variants at the end.
 
 #[cfg(test)]
 mod golden_tests;
@@ -11,27 +12,29 @@ use model_types::NodeId;
 use raft_store::Stretch;
 use serde::{Deserialize, Serialize};
 
-/// The first byte of a request on the forward lane that is one of these.
+/// The first byte of an audit message, which distinguishes it from other traffic on the forwarding
+/// channel between nodes.
 pub const LEDGER_PREFIX: u8 = 5;
 
 #[derive(Debug, Deserialize, Serialize)]
 pub(crate) enum Message {
     Report,
-    /// The last of these leaves.
+    /// Requests this range of audit leaves. The reply may contain only the end of the range.
     Leaves(Range<u64>),
-    /// Sign the checkpoint that is offered once you have applied this index.
+    /// Asks a member to cosign the proposed checkpoint once it has applied this Raft index.
     Cosign {
         index: u64,
     },
-    /// To the leader: somebody waits for a checkpoint.
+    /// Asks the leader to sign a checkpoint now, because a caller is waiting for one.
     Hurry {
         cosigned: bool,
     },
-    /// To the leader: what the sender has counted.
+    /// Sends the leader this node's counts of requests that have no individual audit record.
     Tally(Tally),
-    /// To the leader: how far the sender has written the files of sinks.
+    /// Reports to the leader how far this node has written each file sink.
     Written(Vec<SinkMove>),
-    /// To the leader: somebody waits for the witnesses.
+    /// Asks the leader to contact the witnesses now, because a caller is waiting for their
+    /// cosignatures.
     HurryWitnesses,
 }
 
@@ -39,24 +42,24 @@ pub(crate) enum Message {
 pub(crate) enum Reply {
     Done,
     Report(Report),
-    /// Newest first.
+    /// Consecutive chunks of audit leaves, newest first.
     Leaves(Vec<Stretch>),
     Signature(Vec<u8>),
 }
 
-/// What a member says of its copy.
+/// A member's report on its copy of the audit log and its delivery failures.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Report {
     pub(crate) missing: Vec<Range<u64>>,
-    /// It has no room for the leaves below this.
+    /// The member has no disk space for audit leaves below this index.
     pub(crate) floor: u64,
     pub(crate) failures: Failures,
 }
 
-/// Of all members; `None` for one that does not answer.
+/// Each member's audit log report, or `None` if the member did not respond.
 pub(crate) type Reports = Vec<(NodeId, Option<Report>)>;
 
-/// Why the last attempt of a node to reach each of these failed.
+/// The latest error for each sink or witness that a node currently fails to reach.
 pub(crate) type Failures = BTreeMap<Outside, String>;
 
 #[derive(Clone, Debug, Deserialize, Eq, Ord, PartialEq, PartialOrd, Serialize)]

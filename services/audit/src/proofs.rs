@@ -1,4 +1,5 @@
-//! Tiles and proofs, computed from the leaves and from the hashes in the state.
+//! Computes Merkle proofs and tiles from the audit leaves and the subtree hashes in the replicated
+//! state.
 
 use std::ops::Range;
 

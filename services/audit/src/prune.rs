@@ -1,4 +1,5 @@
-//! A prune by hand. Evidence that is still young goes only if the operators sign.
+//! Manual pruning of the audit log. Pruning records less than 90 days old requires operator
+//! signatures.
 
 use merkle_log::{Hash, Stamp};
 use model::{PruneAudit, PruneCause, view};
@@ -10,6 +11,7 @@ use trust::Loosening;
 use crate::ledger::Ledger;
 use crate::retention::YOUNG;
 
+/// A request to delete the audit leaves below the index `before`.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Prune {
@@ -19,7 +21,7 @@ pub struct Prune {
 }
 
 impl Ledger {
-    /// Returns the new minimum.
+    /// Prunes the audit log, and returns the index of the oldest retained leaf.
     pub async fn prune(
         &self,
         invocation: &mut Invocation,
@@ -33,11 +35,15 @@ impl Ledger {
         if before > head.tree.size() {
             return Err(Error::invalid_field(
                 "before",
-                format!("`before` is {before}, the log has {} leaves", head.tree.size()),
+                format!(
+                    "`before` is {before}, but the audit log has only {} leaves",
+                    head.tree.size()
+                ),
             ));
         }
         if before > log.minimum {
-            // By the time of the log, which the clock of one node can not move far.
+            // Measure the age with the replicated log time, which a single node's clock cannot move
+            // far.
             if !is_development
                 && self.time_of(before - 1).await.is_none_or(|at| log_time < at.plus(YOUNG))
             {
@@ -68,7 +74,8 @@ impl Ledger {
         Some(Time(Stamp::of(&bytes).ok()?.at))
     }
 
-    /// Refuses while a member fetches such leaves. What all lack, or one has no room for, is not being fetched.
+    /// Rejects the prune while a member is still fetching leaves below `before`. Ignores leaves
+    /// that no member has, or that the member has no space for.
     async fn check_filled(&self, before: u64) -> Result<(), Error> {
         let reports = self.reports().await?;
         let known = || reports.iter().filter_map(|(node, report)| Some((node, report.as_ref()?)));

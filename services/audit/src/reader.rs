@@ -1,4 +1,4 @@
-//! What an auditor can ask of any node.
+//! Authorized reads of the audit log, which every node serves from its own copy.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,32 +19,36 @@ use crate::peer_protocol::{Message, Outside};
 use crate::proofs;
 use crate::search::{Found, Search};
 
-/// For a checkpoint.
+/// How long a request waits for a new checkpoint. Streaming reads also stop after this long without
+/// contact with a leader.
 const WAIT: Duration = Duration::from_secs(4);
-/// Of that, for witnesses. One that is dead holds up nothing for longer.
+/// How long a checkpoint request waits for witness cosignatures, which limits the delay from an
+/// unreachable witness.
 const WITNESSES: Duration = Duration::from_secs(2);
 const LOOK: Duration = Duration::from_millis(50);
 
-/// The newest leaves, among which calls are looked for to test policies on.
+/// How many of the newest audit leaves are searched for requests to replay in a policy test.
 const TESTED_AMONG: u64 = 1_000_000;
 
-/// The audit log, for a caller who may read it.
+/// Read access to the audit log for an authorized caller.
 #[derive(Debug)]
 pub struct Reader {
     ledger: Ledger,
     invocation: Invocation,
-    /// A namespace, or all of the cluster.
+    /// The part of the audit log that the caller may read: one namespace or the whole cluster.
     scope: Scope,
 }
 
 impl Ledger {
-    /// This node has just caught up with the leader.
+    /// Authorizes the caller against local state and returns a reader. Call this only after the
+    /// node has caught up with the leader.
     pub fn reader(&self, invocation: Invocation) -> Result<Reader, Error> {
         let scope = self.requests.authorize_locally::<ReadAudit>(&invocation)?.scope().clone();
         Ok(Reader { ledger: self.clone(), invocation, scope })
     }
 
-    /// The newest entries since a time that `wanted` takes, for one who may test the policies of this scope.
+    /// Returns the newest audit records since a given time that satisfy `wanted`, limited to the
+    /// permit's scope. Policy tests replay these records.
     pub async fn recorded(
         &self,
         permit: Permit<ReadAccess>,
@@ -72,7 +76,7 @@ impl Ledger {
         search.leaves =
             search.leaves.start.max(log.minimum)..search.leaves.end.min(head.tree.size());
         search.namespace = scope.namespace().cloned();
-        // A leaf of many keys has no names.
+        // Also search by key id, because audit leaves that involve many keys omit the key names.
         for name in search.keys.clone() {
             let ids = self.read(|view| ids_of(view, scope, &name))?;
             search.keys.extend(ids);
@@ -82,7 +86,8 @@ impl Ledger {
 }
 
 impl Reader {
-    /// For one who reads on and on: whether the token is still good, and this node would know if it were not.
+    /// Whether a streaming read may continue: the caller is still authorized, and this node has
+    /// heard from a leader recently enough to know of a revocation.
     pub fn may_go_on(&self) -> bool {
         let Ledger { replica, requests, .. } = &self.ledger;
         replica.was_led_within(WAIT)
@@ -91,6 +96,7 @@ impl Reader {
                 .is_ok_and(|it| it.scope().contains(&self.scope))
     }
 
+    /// The number of leaves in the audit log, including pruned ones.
     pub fn size(&self) -> Result<u64, Error> {
         Ok(self.ledger.log()?.1.tree.size())
     }
@@ -135,14 +141,16 @@ impl Reader {
         self.ledger.search(search, &self.scope).await
     }
 
-    /// Whoever has a receipt is told that its leaf was pruned, and not that there never was one.
+    /// Returns one audit record. The error distinguishes a pruned record from one that never
+    /// existed.
     pub async fn entry(&self, leaf: u64) -> Result<AuditEntry, Error> {
         self.check_served(leaf)?;
         let mut found = self.search(Search::all(leaf..leaf + 1, 1)).await?;
         found.entries.pop().ok_or_else(|| Error::NotFound(format!("leaf {leaf}").into()))
     }
 
-    /// The newest checkpoint and its size, if it has at least so many leaves.
+    /// Returns the tree size and text of the newest checkpoint, if it covers the requested number
+    /// of leaves.
     pub async fn checkpoint(
         &self,
         least: u64,
@@ -170,7 +178,8 @@ impl Reader {
         }
     }
 
-    /// The members may sign newer checkpoints meanwhile. Returns the one that most witnesses cosigned.
+    /// Waits for witness cosignatures. Newer checkpoints may appear meanwhile, so this returns the
+    /// one that the most witnesses cosigned.
     async fn with_witnesses(
         &self,
         mut best: (u64, String),
@@ -195,7 +204,7 @@ impl Reader {
         Ok(best)
     }
 
-    /// `None` while no checkpoint has the leaf.
+    /// Returns an inclusion proof for `leaf`, or `None` if no checkpoint covers it yet.
     pub async fn inclusion(&self, leaf: u64, wait: bool) -> Result<Option<Inclusion>, Error> {
         self.check_served(leaf)?;
         let Some((size, note)) = self.checkpoint(leaf + 1, false, wait).await? else {
@@ -208,12 +217,15 @@ impl Reader {
         Ok(Some(Inclusion { leaf, hashes, note }))
     }
 
+    /// Returns a consistency proof between two sizes of the Merkle tree.
     pub async fn consistency(&self, from: u64, to: u64) -> Result<AuditConsistency, Error> {
         let size = self.size()?;
         if from > to || to > size {
             return Err(Error::invalid_field(
                 "from",
-                format!("`from` is at most `to`, and `to` at most the size, which is {size}"),
+                format!(
+                    "`from` must be at most `to`, and `to` at most the log size, which is {size}"
+                ),
             ));
         }
         let hashes = self
@@ -228,12 +240,14 @@ impl Reader {
     }
 
     pub async fn tile(&self, tile: Tile) -> Result<Vec<u8>, Error> {
-        // A partial tile is needed for the leaves to its right.
+        // Serve a partial tile if any leaf of the full tile is retained, because proofs for later
+        // leaves need it.
         let whole = Tile { width: Tile::WIDTH, ..tile }.leaves().end.min(self.size()?);
         self.check_served(tile.leaves().end.max(whole) - 1)?;
         self.ledger.with_files(move |files| proofs::tile(files, tile)).await
     }
 
+    /// Computes the HMAC tag that represents `text` in audit records.
     pub fn tags(&self, text: &str) -> Result<Vec<String>, Error> {
         match self.ledger.recorder.tag(text.as_bytes()) {
             Tag::Untagged => Err(Error::HsmUnavailable),
@@ -270,7 +284,8 @@ impl Reader {
     }
 }
 
-/// Of the keys with this name in a namespace, or in all of them.
+/// Returns the ids of the keys with this name in the scope's namespace, or in all namespaces for
+/// cluster scope.
 fn ids_of(
     records: &impl model::Records,
     scope: &Scope,

@@ -1,4 +1,5 @@
-//! The oldest segments go when they are too old, or when the disk has no room for them.
+//! Prunes the oldest audit log segments when they exceed the retention period or the available disk
+//! space.
 
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -13,27 +14,29 @@ use tokio::time::Instant;
 use crate::ledger::{Ledger, lock, soon};
 use crate::metrics::{CHECKPOINT_SIZE, SIZE, STATE};
 
-/// For so long a node waits for the record of a prune before it makes room by itself. A minority with small
-/// disks gets no record, and a full cluster can commit none.
+/// How long a node that is short of space waits for a committed prune before deleting leaves on its
+/// own. No prune is committed if only a minority is short of space, or if all disks are full.
 const RECORD: Duration = Duration::from_secs(5);
 const UNSIGNED_MAX: Duration = Duration::from_mins(1);
 pub(crate) const YOUNG: Span = Span::from_hours(90 * 24);
 const HOUR: Span = Span::from_hours(1);
 
-/// What a node remembers from one look to the next.
+/// The state that the disk space check keeps between runs.
 #[derive(Default)]
 pub(crate) struct Watching {
     short_since: Option<Instant>,
-    /// The size of the last checkpoint, and since when leaves wait behind it.
+    /// The size of the last checkpoint, and since when newer leaves have been waiting to be signed.
     unsigned: Option<(u64, Instant)>,
 }
 
-/// The log may take half of the disk, and leaves twice the reserve free.
+/// The disk budget of the audit log: at most half the disk, while keeping twice the reserved space
+/// free.
 fn allowed(held: u64, room: AuditRoom) -> u64 {
     (room.total / 2).min(held.saturating_add(room.free).saturating_sub(2 * room.reserve))
 }
 
-/// The first of the range for which `goes` does not hold, or its end.
+/// Binary search for the first index that should not be pruned. Returns the end of the range if
+/// there is none.
 fn first_kept(Range { mut start, mut end }: Range<u64>, goes: impl Fn(u64) -> bool) -> u64 {
     while start < end {
         let middle = start.midpoint(end);
@@ -43,7 +46,7 @@ fn first_kept(Range { mut start, mut end }: Range<u64>, goes: impl Fn(u64) -> bo
 }
 
 impl Ledger {
-    /// Where the log stood before the segment with this number.
+    /// Returns the audit log's total bytes and timestamp at the start of `segment`.
     fn mark_before(&self, segment: u64) -> AuditMark {
         segment
             .checked_sub(1)
@@ -51,7 +54,8 @@ impl Ledger {
             .unwrap_or_default()
     }
 
-    /// Removes what is pruned, and finds how much this node has room for. Returns what a person should know.
+    /// Deletes pruned audit files and recomputes how much of the log fits on this node's disk.
+    /// Returns a warning for operators, if any.
     pub(crate) async fn watch_room(
         &self,
         watching: &mut Watching,
@@ -101,9 +105,13 @@ impl Ledger {
             && room.free.saturating_sub(room.reserve) < 24 * of_last_hour;
         let is_failing = !self.replica.has_room_for_uses();
         let troubles = [
-            (is_failing, "the disks have no room for records: uses of keys are refused"),
-            (room.free < 2 * room.reserve, "less than twice the reserve is free"),
-            (runs_out, "at the rate of the last hour the disk is full within a day"),
+            (
+                is_failing,
+                "the disks have no room for audit records, so cryptographic operations are \
+                 rejected",
+            ),
+            (room.free < 2 * room.reserve, "free disk space is less than twice the reserve"),
+            (runs_out, "at the rate of the last hour, the disk will be full within a day"),
             (
                 self.following_witnesses()? < settings.witnesses_required as usize,
                 "fewer witnesses than `audit.witnesses_required` have cosigned in the last hour",
@@ -120,12 +128,13 @@ impl Ledger {
         CHECKPOINT_SIZE.set(signed);
         STATE.set(u64::from(trouble.is_some()) + u64::from(is_failing));
         let undelivered = (!lock(&self.shared.failures).is_empty())
-            .then_some("a sink or a witness fails: see `audit status`");
+            .then_some("a sink or a witness is failing: see `audit status`");
         Ok(trouble.or(undelivered).or((held > allowed / 2)
-            .then_some("the log has taken more than half of the room that it may take")))
+            .then_some("the audit log has used more than half of its disk allowance")))
     }
 
-    /// Those that have the newest checkpoint, or cosigned within the hour, or are new.
+    /// Counts the healthy witnesses: those that cosigned the newest checkpoint, or that cosigned or
+    /// were added in the last hour.
     fn following_witnesses(&self) -> Result<usize, Error> {
         let (all, cosigned) =
             self.read(|view| Ok((view::witnesses(view)?, view::cosigned(view)?)))?;
@@ -144,7 +153,8 @@ impl Ledger {
         {
             return Ok(());
         }
-        // What a majority has no room for: the word of one member prunes nothing.
+        // Prune for space only what a majority of members cannot store, so that a single member
+        // cannot force a prune.
         let mut floors: Vec<_> = lock(&self.shared.reports)
             .iter()
             .map(|(_, report)| report.as_ref().map_or(0, |it| it.floor))

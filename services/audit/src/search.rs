@@ -1,4 +1,4 @@
-//! Finds leaves, a bounded page at a time.
+//! Searches the audit log, with a bounded amount of work per page.
 
 use std::collections::BTreeSet;
 use std::ops::{Range, RangeInclusive};
@@ -11,22 +11,23 @@ use values::AuditEntry;
 
 use crate::summary::Summary;
 
-/// A page ends after so many leaves were looked at, or so many bytes found.
+/// The maximum number of audit leaves to scan for one page of results.
 const LOOKED_AT_MAX: u64 = 200_000;
 const BYTES_MAX: usize = 1 << 20;
-/// Reading a sidecar counts as so many leaves.
+/// Reading a segment's search index counts as scanning this many leaves.
 const SIDECAR_COST: u64 = 100;
 
-/// Leaves that have all that is given.
+/// An audit log query. A record must match every filter that is set.
 #[derive(Clone, Debug)]
 pub struct Search {
     pub leaves: Range<u64>,
     pub newest_first: bool,
     pub limit: usize,
     pub times: RangeInclusive<u64>,
-    /// Names and ids, any of which is enough.
+    /// Key names and ids. A record matches if it involves any of them.
     pub keys: Vec<String>,
-    /// The reader sets it, by what its caller may see.
+    /// Restricts the search to one namespace. The service overwrites this according to the caller's
+    /// permissions.
     pub namespace: Option<Namespace>,
     pub principal: Option<String>,
     pub action: Option<String>,
@@ -35,29 +36,29 @@ pub struct Search {
     pub request_id: Option<String>,
 }
 
+/// One page of audit search results.
 #[derive(Debug)]
 pub struct Found {
     pub entries: Vec<AuditEntry>,
-    /// What was not looked at yet.
+    /// The range of leaf indexes that has not been searched yet.
     pub rest: Range<u64>,
 }
 
 impl Search {
-    /// All of these, oldest first.
+    /// A query for all records in the range, oldest first.
     pub fn all(leaves: Range<u64>, limit: usize) -> Self {
-        let (keys, principal, action, outcome, operation, request_id) = Default::default();
         Self {
             leaves,
             newest_first: false,
             limit,
             times: 0..=u64::MAX,
-            keys,
+            keys: Vec::new(),
             namespace: None,
-            principal,
-            action,
-            outcome,
-            operation,
-            request_id,
+            principal: None,
+            action: None,
+            outcome: None,
+            operation: None,
+            request_id: None,
         }
     }
 
@@ -78,7 +79,8 @@ impl Search {
             let (renounced, mut stretches) =
                 (renounced(files, part.start, summary, newest)?, files.stretches(part));
             while let Some(stretch) = self.take(&mut stretches) {
-                // The page ends before a hole, and the next one fails.
+                // If leaves are missing, return the results so far. The request for the next page
+                // reports the error.
                 if stretch.is_err() && !found.entries.is_empty() {
                     return Ok(found);
                 }
@@ -140,7 +142,9 @@ impl Search {
     }
 }
 
-/// What is renounced of the segment with this leaf. That happens within the window of its operation.
+/// Returns the indexes of audit leaves whose response was later reported as lost. Such reports
+/// follow within a bounded time, so only the segment of `leaf` and the segments shortly after it
+/// are read.
 fn renounced(
     files: &AuditFiles,
     leaf: u64,
@@ -164,7 +168,8 @@ fn renounced(
     Ok(all)
 }
 
-/// A hole must not hide the leaves around it, nor must damage that only this read finds.
+/// Collects reports of lost responses by scanning leaves directly. Missing or newly detected
+/// corrupt ranges are skipped, so that they do not hide the leaves around them.
 fn renounced_around_holes(files: &AuditFiles, mut left: Range<u64>) -> Result<Vec<u64>, Unheld> {
     let mut all = Vec::new();
     while let Some(stretch) = files.stretches(left.clone()).next() {

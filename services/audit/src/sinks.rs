@@ -1,4 +1,5 @@
-//! Sinks read the log itself, from a position in the state. A dead one costs an attempt now and then.
+//! Delivers audit records to external sinks. Delivery reads the audit log from a replicated
+//! position, so an unreachable sink needs no queue and only costs periodic retries.
 
 mod delivery;
 mod filter;

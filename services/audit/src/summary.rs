@@ -1,4 +1,5 @@
-//! What a search knows of a segment without reading it. That of a complete segment is its sidecar.
+//! A small index for each audit log segment, which lets searches skip segments. A complete
+//! segment's index is stored in a sidecar file.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -11,18 +12,20 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 pub(crate) struct Summary {
     leaves: Range<u64>,
-    /// Of its first and its last leaf.
+    /// The timestamps of the segment's first and last leaf.
     pub(crate) times: (u64, u64),
-    /// Milliseconds as [`Stamp::step`] counts them.
+    /// The time that the segment spans in milliseconds, counting at most one second between
+    /// consecutive leaves.
     pub(crate) length: u64,
-    /// Hashes of the keys, principals, actions and outcomes in it.
+    /// Hashes of the keys, principals, actions and outcomes that occur in the segment.
     words: BTreeSet<u32>,
-    /// The leaves that its own renounce.
+    /// The indexes of earlier audit leaves whose response this segment reports as lost.
     pub(crate) renounced: Vec<u64>,
 }
 
 impl Summary {
-    /// Of the segment with this leaf. `newest` keeps that of the segment which still grows.
+    /// Loads or builds the summary of the segment that contains `leaf`. `newest` caches the summary
+    /// of the segment that is still growing.
     pub(crate) fn of(files: &AuditFiles, leaf: u64, newest: &Mutex<Self>) -> Result<Self, Unheld> {
         let (segment, kept) = (files.segment_of(leaf), files.kept());
         if let Some(summary) =
@@ -38,7 +41,7 @@ impl Summary {
                 summary.clone_from(&begun);
             }
             summary.read(files, segment.end)?;
-            // It is made again.
+            // Ignore write errors, because a missing sidecar file is rebuilt on demand.
             drop(files.keep_sidecar(segment.start, &trust::encode(&summary)));
             return Ok(summary);
         }
@@ -58,12 +61,14 @@ impl Summary {
     }
 
     fn add(&mut self, stretch: &Stretch) -> Result<(), Unheld> {
-        // Of the last `released` leaf that was parsed.
+        // The encoded principal, action and keys of the last successful cryptographic operation
+        // that was parsed.
         let mut topic = None;
         for (index, bytes) in stretch.leaves() {
             let (stamp, rest) = Stamp::split(bytes).map_err(|_| Unheld::Foreign(index))?;
             let is_released = stamp.outcome == Outcome::Released;
-            // Every node reads every leaf, and a busy caller repeats itself. A first attempt renounces nothing.
+            // Fast path: skip parsing a leaf that repeats the previous principal, action and keys.
+            // A first attempt cannot report a lost response, so it adds nothing to the index.
             if !(is_released && stamp.attempt == 1 && topic.is_some_and(|it| rest.starts_with(it)))
             {
                 let leaf = LeafOf::parse(bytes).map_err(|_| Unheld::Foreign(index))?;
@@ -99,12 +104,12 @@ impl Summary {
     }
 }
 
-/// FNV-1a. A collision only has a segment read in vain.
+/// FNV-1a. A collision only causes a segment to be scanned unnecessarily.
 fn hash(word: &str) -> u32 {
     word.bytes().fold(0x811c_9dc5, mix)
 }
 
-/// That of the id as a search spells it.
+/// Hashes `prefix` followed by the id in hexadecimal, which is how a search query writes it.
 fn hash_of_id(prefix: &str, id: [u8; 16]) -> u32 {
     let mut digits = [0; 32];
     hex::encode_to_slice(id, &mut digits).expect("there are two digits for each byte");

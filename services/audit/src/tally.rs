@@ -1,4 +1,5 @@
-//! Takes what a node has counted to the leader, which gives it leaves.
+//! Sends the leader this node's counts of requests that have no individual audit record. The leader
+//! records the totals in the audit log.
 
 use std::time::Duration;
 
@@ -14,7 +15,8 @@ const TEXT_MAX: usize = 64;
 
 #[derive(Default)]
 pub(crate) struct Unsent {
-    /// It stays as it is until the leader has it: an earlier attempt may have been committed.
+    /// The counts to send. They are retried unchanged until acknowledged, because an earlier
+    /// attempt may have been committed.
     tally: Option<Tally>,
     strangers_sent: Option<Instant>,
 }

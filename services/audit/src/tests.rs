@@ -22,12 +22,13 @@ use tokio::time::Instant;
 use crate::checkpoints::Sealing;
 use crate::{AuditHandles, Ledger, Members, Options, Reader};
 
-/// Small, so that a few dozen requests fill several segments.
+/// A small audit log segment size, so that a few dozen requests fill several segments.
 const SEGMENT_LEAVES: u64 = 8;
 
 /// A node with the key `k`, and the service under test.
 struct Fixture {
-    /// The node's own instance is of the non-test build of this crate, whose private items are out of reach.
+    /// A separate instance of the service. The test node's instance comes from the non-test build
+    /// of this crate, whose private items are not accessible.
     ledger: Ledger,
     node: TestNode,
 }
@@ -90,7 +91,7 @@ impl Fixture {
         self.node.block_on(self.ledger.seal(&mut Sealing::default())).unwrap();
     }
 
-    /// Has the member cosign the newest checkpoint, as if a caller had been waiting for that.
+    /// Makes the node cosign the newest checkpoint immediately, as if a caller had requested it.
     fn cosign_checkpoint(&self) {
         self.ledger.hurry(true);
         let mut last = Instant::now() - Duration::from_secs(1);

@@ -1,4 +1,4 @@
-//! What a node does for the audit log by itself, and for the other members.
+//! The audit service's background tasks, and its handler for requests from other members.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,8 @@ const SELDOM: Duration = Duration::from_secs(1);
 type Warn = Box<dyn Fn(Option<&str>) + Send + Sync>;
 
 impl Ledger {
-    /// Runs until it is dropped. `warn` is told each second what a person should know, if anything.
+    /// Runs the background tasks until the future is dropped. Calls `warn` every second with the
+    /// current warning for operators, if any.
     pub fn keep(self, warn: Warn) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             while !(self.local.is_audited()
@@ -91,8 +92,8 @@ impl Ledger {
         })
     }
 
-    /// Makes sidecars ahead of the searches that need them. It follows the log closely, because leaves that are
-    /// still in memory need not be read and verified.
+    /// Builds segment search indexes in the background. It stays close to the end of the log,
+    /// because leaves that are still in memory need not be read from disk and verified.
     async fn summarise(&self) {
         let mut next = 0;
         loop {
@@ -101,7 +102,8 @@ impl Ledger {
                 let (kept, segment) =
                     (files.kept(), files.segment_of(next.max(files.kept().start)));
                 let end = Some(segment.end.min(kept.end)).filter(|end| *end > next);
-                // That of a segment with holes is left to the first search.
+                // Ignore errors: if a segment has missing leaves, the first search that needs its
+                // index builds it.
                 Ok(end.inspect(|end| drop(Summary::of(files, end - 1, &shared.newest))))
             });
             let made = made.await.ok().flatten();
@@ -110,7 +112,8 @@ impl Ledger {
         }
     }
 
-    /// Answers what follows [`crate::LEDGER_PREFIX`].
+    /// Handles an audit request from another member. `request` is the message without its prefix
+    /// byte.
     pub fn answer<'a>(
         &'a self,
         from: NodeId,
@@ -144,10 +147,11 @@ impl Ledger {
     }
 }
 
-/// What fails for long shows in the status of the log.
+/// Logs a failed step and then sleeps. Debug level is enough, because persistent failures appear in
+/// the audit status.
 async fn rest(step: Result<(), Error>, pause: Duration) {
     if let Err(error) = step {
-        tracing::debug!(%error, "a step for the audit log is tried again");
+        tracing::debug!(%error, "an audit background task failed and will be retried");
     }
     sleep(pause).await;
 }

@@ -1,4 +1,4 @@
-//! What operators can do with witnesses.
+//! Lists and configures the witnesses that cosign the audit log.
 
 use crypto::note::{Verifier, cosigner_vkey};
 use model::{SetWitnesses, Witness, view};
@@ -21,6 +21,7 @@ impl Ledger {
         Ok(Seen { value: self.shown_witnesses(&reports)?, index })
     }
 
+    /// Replaces the list of witnesses.
     pub async fn set_witnesses(
         &self,
         invocation: &mut Invocation,
@@ -37,7 +38,7 @@ impl Ledger {
     fn checked(&self, new: &[WitnessConfig]) -> Result<Vec<Witness>, Error> {
         if new.len() > WITNESSES_MAX {
             return Err(Error::Invalid(
-                format!("a cluster has at most {WITNESSES_MAX} witnesses").into(),
+                format!("a cluster must have at most {WITNESSES_MAX} witnesses").into(),
             ));
         }
         let mut all = Vec::<Witness>::new();
@@ -48,7 +49,8 @@ impl Ledger {
                     format!("`witnesses[{at}].{field}` {why}"),
                 )
             };
-            // Nodes of version 0.2 read only this form.
+            // Normalize the verifier key to the cosigner form, which is the only form that version
+            // 0.2 nodes can parse.
             let (vkey, url) = (cosigner_vkey(vkey.trim()), url.clone());
             let key = Verifier::parse_witness(&vkey).ok_or_else(|| {
                 invalid("vkey", "must be `name+id+key` of a cosigner, of type 0x01, 0x04 or 0x06")
@@ -64,12 +66,15 @@ impl Ledger {
                 ));
             }
             if url.len() > SINK_TEXT_MAX {
-                return Err(invalid("url", &format!("has at most {SINK_TEXT_MAX} bytes")));
+                return Err(invalid("url", &format!("must have at most {SINK_TEXT_MAX} bytes")));
             }
             Url::parse(&url, None, &self.options.hosts)
                 .map_err(|why| invalid("url", &why.to_string()))?;
             if all.iter().any(|other| other.name == name || other.vkey == vkey) {
-                return Err(invalid("name", "or its key is that of another witness"));
+                return Err(invalid(
+                    "name",
+                    "and `vkey` must differ from those of any other witness",
+                ));
             }
             all.push(Witness { name, url, vkey });
         }

@@ -1,4 +1,5 @@
-//! The leader shows each witness the checkpoint that the members signed, with the proof that the log only grew.
+//! The leader submits member-signed checkpoints to each witness for cosigning, together with a
+//! consistency proof.
 
 use std::sync::atomic::Ordering;
 
@@ -16,11 +17,12 @@ use crate::peer_protocol::Outside;
 use crate::proofs;
 use crate::workers::{Attempts, Failure, LOOK, Workers};
 
-/// Unless somebody waits for a cosignature.
+/// How often a checkpoint is submitted to a witness, unless a caller is waiting for a cosignature.
 const EVERY: Span = Span(60_000);
 
 impl Ledger {
-    /// Runs until it is dropped.
+    /// While this node is the leader, keeps one task running per witness. Runs until the future is
+    /// dropped.
     pub(crate) async fn keep_witnesses(&self) {
         WITNESSES_FAILING.set(0_u64);
         let mut workers = Workers::new();
@@ -56,7 +58,8 @@ impl Ledger {
         let is_due = last.size == 0
             || last.size < self.shared.wants_witnessed.load(Ordering::Relaxed)
             || last.at.plus(EVERY) <= self.local.now().max(cosigned.head.at);
-        // Without it the witness may still be served.
+        // Ignore a failure to save the proof hashes, because the proof can usually still be
+        // computed from the log.
         drop(self.keep_proof_start(witness, &last).await);
         if is_due && last.size < cosigned.head.size {
             let signature = self.ask_witness(witness, &last, &cosigned.head).await?;
@@ -81,7 +84,8 @@ impl Ledger {
         let url = url.through(self.options.witness_proxy.as_ref().or(self.options.proxy.as_ref()));
         let text = self.log()?.0.checkpoint_of(head.size, head.root).to_string();
         let (mut old, mut start) = (last.size, &last.proof_start[..]);
-        // The witness knows best where it is: an answer may have been lost, or its own state.
+        // Retry once with the tree size that the witness reports, because a response or the
+        // witness's own state may have been lost.
         for _ in 0..2 {
             let path = consistency_path(old, head.size);
             let known =
@@ -103,7 +107,8 @@ impl Ledger {
         Err(Undelivered::Forked.into())
     }
 
-    /// See [`Witnessed::proof_start`]. It is known when the segment is complete, which is before it can be pruned.
+    /// Saves the first hashes of the witness's next consistency proof, so that the proof survives
+    /// pruning. They are known once the segment is complete, which is before it can be pruned.
     async fn keep_proof_start(&self, witness: &Witness, last: &Witnessed) -> Result<(), Error> {
         let segment = self.replica.audit().segment_of(last.size);
         if last.size == segment.start
@@ -130,7 +135,8 @@ impl Ledger {
         Ok(())
     }
 
-    /// For each witness, its line under the checkpoint of this size, if it has cosigned that.
+    /// Returns each witness's signature line for the checkpoint of this size, or `None` if the
+    /// witness has not cosigned it.
     pub(crate) fn witness_lines(&self, size: u64) -> Result<Vec<Option<String>>, Error> {
         let line = |(witness, last): (Witness, Witnessed)| {
             Some(

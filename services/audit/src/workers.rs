@@ -1,4 +1,4 @@
-//! One task for each sink and each witness, so that none waits for another.
+//! Runs one task per sink and per witness, so that a slow destination does not delay the others.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +11,14 @@ use crate::ledger::{Ledger, Shared, lock};
 use crate::metrics::{SINKS_FAILING, WITNESSES_FAILING};
 use crate::peer_protocol::{Failures, Outside};
 
-/// Between two looks for something to send. After failures it doubles, up to the second.
+/// How often a worker checks for something to send. After each failure the delay doubles, up to
+/// `PAUSE_MAX`.
 pub(crate) const LOOK: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 const RETRY_AFTER_MAX: Duration = Duration::from_mins(5);
 
-/// Each task works for one description, and ends when that is wanted no more.
+/// A set of tasks keyed by their configuration. A task is stopped when its configuration changes or
+/// is removed.
 pub(crate) struct Workers<T>(Vec<(T, JoinSet<()>)>);
 
 impl<T: PartialEq> Workers<T> {
@@ -46,11 +48,11 @@ pub(crate) enum Failure {
     Here(#[from] pipeline::Error),
     #[error(transparent)]
     There(#[from] Undelivered),
-    #[error("its answer has no valid cosignature of its `vkey`")]
+    #[error("its response has no valid cosignature for the configured `vkey`")]
     Unsigned,
 }
 
-/// Shows how the attempts of one worker go, for as long as it lives, and paces them.
+/// Tracks one worker's retry backoff, and publishes its latest failure until the worker stops.
 pub(crate) struct Attempts {
     shared: Arc<Shared>,
     to: Outside,
@@ -66,14 +68,14 @@ impl Attempts {
         if self.pause > LOOK {
             self.pause = LOOK;
             self.show(|all| all.remove(&self.to));
-            tracing::info!(to = ?self.to, "the audit log is delivered again");
+            tracing::info!(to = ?self.to, "audit log delivery has recovered");
         }
     }
 
-    /// Returns when it is time for the next attempt.
+    /// Records the failure and sleeps until the next attempt is due.
     pub(crate) async fn failed(&mut self, why: Failure) {
         if self.show(|all| all.insert(self.to.clone(), why.to_string())).is_none() {
-            tracing::warn!(to = ?self.to, %why, "the audit log is not delivered");
+            tracing::warn!(to = ?self.to, %why, "audit log delivery failed and will be retried");
         }
         self.pause = (2 * self.pause).min(PAUSE_MAX);
         let asked = if let Failure::There(Undelivered::Refused { retry_after, .. }) = why {

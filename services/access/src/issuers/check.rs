@@ -12,10 +12,10 @@ use crate::messages::{CheckCredential, CredentialCheck};
 use crate::service::Access;
 use crate::shown;
 
-/// Characters of a claim that are quoted.
+/// The maximum number of characters of a claim to quote in a rejection reason.
 const QUOTE_MAX: usize = 300;
 
-/// The reason for a rejection, for people.
+/// A human-readable reason why a credential is rejected.
 struct Rejection(String);
 
 impl Access {
@@ -100,7 +100,7 @@ fn check_chain(chain: Vec<Vec<u8>>, body: &IssuerBody, now: Time) -> Result<Cred
     }))
 }
 
-/// What the JWT contains, beside what the issuer expects.
+/// Describes the rejected claim of a JWT, together with the value that the issuer expects.
 #[expect(clippy::wildcard_enum_match_arm, reason = "the other reasons are complete")]
 fn comparison(reason: Refused, jwt: &Jwt<'_>, body: &IssuerBody, now: Time) -> Option<String> {
     let rules = &body.config.jwts()?.rules;

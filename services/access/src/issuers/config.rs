@@ -1,4 +1,4 @@
-//! An issuer as an admin describes it, checked and completed.
+//! Validates an issuer's configuration and fills in the defaults.
 
 use std::collections::BTreeSet;
 
@@ -21,12 +21,13 @@ use crate::messages::{IssuerOptions, PutIssuer};
 const HOUR: Span = Span::from_hours(1);
 const DAY: Span = Span::from_hours(24);
 const REFRESH: Span = Span(15 * 60_000);
-/// Entries of a list of words.
+/// The maximum number of entries in a list option, such as `audiences`.
 const WORDS_MAX: usize = 16;
-/// What Kubernetes calls itself unless it is told otherwise.
+/// The default `iss` claim of Kubernetes service account tokens.
 const KUBERNETES: &str = "https://kubernetes.default.svc.cluster.local";
 
-/// `verified_email` applies if the subject is an e-mail address and `options` does not say otherwise.
+/// Builds the issuer configuration from a request. `verified_email` is the default for
+/// `require_verified_email`, which applies if the subject is an email address.
 pub(super) fn read(
     name: &Name,
     asked: &PutIssuer,
@@ -34,7 +35,10 @@ pub(super) fn read(
     verified_email: Option<bool>,
 ) -> Result<IssuerConfig, Error> {
     if *name == MACHINES {
-        return Err(invalid(format!("`{MACHINES}` names machines in policies, and no issuer")));
+        return Err(invalid(format!(
+            "an issuer must not be named `{MACHINES}`, because policies use that name for \
+             machines"
+        )));
     }
     check_fields(asked, options)?;
     let subject = asked.subject.clone().unwrap_or_default();
@@ -42,7 +46,7 @@ pub(super) fn read(
     if patterns.len() > GROUPS_MAX {
         return Err(Error::invalid_field(
             "groups.patterns",
-            format!("`groups.patterns` has at most {GROUPS_MAX} entries"),
+            format!("`groups.patterns` must have at most {GROUPS_MAX} entries"),
         ));
     }
     for text in patterns.keys().chain(patterns.values()) {
@@ -53,7 +57,8 @@ pub(super) fn read(
         IssuerKind::Jwt | IssuerKind::Kubernetes => {
             let of = Box::new(jwts(asked)?);
             match jwt_options(options, verified_email.filter(|_| of.rules.has_email_subject()))? {
-                // Format 4 can store this variant, and an unchanged issuer keeps its sessions.
+                // Without options, use the variant that state format 4 supports. An unchanged
+                // issuer then compares equal and keeps its sessions.
                 options if options == JwtOptions::default() => Vouches::Jwts(of),
                 options => Vouches::JwtsWithOptions(of, options),
             }
@@ -69,7 +74,8 @@ pub(super) fn read(
     })
 }
 
-/// A field that would do nothing is refused: its author believes that it protects something.
+/// Rejects fields that have no effect for this issuer, because the admin might rely on them for
+/// security.
 fn check_fields(it: &PutIssuer, options: &IssuerOptions) -> Result<(), Error> {
     let (subject, groups) =
         (it.subject.clone().unwrap_or_default(), it.groups.clone().unwrap_or_default());
@@ -115,7 +121,8 @@ fn jwts(asked: &PutIssuer) -> Result<JwtIssuer, Error> {
     if audiences.is_empty() {
         return Err(Error::invalid_field(
             "audiences",
-            "`audiences` needs an entry: else a JWT for any other service would do",
+            "`audiences` needs at least one entry; otherwise JWTs meant for other services \
+             would be accepted",
         ));
     }
     let (mfa, subject) =
@@ -169,7 +176,7 @@ fn jwt_options(options: &IssuerOptions, verified_email: Option<bool>) -> Result<
     if options.groups_filter.len() > GROUPS_MAX {
         return Err(Error::invalid_field(
             "options.groups_filter",
-            format!("`options.groups_filter` has at most {GROUPS_MAX} entries"),
+            format!("`options.groups_filter` must have at most {GROUPS_MAX} entries"),
         ));
     }
     let patterns =
@@ -186,8 +193,8 @@ fn jwt_options(options: &IssuerOptions, verified_email: Option<bool>) -> Result<
     })
 }
 
-/// The usable keys, and a warning for each key that is meant for something else: providers publish their
-/// encryption keys in the same set.
+/// Parses the JWKs in the request. Keys for other purposes are skipped with a warning, because
+/// providers publish encryption keys in the same set.
 pub(super) fn pasted_keys(
     asked: &PutIssuer,
     config: &IssuerConfig,
@@ -198,7 +205,7 @@ pub(super) fn pasted_keys(
     if jwks.len() > ISSUER_KEYS_MAX {
         return Err(Error::invalid_field(
             "keys",
-            format!("`keys` has at most {ISSUER_KEYS_MAX} entries"),
+            format!("`keys` must have at most {ISSUER_KEYS_MAX} entries"),
         ));
     }
     let (mut keys, mut skipped) = (BTreeSet::new(), Vec::new());
@@ -228,7 +235,7 @@ pub(super) fn pasted_keys(
     ))
 }
 
-/// In DER.
+/// Decodes PEM certificates to DER.
 pub(super) fn certificates_of(field: &str, text: &str) -> Result<Vec<Vec<u8>>, Error> {
     Ok(CertificateDer::pem_slice_iter(pem_of(field, text)?.as_bytes())
         .flatten()
@@ -241,7 +248,7 @@ fn certificates(asked: &PutIssuer) -> Result<CertificateRules, Error> {
     if !(1..=ISSUER_KEYS_MAX).contains(&roots.len()) {
         return Err(Error::invalid_field(
             "roots_pem",
-            format!("`roots_pem` has 1 to {ISSUER_KEYS_MAX} certificates"),
+            format!("`roots_pem` must have 1 to {ISSUER_KEYS_MAX} certificates"),
         ));
     }
     for (at, root) in (1..).zip(&roots) {
@@ -258,7 +265,8 @@ fn certificates(asked: &PutIssuer) -> Result<CertificateRules, Error> {
     {
         return Err(Error::invalid_field(
             "trust_domain",
-            "`trust_domain` is small letters, digits, `.`, `-` and `_`, and its subjects are URIs",
+            "`trust_domain` must consist of lowercase letters, digits, `.`, `-` and `_`, and \
+             `subject.from` must be `uri`",
         ));
     }
     let trust_domain =
@@ -266,7 +274,8 @@ fn certificates(asked: &PutIssuer) -> Result<CertificateRules, Error> {
     Ok(CertificateRules { roots, subject_from, trust_domain })
 }
 
-/// The certificates alone: a private key that was pasted with them is not kept.
+/// Keeps only the certificates of a PEM text, so that an accidentally included private key is not
+/// stored.
 fn pem_of(field: &str, text: &str) -> Result<String, Error> {
     let pem = files::pem::certificates(text.as_bytes());
     pem.map(|it| it.as_str().to_owned())
@@ -277,7 +286,7 @@ fn words(field: &str, given: &[String]) -> Result<BTreeSet<String>, Error> {
     if given.len() > WORDS_MAX {
         return Err(Error::invalid_field(
             field,
-            format!("`{field}` has at most {WORDS_MAX} entries"),
+            format!("`{field}` must have at most {WORDS_MAX} entries"),
         ));
     }
     given.iter().map(|word| line(field, word, SUBJECT_NAME_MAX)).collect()
@@ -289,6 +298,6 @@ fn line(field: &str, text: &str, most: usize) -> Result<String, Error> {
     }
     Err(Error::invalid_field(
         field,
-        format!("`{field}` takes 1 to {most} bytes without control or invisible characters"),
+        format!("`{field}` must be 1 to {most} bytes without control or invisible characters"),
     ))
 }

@@ -1,4 +1,4 @@
-//! An issuer as answers have it.
+//! Converts a stored issuer to its response type.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

@@ -29,7 +29,8 @@ pub(super) fn warnings(config: &IssuerConfig) -> Vec<String> {
     warnings
 }
 
-/// `JSONPath`, `jq`, a list, or a JSON pointer without its first slash. A URL is a common name for a claim.
+/// Whether a claim name looks like unsupported syntax: `JSONPath`, `jq`, a list, or a JSON pointer
+/// without its leading slash. URLs are valid claim names.
 fn has_foreign_syntax(claim: &str) -> bool {
     claim.starts_with(['$', '.'])
         || claim.contains(['[', ','])

@@ -1,4 +1,4 @@
-//! Looks up the names that a policy uses, and says why one of them matches nothing.
+//! Warns about principals, groups, issuers and keys in a policy that cannot match anything.
 
 use model::{Broken, IssuerConfig, Principal, Records, Vouches, view};
 use model_types::issuer::{IssuerKind, SubjectType};
@@ -52,7 +52,8 @@ impl<'a, R: Records> ReferenceChecker<'a, R> {
             }
             Referent::ResourceName(name) => {
                 let exists = match scope {
-                    // Checking would take one read for each of up to 10,000 namespaces.
+                    // Skip the check for cluster policies, because it would search up to 10,000
+                    // namespaces for the key.
                     Scope::Cluster => true,
                     Scope::Namespace(own) => own == name.as_str() || view::key(records, own, name)?.is_some(),
                     Scope::Key(_, own) => own == name,

@@ -17,7 +17,8 @@ fn a_caller_has_exactly_the_roles_of_its_own_and_its_groups_bindings() {
     let root = node.root();
     root.namespace_with_key("a");
     root.namespace_with_key("b");
-    // `None` is the cluster.
+    // Returns the caller and scope for creating a binding in a namespace, or cluster-wide for
+    // `None`.
     let binder = |scope: Option<&str>| match scope {
         Some(namespace) => (root.in_namespace(namespace), Place::Namespace),
         None => (root.clone(), Place::Cluster),
@@ -58,12 +59,12 @@ fn a_binding_needs_an_existing_subject_and_a_role_that_fits_the_scope() {
     root.revoke_token(&revoked).unwrap();
     node.root().create_machine("elsewhere").unwrap();
     for (subject, role, message) in [
-        ("ann", User, "`subject` is token:<id>"),
+        ("ann", User, "`subject` must be token:<id>"),
         ("user:unknown/ann", User, "an issuer that does not exist"),
         ("group:unknown/ops", User, "an issuer that does not exist"),
         (&revoked.principal, User, "a token that does not exist"),
         ("machine:elsewhere", User, "no machine of the namespace a"),
-        (&token.principal, Operator, "`operator` is a role of the cluster"),
+        (&token.principal, Operator, "`operator` is a cluster-wide role"),
     ] {
         root.bind(Place::Namespace, subject, role).assert_error("invalid_argument", message);
     }

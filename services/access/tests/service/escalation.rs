@@ -17,7 +17,8 @@ enum Allowed {
     Never,
 }
 
-/// Ann is in the group `ops`, an admin of `a`, and a user of `b`. She and `root` call in `a`.
+/// The test user Ann is in the group `ops`, an admin of namespace `a`, and a user of namespace `b`.
+/// Both callers send requests to `a`.
 struct Setup<'n> {
     minting: Minting,
     root: Caller<'n>,
@@ -36,7 +37,8 @@ fn for_each_minting(test: &dyn Fn(&Setup<'_>)) {
 }
 
 impl Setup<'_> {
-    /// An allowed grant would change later cases, so only a denied one is also sent without `dry_run`.
+    /// Asserts that `grant` is allowed or denied as expected. Allowed grants are only dry runs, so
+    /// that they do not affect later cases.
     #[track_caller]
     fn check(
         &self,
@@ -123,7 +125,8 @@ fn a_policy_that_could_match_the_caller_needs_the_permission_that_it_grants() {
         for (allowed, text) in [
             (IfMintingIsOpen, format!("permit(principal, {encrypt});")),
             (IfMintingIsOpen, format!("permit(principal is User, {encrypt});")),
-            // She could create a token or a machine afterwards.
+            // A grant to all tokens or services also counts, because Ann could create a token or
+            // machine later.
             (IfMintingIsOpen, format!("permit(principal is Token, {encrypt});")),
             (IfMintingIsOpen, format!("permit(principal is Service, {encrypt});")),
             (IfMintingIsOpen, format!("permit(principal, {encrypt}) when {{ context.mfa }};")),
@@ -143,7 +146,7 @@ fn a_policy_that_could_match_the_caller_needs_the_permission_that_it_grants() {
 fn a_machine_secret_needs_every_permission_of_the_machine() {
     for_each_minting(&|setup @ Setup { root, ann, .. }| {
         let other_admin = root.cluster_token(&[Admin]);
-        // Without a role, the machine gets a policy that permits exports.
+        // In cases without a role, the machine gets a policy that permits key export instead.
         for (allowed, machine, namespace, place, role) in [
             (Always, "admin-of-a", "a", Place::Namespace, Some(Admin)),
             (Always, "user-of-b", "b", Place::Namespace, Some(User)),
@@ -208,7 +211,8 @@ fn no_sequence_of_grants_among_own_tokens_adds_a_role() {
     for_each_seed(6, &|random| {
         let initial = [Admin, *random.pick(&ROLES)];
         let mut tokens = vec![root.create_token(&initial).unwrap()];
-        // Several admins, so that most requests get as far as the privilege-escalation check.
+        // Start with several admin tokens, so that most requests reach the privilege-escalation
+        // check.
         for roles in [&initial[..], &[Admin], &[Admin]] {
             tokens.push(tokens.last().unwrap().create_token(roles).unwrap());
         }

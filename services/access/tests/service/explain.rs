@@ -14,13 +14,13 @@ const ANN: &str = "user:corp/ann";
 const BOB: &str = "user:corp/bob";
 const STAFF: &str = "group:corp/staff";
 
-/// Ann is in the group `staff`. Bob has used a second factor.
+/// Returns two users: Ann, who is in the group `staff`, and Bob, who authenticated with MFA.
 fn users(node: &TestNode) -> [Caller<'_>; 2] {
     let issuer = Issuer::register(node);
     [issuer.user("ann", json!({"groups": ["staff"]})), issuer.user("bob", json!({"amr": ["mfa"]}))]
 }
 
-/// Explains an encryption with the key `k`.
+/// Requests an explanation of the access decision for encrypting with the key `k`.
 fn explain(auditor: &Caller<'_>, mut body: Value) -> messages::Explanation {
     (body["action"], body["key"]) = ("encrypt".into(), "k".into());
     auditor.send(&requests::Explain { place: on_key("k"), asked: parse(body) }).unwrap().value
@@ -59,7 +59,7 @@ fn explain_names_its_reasons_and_hides_policies_that_the_auditor_cannot_read() {
     root.put_policy(Place::Namespace, "mfa", &permit_when(BOB, "encrypt", "context.mfa")).unwrap();
     ann.encrypt("k").unwrap();
     for (call, decision, reason) in [
-        // Without `groups`, those of her last request are used.
+        // Without `groups`, the explanation uses the groups from Ann's last request.
         (json!({"principal": ANN}), "allow", Some(&*binding)),
         (json!({"principal": ANN, "groups": []}), "deny", None),
         (json!({"principal": BOB, "context": {"mfa": true}}), "allow", Some("mfa")),
@@ -92,14 +92,16 @@ fn who_can_lists_subjects_and_marks_those_that_depend_on_a_condition() {
     root.put_policy(Place::Namespace, "mfa", &permit_when(BOB, "encrypt", "context.mfa")).unwrap();
     let check = |context: Value, expected: &[(&str, bool)]| {
         let asked = parse(json!({"action": "encrypt", "key": "k", "context": context}));
-        let found = root.send(&requests::WhoCan { place: on_key("k"), asked }).unwrap().value.subjects;
+        let found =
+            root.send(&requests::WhoCan { place: on_key("k"), asked }).unwrap().value.subjects;
         let mut found: Vec<_> = found.iter().map(|it| (&*it.subject, it.conditional)).collect();
         found.sort_unstable();
         assert_eq!(found, expected);
     };
     check(Value::Null, &[(STAFF, false), (&root.principal, false), (BOB, true)]);
     check(json!({"mfa": false}), &[(STAFF, false), (&root.principal, false)]);
-    // Only the issuer knows whether Bob is in the group.
+    // Forbidding Bob makes the group's access conditional, because only the issuer knows whether
+    // Bob is a member.
     root.put_policy(Place::Namespace, "not-bob", &forbid(BOB, "use_keys")).unwrap();
     check(Value::Null, &[(STAFF, true), (&root.principal, false)]);
 }
@@ -113,7 +115,8 @@ fn a_policy_test_reports_the_recorded_calls_that_a_draft_would_change() {
         let request = requests::Encrypt { name: key_name("k"), items: vec![encrypt_item(b"")] };
         user.send_audited(&request).1.unwrap()
     });
-    // The audit log does not record associated data.
+    // This policy cannot be evaluated on recorded requests, because the audit log does not store
+    // associated data.
     let on_aad = permit_when(BOB, "encrypt", r#"context.aad_pairs.contains("a=b")"#);
     for (draft, changed, undecidable) in [
         (permit(ANN, "encrypt"), None, 0),
@@ -122,7 +125,8 @@ fn a_policy_test_reports_the_recorded_calls_that_a_draft_would_change() {
         (on_aad, None, 1),
     ] {
         let asked = parse(json!({"put": [{"id": "draft", "text": draft}]}));
-        let report = root.send(&requests::TestPolicy { place: Place::Namespace, asked }).unwrap().value;
+        let report =
+            root.send(&requests::TestPolicy { place: Place::Namespace, asked }).unwrap().value;
         let examples: Vec<_> = report.examples.iter().map(|it| (it.position, &*it.after)).collect();
         assert_eq!(
             (examples, report.undecidable),

@@ -31,7 +31,7 @@ impl<'n> Issuer<'n> {
         json!({"kty": "OKP", "crv": "Ed25519", "kid": "1", "x": x})
     }
 
-    /// Puts the issuer with these fields replaced.
+    /// Stores the test issuer, with `changes` overriding its default configuration.
     pub(crate) fn put(&self, changes: &Value) -> Result<messages::Issuer, pipeline::Error> {
         let body = json!({
             "kind": "jwt", "url": URL, "audiences": ["strongroom"], "keys": [self.jwk()],
@@ -41,10 +41,16 @@ impl<'n> Issuer<'n> {
         let options =
             body.as_object_mut().unwrap().remove("options").map(parse).unwrap_or_default();
         let asked = parse(body);
-        Ok(self.node.root().send(&requests::PutIssuer { name: name("corp"), asked, options })?.value.0)
+        Ok(self
+            .node
+            .root()
+            .send(&requests::PutIssuer { name: name("corp"), asked, options })?
+            .value
+            .0)
     }
 
-    /// `user:corp/<subject>`, with a JWT that is valid for ten minutes and has these additional claims.
+    /// Returns the caller `user:corp/<subject>`, whose JWT is valid for ten minutes and has these
+    /// additional claims.
     pub(crate) fn user(&self, subject: &str, claims: Value) -> Caller<'n> {
         self.node.root().with_bearer(&self.jwt(subject, claims), &format!("user:corp/{subject}"))
     }

@@ -9,12 +9,17 @@ use service_fixture::{Options, Outcome, TestNode, name};
 use crate::issuer::Issuer;
 use crate::support::parse;
 
-/// Also asserts that a real request gets the same verdict.
+/// Runs `issuer check` on the JWT, and asserts that a real request with the JWT gets the same
+/// result.
 #[track_caller]
 fn check(node: &TestNode, jwt: &str) -> messages::CredentialCheck {
-    let request = requests::CheckIssuer { name: name("corp"), credential: parse(json!({"jwt": jwt})) };
+    let request =
+        requests::CheckIssuer { name: name("corp"), credential: parse(json!({"jwt": jwt})) };
     let result = node.root().send(&request).unwrap().value;
-    assert_eq!(node.root().with_bearer(jwt, "").send(&requests::ShowSelf {}).is_ok(), result.accepted);
+    assert_eq!(
+        node.root().with_bearer(jwt, "").send(&requests::ShowSelf {}).is_ok(),
+        result.accepted
+    );
     result
 }
 

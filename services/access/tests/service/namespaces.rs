@@ -31,7 +31,8 @@ fn a_tenant_sees_and_uses_only_its_own_namespace() {
     }
     a.decrypt("k", &b.encrypt("k").unwrap().bytes).assert_code("cryptographic_failure");
     for (caller, expected) in [(&tenant, &["a"][..]), (&a, &["a", "b", "default"])] {
-        let (listed, _) = caller.send(&requests::ListNamespaces { page: first_page(9) }).unwrap().value;
+        let (listed, _) =
+            caller.send(&requests::ListNamespaces { page: first_page(9) }).unwrap().value;
         assert_eq!(listed.iter().map(|it| &it.name).collect::<Vec<_>>(), expected);
     }
 }
@@ -50,7 +51,8 @@ fn concurrent_requests_fill_each_quota_exactly() {
     let subjects: Vec<_> =
         (0..8).map(|_| node.root().create_token(&[]).unwrap().principal).collect();
     let rule = forbid(&subjects[0], "encrypt");
-    // Returns how to delete the new object, where that frees its share of the quota at once.
+    // Creates an object that counts against `quota`. Returns a closure that deletes it, if deletion
+    // frees the quota immediately.
     let create = |quota: &str, number: usize| -> Result<Option<Delete<'_>>, Error> {
         let name = format!("n{number}");
         Ok(Some(match quota {
@@ -82,7 +84,8 @@ fn concurrent_requests_fill_each_quota_exactly() {
         ("policies", 3),
         ("bindings", 3),
     ] {
-        // Concurrent requests are authorized on views that still have capacity.
+        // Concurrent requests may all see free quota when they are authorized, so the limit must be
+        // enforced at commit.
         let results = std::thread::scope(|scope| {
             let requests = [0, 1, 2, 3, 4, 5].map(|it| scope.spawn(move || create(quota, it)));
             requests.map(|request| request.join().unwrap())
@@ -102,7 +105,7 @@ fn concurrent_requests_fill_each_quota_exactly() {
     let shown = root.send(&requests::ShowNamespace {}).unwrap().value;
     let full = json!({"keys": 3, "tokens": 3, "machines": 3, "policies": 3, "bindings": 3});
     assert_eq!((json!(shown.counts), json!(shown.quotas)), (full, quotas));
-    // Replacing a policy needs no capacity.
+    // Replacing a policy succeeds even though the policy quota is full.
     root.put_policy(Place::Namespace, "n6", &forbid(&subjects[0], "decrypt")).unwrap();
 
     update(root, json!({"quotas": {"keys": null, "tokens": null}})).unwrap();
@@ -141,7 +144,10 @@ fn a_frozen_namespace_allows_revocations_but_no_uses_or_other_changes() {
     let (tenant, roleless) = (root.create_token(&TENANT).unwrap(), root.create_token(&[]).unwrap());
     let ciphertext = tenant.encrypt("k").unwrap().bytes;
 
-    assert_eq!(tenant.send(&requests::FreezeNamespace {}).unwrap().value.state, NamespaceState::Frozen);
+    assert_eq!(
+        tenant.send(&requests::FreezeNamespace {}).unwrap().value.state,
+        NamespaceState::Frozen
+    );
     for caller in [&tenant, &root] {
         let items = vec![DecryptItem { ciphertext: ciphertext.clone(), ..DecryptItem::default() }];
         caller.send(&requests::DecryptAny { items, recipients: Vec::new() }).assert_code("frozen");
@@ -182,7 +188,8 @@ fn only_an_empty_namespace_can_be_deleted_and_its_name_stays_reserved() {
     delete().assert_code("wrong_state");
     root.revoke_machine("last").unwrap();
 
-    // A binding does not prevent the deletion, and has no effect afterwards.
+    // A remaining role binding does not prevent deleting the namespace, and has no effect
+    // afterwards.
     let auditor = root.create_namespace("b").create_token(&[]).unwrap().in_namespace("a");
     root.bind(Place::Namespace, &auditor.principal, Auditor).unwrap();
     auditor.send(&requests::ShowNamespace {}).unwrap();
@@ -195,5 +202,8 @@ fn only_an_empty_namespace_can_be_deleted_and_its_name_stays_reserved() {
     }
     let new = parse(json!({"name": "a"}));
     node.root().send(&requests::CreateNamespace { new }).assert_code("already_exists");
-    assert!(node.root().send(&requests::DeleteNamespace {}).is_err(), "`default` must be permanent");
+    assert!(
+        node.root().send(&requests::DeleteNamespace {}).is_err(),
+        "`default` must be permanent"
+    );
 }

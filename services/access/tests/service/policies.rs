@@ -13,14 +13,15 @@ use service_fixture::{
 use crate::issuer::Issuer;
 use crate::support::{AccessRequests, forbid, on_key, permit, permit_when};
 
-/// Returns the root caller, and a token without roles. The key `k` exists.
+/// Creates the key `k`, and returns the root caller and a token without roles.
 fn setup(node: &TestNode) -> (Caller<'_>, Caller<'_>) {
     let root = node.root().namespace_with_key("default");
     let caller = root.create_token(&[]).unwrap();
     (root, caller)
 }
 
-/// Replaces the only policy of the namespace.
+/// Replaces the namespace's only policy with one that permits `action` to `caller` when `condition`
+/// holds.
 fn permit_only_when(root: &Caller<'_>, caller: &Caller<'_>, action: &str, condition: &str) {
     let text = permit_when(&caller.principal, action, condition);
     root.put_policy(Place::Namespace, "only", &text).unwrap();
@@ -99,7 +100,7 @@ fn a_cached_decision_does_not_outlast_a_time_condition() {
     let end = node.now().plus(Span(3_000));
     let condition = format!(r#"context.now < datetime("{}")"#, values::Time(end.0));
     permit_only_when(&root, &caller, "encrypt", &condition);
-    // Only the node's clock moves: no record changes that could invalidate the cache.
+    // Advance only the node's clock, so that no state change invalidates the cached decision.
     for (step, expected) in [(0, "ok"), (2_999, "ok"), (1, "forbidden")] {
         node.set_clock(node.now().plus(Span(step)));
         caller.encrypt("k").assert_code(expected);
@@ -181,7 +182,8 @@ fn every_form_of_export_needs_a_policy_because_no_role_includes_it() {
     let root = node.root().namespace_with_key("default");
     let ann = Issuer::register(&node).user("ann", json!({}));
     root.create_key(NewKey::plain(key_name("w"), Algorithm::Aes256Kwp, Purpose::Wrap)).unwrap();
-    // Plaintext export, export wrapped under `w`, and backup.
+    // Returns the result codes of a plaintext export, an export wrapped under the key `w`, and a
+    // key backup.
     let exports = |caller: &Caller<'_>| {
         let export = |under| {
             let item = ExportItem { version: None, format: None, accept_compromised: false };

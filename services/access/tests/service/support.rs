@@ -9,10 +9,11 @@ use serde_json::{Value, json};
 use service_fixture::{Caller, key_name, name, new_key};
 
 pub(crate) trait AccessRequests: Sized {
-    /// Creates a namespace with the exportable key `k`, and returns this caller in it.
+    /// Creates a namespace with the exportable key `k`, and returns a caller that sends requests to
+    /// that namespace.
     fn namespace_with_key(&self, namespace: &str) -> Self;
     fn create_child(&self, roles: &[TokenRole]) -> Result<Self, Error>;
-    /// Creates a token whose roles are bound at the cluster.
+    /// Creates a token with cluster-wide roles.
     fn cluster_token(&self, roles: &[TokenRole]) -> Self;
     fn revoke_token(&self, holder: &Self) -> Result<(), Error>;
     fn show_self(&self) -> Result<messages::Caller, Error>;
@@ -89,8 +90,11 @@ impl AccessRequests for Caller<'_> {
     }
 
     fn create_secret(&self, machine: &str, options: Value) -> Result<(TokenId, String), Error> {
-        let request =
-            requests::CreateMachineSecret { name: name(machine), new: parse(options), recipient: None };
+        let request = requests::CreateMachineSecret {
+            name: name(machine),
+            new: parse(options),
+            recipient: None,
+        };
         let (id, secret) = self.send(&request)?.value;
         Ok((id, text_of(&secret)))
     }

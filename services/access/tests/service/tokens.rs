@@ -16,9 +16,10 @@ fn token_for_an_hour<'n>(creator: &Caller<'n>) -> Caller<'n> {
     creator.create_token_with(&[], |request| request.new.ttl = Some(values::Span(HOUR.0))).unwrap()
 }
 
-/// Returns the new expiry time.
+/// Renews `holder`'s token as `caller`, and returns the new expiry time.
 fn renew(caller: &Caller<'_>, holder: &Caller<'_>, ttl: Option<Span>) -> Result<Time, Error> {
-    let request = requests::RenewToken { id: token_id(holder), ttl: ttl.map(|it| values::Span(it.0)) };
+    let request =
+        requests::RenewToken { id: token_id(holder), ttl: ttl.map(|it| values::Span(it.0)) };
     caller.send(&request).map(|renewed| Time(renewed.value.expires_at.unwrap().0))
 }
 
@@ -114,10 +115,10 @@ fn a_child_is_limited_by_its_parent_and_revoked_with_it() {
     child.show_self().assert_code("unauthenticated");
 }
 
-/// A token in the model of [`revocation_ends_exactly_the_token_and_its_descendants`].
+/// The expected state of one token in the randomized revocation test.
 struct ModelToken<'n> {
     holder: Caller<'n>,
-    /// The indices of its ancestors, followed by its own.
+    /// The indexes of the token's ancestors, followed by its own index.
     path: Vec<usize>,
     is_valid: bool,
 }
@@ -140,7 +141,7 @@ fn revocation_ends_exactly_the_token_and_its_descendants() {
         }
         for _ in 0..8 {
             let valid: Vec<_> = (0..tokens.len()).filter(|it| tokens[*it].is_valid).collect();
-            // The first token is never the target, so some token is always left to call.
+            // Never revoke the first token, so that at least one valid caller remains.
             let Some(targets) = valid.get(1..).filter(|it| !it.is_empty()) else { break };
             let (caller, target) = (*random.pick(&valid), *random.pick(targets));
             let is_allowed = tokens[target].path.contains(&caller);

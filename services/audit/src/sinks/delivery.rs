@@ -1,4 +1,5 @@
-//! Sends one sink its leaves, a batch at a time. The position moves only behind what has arrived.
+//! Delivers audit records to one sink in batches. The sink's position advances only after a batch
+//! has been received.
 
 use std::collections::VecDeque;
 
@@ -16,11 +17,14 @@ use crate::metrics::SINK_MISSED;
 use crate::peer_protocol::Outside;
 use crate::workers::{Attempts, Failure, LOOK};
 
-/// A batch ends with the record that passes this. As OTLP it is still below the MiB that nginx takes.
+/// A batch ends once it exceeds this size. Even encoded as OTLP, it stays below nginx's default
+/// limit of 1 MiB.
 const BYTES_MAX: usize = 512 << 10;
-/// Each syslog batch waits before it closes its connection, so its size limits the throughput.
+/// Syslog batches are larger, because each one waits before closing its connection, which limits
+/// throughput.
 const SYSLOG_BYTES_MAX: usize = 4 << 20;
-/// Most timeouts are outages, after which the sink must catch up quickly.
+/// Timeouts do not shrink batches below this size. Most timeouts are outages, after which the sink
+/// must catch up quickly.
 const BYTES_MIN_AFTER_TIMEOUT: usize = 16 << 10;
 const LOOKED_AT_MAX: u64 = 1 << 16;
 
@@ -33,7 +37,8 @@ struct Delivery {
     open: Option<(Outlet, SinkSecrets)>,
 }
 
-/// Runs until it is dropped. `moved` is told each new position.
+/// Delivers audit records to the sink until the future is dropped. Calls `moved` with each new
+/// position.
 pub(super) async fn deliver(ledger: Ledger, mut sink: Sink, position: u64, moved: impl Fn(u64)) {
     // Version 0.2 stored a principal that contains commas as several entries.
     sink.filter.principals =
@@ -76,7 +81,7 @@ fn batch_size_after(failure: &Failure, bytes: usize) -> usize {
 }
 
 impl Delivery {
-    /// Returns whether more was there than one batch.
+    /// Delivers one batch, and returns whether more records are waiting.
     async fn step(&mut self) -> Result<bool, Failure> {
         let (log, head) = self.ledger.log()?;
         let (first, size) = (self.position, head.tree.size());
@@ -107,7 +112,7 @@ impl Delivery {
                     missed,
                     first,
                     end,
-                    "a sink will never get some leaves"
+                    "some audit records will never be delivered to a sink"
                 );
             }
         }
@@ -152,9 +157,10 @@ impl Delivery {
                 (outlet.map_err(Undelivered::from)?, self.ledger.sink_secrets(&self.sink).await?)
             }
         };
-        // After a failure it is made anew, with the authorities that the system has then.
+        // On failure the client is dropped, so the next attempt reloads the system's CA
+        // certificates.
         let dropped = outlet.send(batch, &secrets).await?;
-        // The size grows back gradually, because each failure costs a pause.
+        // Increase the batch size only gradually, because each failure causes a retry delay.
         let limit = if let Outlet::Syslog(..) = outlet { SYSLOG_BYTES_MAX } else { BYTES_MAX };
         self.bytes_max = limit.min(self.bytes_max + self.bytes_max / 32 + 1);
         self.open = Some((outlet, secrets));
@@ -162,7 +168,7 @@ impl Delivery {
     }
 }
 
-/// One batch from `first` on, and the position behind it.
+/// Builds one batch of records starting at index `first`, and returns it with the next position.
 fn records(
     stretches: impl IntoIterator<Item = Result<Stretch, Unheld>>,
     first: u64,

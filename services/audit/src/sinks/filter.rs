@@ -1,4 +1,4 @@
-//! Which leaves a sink gets.
+//! Filters that select which audit records a sink receives.
 
 use merkle_log::{Leaf, Outcome};
 use model::SinkFilter;
@@ -11,7 +11,8 @@ use crate::messages;
 
 pub(super) fn passes(filter: &SinkFilter, leaf: &Leaf) -> bool {
     let has = |words: &[String], word: &str| words.is_empty() || words.iter().any(|it| it == word);
-    // A leaf of many keys has no names. One too many is the lesser harm.
+    // Audit leaves that involve many keys omit the names. Treat those keys as matching, because an
+    // extra record is better than a missing one.
     let is_wanted = |key: &merkle_log::KeyUse| {
         key.name.is_empty()
             || has(&filter.keys, &key.name)
@@ -58,7 +59,8 @@ fn words(field: &str, old: Vec<String>, patch: &Patch<String>) -> Result<Vec<Str
         return Err(Error::invalid_field(
             &format!("filter.{field}"),
             format!(
-                "`filter.{field}` must be words with commas between them, at most {SINK_TEXT_MAX} bytes"
+                "`filter.{field}` must be a comma-separated list of at most {SINK_TEXT_MAX} \
+                 bytes, in printable ASCII without empty entries"
             ),
         ));
     }

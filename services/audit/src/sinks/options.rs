@@ -1,4 +1,5 @@
-//! From the options that a caller gives to the destination of a sink, and from that to its outlet.
+//! Validates a sink's options, converts them to a stored destination, and builds the client for
+//! that destination.
 
 use model::{Destination, Sink};
 use model_types::Revision;
@@ -12,12 +13,13 @@ use crate::messages::{SinkOptions, SinkOptionsPatch, SinkTransport};
 
 const ROTATE_BYTES: u64 = 100 << 20;
 const KEEP: u32 = 5;
-/// A sink is one record of the state.
+/// The maximum size of a sink's CA certificates in bytes, because the whole sink must fit in one
+/// state record.
 const CA_MAX: usize = 3_000;
 const HEADER_NAME_MAX: usize = 64;
 const AUTHORIZATION: &str = "authorization";
 
-/// The options of a kind. The first says where it is.
+/// The option names that this kind of sink accepts. The first is its path, address or URL.
 pub(super) fn names(kind: SinkKind) -> &'static [&'static str] {
     match kind {
         SinkKind::File => &["path", "rotate_bytes", "keep"],
@@ -65,13 +67,16 @@ pub(super) fn patched(
     check_length(own[0], &place)?;
     let (ca, tls) = (ca.over(old.ca), tls.over(old.tls).unwrap_or(false));
     if ca.is_some() && !tls && !place.to_ascii_lowercase().starts_with("https:") {
-        return Err(invalid("ca", "is for TLS, which this sink would not use"));
+        return Err(invalid("ca", "requires TLS, which this sink does not use"));
     }
     if ca.as_ref().is_some_and(|pem| pem.contains("PRIVATE KEY")) {
-        return Err(invalid("ca", "has a private key: give the certificate alone"));
+        return Err(invalid("ca", "must not contain a private key: give only the certificate"));
     }
     if ca.as_ref().is_some_and(|pem| pem.len() > CA_MAX) {
-        return Err(invalid("ca", format_args!("has at most {CA_MAX} bytes: give the root alone")));
+        return Err(invalid(
+            "ca",
+            format_args!("must have at most {CA_MAX} bytes: give only the root certificate"),
+        ));
     }
     let (rotate_bytes, keep) = (
         rotate_bytes.over(old.rotate_bytes).unwrap_or(ROTATE_BYTES),
@@ -111,7 +116,8 @@ pub(super) fn patched(
     }
 }
 
-/// The name of the secret header in lower case, if the header has a value.
+/// Validates the name of the sink's authorization header. Returns it in lowercase, or `None` if the
+/// header has no value.
 fn patched_header(
     old: Option<String>,
     patch: &Patch<String>,
@@ -182,13 +188,14 @@ pub(super) fn shown_transport(destination: &Destination) -> SinkTransport {
     SinkTransport { framing: framing.into(), header: header.into() }
 }
 
-/// The secret header that the sink sends, if any.
+/// The name of the authorization header that the sink sends, if any.
 pub(super) fn header_name(sink: &Sink) -> Option<String> {
     let has_default = matches!(sink.destination, Destination::Otlp { .. }) && sink.secret.is_some();
     shown_transport(&sink.destination).header.over(has_default.then(|| AUTHORIZATION.to_owned()))
 }
 
-/// Each node judges by its own configuration, whatever the leader has taken.
+/// Builds the client for a sink. Each node checks the destination against its own configuration,
+/// even if the leader accepted it.
 pub(super) fn outlet(
     node: &Options,
     destination: &Destination,

@@ -1,4 +1,5 @@
-//! Runs the deliveries that are this node's, and brings their positions into the state.
+//! Runs the sink deliveries that this node is responsible for, and commits their positions to the
+//! replicated state.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -14,7 +15,8 @@ use crate::metrics::{SINK_LAG, SINKS_FAILING};
 use crate::peer_protocol::Message;
 use crate::workers::{LOOK, Workers};
 
-/// How far this node has got with each sink, by [`Sink::positioned`].
+/// This node's delivery position for each sink, keyed by the revision at which the sink's position
+/// was last set.
 #[derive(Clone, Default)]
 pub(crate) struct Delivering(Arc<Mutex<BTreeMap<Revision, u64>>>);
 
@@ -25,7 +27,8 @@ impl Delivering {
 }
 
 impl Ledger {
-    /// Runs until it is dropped.
+    /// Keeps a delivery task running for each sink that this node serves, until the future is
+    /// dropped.
     pub(crate) async fn keep_sinks(&self, delivering: &Delivering) {
         SINKS_FAILING.set(0_u64);
         let (mut workers, mut shown) = (Workers::new(), Vec::<Sink>::new());
@@ -76,7 +79,8 @@ impl Ledger {
         }
     }
 
-    /// A member speaks for its own files alone.
+    /// Commits the file sink positions reported by the member `from`. A member may only report its
+    /// own positions.
     pub(crate) async fn save_written(
         &self,
         from: NodeId,
@@ -87,12 +91,15 @@ impl Ledger {
             it.sender == Sender::Member(from) && sinks.iter().any(|sink| sink.id == it.id)
         });
         if !(1..=SINKS_MAX).contains(&moves.len()) || self.is_early(from, "positions") {
-            return Err(Error::Invalid("these are not its positions".into()));
+            return Err(Error::Invalid(
+                "a member must only report its own sink positions, at most twice per second".into(),
+            ));
         }
         self.system.commit(MoveSinks(moves), soon()).await
     }
 
-    /// `None` if another node sends to it.
+    /// The identity under which this node delivers to the sink, or `None` if another node is
+    /// responsible.
     fn sender(&self, sink: &Sink) -> Option<Sender> {
         Some(sink.destination.sender(self.local.node_id()))
             .filter(|it| *it != Sender::Leader || self.local.is_leader())

@@ -27,7 +27,8 @@ impl Ledger {
         }))
     }
 
-    /// How the stored plaintext changes when the sink `old` gets this destination and patch.
+    /// Computes the change to a sink's stored secrets from the request's patch and the new
+    /// destination.
     pub(super) async fn patch_secrets(
         &self,
         kind: SinkKind,
@@ -40,7 +41,8 @@ impl Ledger {
         if kind == SinkKind::Webhook && !keeps_key {
             check_length("secret", patch.secret.value().map_or("", SecretText::expose))?;
         }
-        // The header is sent as it is, so a caller who could redirect it could read it.
+        // Changing the destination requires the authorization header again. Otherwise a caller
+        // could read the stored header by redirecting the sink.
         if keeps_header && old.is_some_and(|old| old.destination != *destination) {
             return Err(invalid(
                 "authorization",
@@ -56,7 +58,8 @@ impl Ledger {
         if patch.secret.is_keep() && patch.authorization.is_keep() {
             return Ok(Patch::Keep);
         }
-        // Only if needed: a secret that a restore has destroyed must be replaceable.
+        // Decrypt the old secrets only if one is kept, so that secrets destroyed by a restore can
+        // still be replaced.
         let kept = match old.filter(|_| keeps_key || keeps_header) {
             Some(old) => self.sink_secrets(old).await?,
             None => SinkSecrets::default(),

@@ -1,4 +1,4 @@
-//! What operators can do with sinks.
+//! Creates, reads, updates and deletes audit sinks.
 
 use model::{DeleteSink, PutSink, Reject, Sink, SinkFilter, view};
 use model_types::Revision;
@@ -84,7 +84,7 @@ impl Ledger {
                 Err(Reject::StaleEpoch { .. }) => Err(invocation.retry_or(Error::WrongState(
                     "the KEK changed at the same time, try again".into(),
                 ))),
-                // No attempt was made with it yet.
+                // Report no delivery failure, because the new configuration has not been tried yet.
                 done => {
                     Ok(done?.map(|sink| messages::Sink { failure: None, ..self.shown_sink(sink) }))
                 }
@@ -160,7 +160,8 @@ fn checked_id(id: &str) -> Result<String, Error> {
         return Err(Error::invalid_field(
             "id",
             format!(
-                "`id` must be 1 to {ID_MAX} small letters, digits or `-`, and not begin with `-`"
+                "`id` must be 1 to {ID_MAX} lowercase letters, digits or `-`, and not begin with \
+                 `-`"
             ),
         ));
     }

@@ -69,7 +69,7 @@ fn every_leaf_has_an_inclusion_proof_once_a_checkpoint_covers_it() {
 fn all_checkpoints_are_consistent_and_signed_by_the_same_key() {
     let fixture = Fixture::start();
     let (node, reader) = (&fixture.node, fixture.reader());
-    // Sizes before, at and after the ends of segments.
+    // Sign checkpoints at log sizes just before, at and just after segment boundaries.
     let checkpoints = [7, 8, 9, 15, 16, 21, 32, 33].map(|size| {
         fixture.grow_to(size);
         fixture.sign_checkpoint();

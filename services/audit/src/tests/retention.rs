@@ -57,7 +57,7 @@ fn a_segment_is_pruned_when_its_last_leaf_is_older_than_the_retention() {
         [(100 * DAY.0, 0), (100 * DAY.0 + 1, 2), (110 * DAY.0, 2), (110 * DAY.0 + 1, 4)]
     {
         fixture.node.advance_to(start.plus(Span(age)));
-        // Age is measured from the newest leaf.
+        // Append a leaf, because retention measures age relative to the newest leaf.
         fixture.grow_to(fixture.size() + 1);
         // The newest complete segment is always kept.
         assert_eq!(fixture.apply_retention(), segments * SEGMENT_LEAVES, "after {age} ms");

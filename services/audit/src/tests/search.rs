@@ -1,4 +1,5 @@
-//! Searches return what a scan of the whole log would, although they skip segments by their summaries.
+//! Checks that searches, which use an index to skip segments, return the same results as a full
+//! scan.
 
 use model_types::TokenRole::{Auditor, User};
 use model_types::{Action, Namespace, Span};
@@ -21,7 +22,8 @@ fn search_all(fixture: &Fixture, reader: &Reader, mut search: Search) -> Vec<u64
     leaves
 }
 
-/// Takes the values of its filters from existing entries, so that most searches find something.
+/// Builds a random query with filter values from existing records, so that most queries have
+/// results.
 fn random_search(random: &mut Random, entries: &[AuditEntry]) -> Search {
     let (entry, size) = (random.pick(entries), entries.len() as u64);
     let mut filter = |value: &String, one_in| random.one_in(one_in).then(|| value.clone());
@@ -112,7 +114,7 @@ fn an_auditor_of_a_namespace_finds_only_its_leaves() {
     let uses = Search {
         keys: vec!["k".into()],
         action: Some("encrypt".into()),
-        // The reader must override this.
+        // The service must replace this namespace with the one that the caller may read.
         namespace: Some(Namespace::default()),
         ..Search::all(0..u64::MAX, 10)
     };

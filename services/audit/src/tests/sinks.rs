@@ -124,7 +124,7 @@ fn a_position_report_is_ignored_if_it_is_stale_and_rejected_if_it_is_for_another
     node.block_on(ledger.save_written(NodeId(2), moves(9))).assert_code("invalid_argument");
     assert_eq!(fixture.stored_sink().position(), 5);
 
-    // This report was sent before the operator changed the position, and must not undo that.
+    // A progress report from before the operator reset the sink's position must not undo the reset.
     fixture.update_sink(json!({"position": 2})).unwrap();
     node.block_on(ledger.save_written(NodeId(1), moves(9))).unwrap();
     assert_eq!(fixture.stored_sink().position(), 2);
@@ -172,8 +172,8 @@ fn invalid_or_unlisted_destinations_are_rejected() {
     let outside = fixture.node.sink_folder().home.with_file_name("outside");
     let (http, https) = ("http://siem.invalid", "https://siem.invalid");
     for (kind, options, message) in [
-        ("file", json!({"path": outside}), "below the folder"),
-        ("file", json!({"path": "../outside"}), "below the folder"),
+        ("file", json!({"path": outside}), "inside the directory"),
+        ("file", json!({"path": "../outside"}), "inside the directory"),
         ("file", json!({"path": "a", "keep": 0}), "from 1 to 1000"),
         ("file", json!({"url": https}), "not for the kind file"),
         ("webhook", json!({"url": https}), "`options.secret` must be given"),
@@ -202,7 +202,7 @@ fn invalid_or_unlisted_destinations_are_rejected() {
     }
 }
 
-/// Delivery does not run in this test either.
+/// Delivery does not run in this test, so nothing connects to the webhook URL.
 #[test]
 fn the_two_secrets_of_a_webhook_change_independently() {
     let fixture = Fixture::start_with(|options| options.hosts.0 = None);
