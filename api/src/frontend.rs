@@ -33,13 +33,13 @@ use crate::problem::{ApiError, Problem};
 use crate::response::reply::{Reply, StreamedReply};
 use crate::routes::route::Route;
 
-/// One request in, one answer out. It has no type of its own, so that the door is compiled once and not for
-/// each route.
+/// A route's handler. Its type is erased, so that the code around it is compiled once for all
+/// routes.
 pub(crate) type Handler<N, T = Reply> =
     Arc<dyn Fn(Dispatcher<N>, RestRequest) -> HandlerFuture<T> + Send + Sync>;
 pub(crate) type HandlerFuture<T> = Pin<Box<dyn Future<Output = Result<T, ApiError>> + Send>>;
 
-/// A route as it is served.
+/// A route together with its Prometheus metrics.
 pub(crate) struct MeteredRoute {
     pub(crate) route: Route,
     metrics: RouteMetrics,
@@ -264,12 +264,14 @@ async fn path_parameters(parts: &mut Parts) -> Result<Pairs, ApiError> {
     Ok(raw.iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect())
 }
 
-/// To the same place at another node.
+/// Builds a redirect to the same path and query on the node at `address`.
 fn redirect(address: &str, uri: &Uri) -> ApiError {
     let scheme = if address.contains("://") { "" } else { "https://" };
     let location = format!("{scheme}{}{}", address.trim_end_matches('/'), target(uri));
     HeaderValue::try_from(location).map_or_else(
-        |error| ApiError::internal(format!("the leader's address: {error}")),
+        |error| {
+            ApiError::internal(format!("the leader's address is not valid in a redirect: {error}"))
+        },
         ApiError::Redirect,
     )
 }

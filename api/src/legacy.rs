@@ -1,7 +1,7 @@
-//! Requests between members of which one runs a program older than format 4: the HTTP request itself, with a
-//! digest in the place of the credential.
+//! Forwarding to and from nodes of release 0.1, which exchange the HTTP request itself with a hash
+//! instead of the token. It is used only below state format 4.
 //!
-//! Neither form changes any more. A payload is a small postcard head and then the body as it is.
+//! The format is frozen: a postcard header followed by the unchanged HTTP body.
 
 #[cfg(test)]
 mod golden_tests;
@@ -29,15 +29,15 @@ use crate::problem::ApiError;
 use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
-/// Serves a request that such a member forwarded, with the router that serves this node's callers.
+/// Serves a request that a node forwarded in the legacy format, using the normal REST router.
 pub async fn serve_forwarded(router: &Router, payload: Bytes) -> Bytes {
     let outcome = if let Some(request) = decode_request(&payload) {
         let response = router.clone().oneshot(request).await;
         let mut response = response.unwrap_or_else(|never| match never {});
         response.extensions_mut().remove::<LegacyOutcome>().unwrap_or_else(|| {
-            let told = wire::Problem::new(Code::NotFound)
-                .detail("the leader runs another version that does not serve this");
-            LegacyOutcome::Answered(Reply::problem(&told, None))
+            let problem = wire::Problem::new(Code::NotFound)
+                .detail("the leader runs a version that does not support this request");
+            LegacyOutcome::Answered(Reply::problem(&problem, None))
         })
     } else {
         warn!("a forwarded request could not be read: the sender runs another version");
@@ -57,7 +57,7 @@ pub(crate) fn settle(answer: HandlerResult, request_id: &str) -> LegacyOutcome {
     }
 }
 
-/// What a request is made of that goes to such a leader.
+/// The parts of an HTTP request that are needed to forward it to a leader of release 0.1.
 #[derive(Debug)]
 pub(crate) struct LegacyRequest {
     method: Method,
@@ -88,7 +88,7 @@ impl LegacyEncoder for LegacyRequest {
             },
             request_id: request.id.clone(),
             operation: request.operation,
-            // It compares with one revision only.
+            // The legacy format supports only one revision in `If-Match`.
             if_match: request.precondition.first(),
             idempotency_key: request
                 .idempotency
@@ -109,29 +109,31 @@ impl LegacyEncoder for LegacyRequest {
     }
 }
 
-/// Whether the answer says that nothing was done. That it was done before is no such thing.
+/// Whether the response is an error that implies no effect, which is any error but `already_done`.
 fn is_rejection(reply: &Reply) -> bool {
     let code = || serde_json::from_slice::<wire::Problem>(&reply.body).map(|problem| problem.code);
     reply.is_problem && !code().is_ok_and(|code| code == Code::AlreadyDone)
 }
 
-/// Path and query alone: over HTTP/2 a request's URI names the server too.
+/// Returns only the path and query. An HTTP/2 request URI also contains the scheme and host.
 pub(crate) fn target(uri: &Uri) -> &str {
     uri.path_and_query().map_or("/", |target| target.as_str())
 }
 
-/// What the door read from a request. It marks a request as forwarded: callers can not make one.
+/// The header of a legacy forwarded request. As a request extension, which clients cannot set, it
+/// marks the request as forwarded.
 #[derive(Clone, Debug, Deserialize, PartialEq, Serialize)]
 pub(crate) struct LegacyHead {
     method: String,
-    /// Path and query.
+    /// The path and query of the HTTP request.
     target: String,
     credential: LegacyCredential,
     request_id: String,
     operation: OperationId,
     if_match: Option<Revision>,
     idempotency_key: Option<String>,
-    /// Of the time the caller is willing to wait. A length and not an instant, as clocks differ.
+    /// The time left until the request's deadline. It is a duration because the nodes' clocks
+    /// differ.
     remaining_ms: u64,
 }
 
@@ -163,7 +165,7 @@ impl LegacyHead {
     }
 }
 
-/// No node asks another to wait longer.
+/// The longest timeout that is accepted in a forwarded request.
 const MAX_REMAINING_MS: u64 = 60_000;
 
 fn decode_request(payload: &Bytes) -> Option<Request<Body>> {

@@ -1,4 +1,4 @@
-//! What is counted of requests. The series of a route are kept with it.
+//! Prometheus metrics for HTTP requests.
 
 use std::sync::OnceLock;
 use std::time::Duration;
@@ -16,7 +16,7 @@ telemetry::metrics! {
     PROBLEMS: Each<ProblemCode, Counter> = "strongroom_http_problems_total";
 }
 
-/// The code of a problem as a label.
+/// An API error code as a metric label.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) struct ProblemCode(pub(crate) Code);
 
@@ -32,14 +32,14 @@ impl Label for ProblemCode {
     }
 }
 
-/// The series of one route, by its path as it was registered: a raw path would let callers make
-/// as many series as they like.
+/// The metrics of one route. They are labelled with the path pattern, because raw paths would let
+/// clients create any number of series.
 pub(crate) struct RouteMetrics {
     route: &'static str,
     method: &'static str,
-    /// Answers with the status that the route usually has: shown before there are any.
+    /// The counter for the route's success status, which is exported even before the first request.
     usual: (StatusCode, Counter),
-    /// Shown with the first request, as a histogram is many lines.
+    /// The latency histogram. It has many series, so it is created only on the first request.
     seconds: OnceLock<Histogram>,
 }
 
@@ -59,7 +59,7 @@ impl RouteMetrics {
     }
 }
 
-/// A request that no route took.
+/// Counts a request that matched no route.
 pub(crate) fn count_unmatched(method: &Method, status: StatusCode) {
     requests("unmatched", word(method), status).inc();
 }

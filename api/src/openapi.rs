@@ -1,8 +1,7 @@
-//! The `OpenAPI` 3.1 document, made of the table of routes and of the types in `wire`.
+//! Generates the `OpenAPI` 3.1 document from the route table and the API types.
 //!
-//! It is built and not declared beside the handlers, so that a route can not be served without
-//! standing in it. Generators of clients read it, so every body has a name, and what a JSON schema can say
-//! of a value is said there and not in a text.
+//! The router uses the same table, so every route is documented. For the sake of client generators,
+//! every body has a named schema, and constraints are JSON Schema keywords wherever possible.
 
 mod bodies;
 mod examples;
@@ -18,16 +17,15 @@ use self::schemas::Schemas;
 use crate::routes::route::Route;
 
 const ABOUT: &str = "\
-Strongroom keeps keys, and encrypts and decrypts with them. Any node of the cluster serves every request.
+Strongroom is a key management service. Any node of the cluster serves every request.
 
-- Bytes are standard base64, times are RFC 3339 in UTC, durations are texts such as `24h`.
-- Send a token, a session or a JWT as `Authorization: Bearer <token>`, or show a client certificate. Each request
-  names the roles that allow it, and the action by which policies permit or forbid it.
-- A path without a namespace is about the namespace `default`, or about the cluster.
-- A request that fails is answered with a `Problem`. Unless its code is `outcome_unknown`, `internal`
+- Bytes are standard base64, times are RFC 3339 in UTC, durations are strings such as `24h`.
+- Send a token, a session or a JWT as `Authorization: Bearer <token>`, or present a client certificate. Each operation lists the roles that allow it, and the action by which policies permit or forbid it.
+- A path without a namespace refers to the namespace `default`, or to the cluster.
+- A failed request returns a `Problem`. Unless its code is `outcome_unknown`, `internal`
   or `already_done`, nothing has changed.";
 
-/// The document of these routes.
+/// Builds the OpenAPI document for `routes`.
 pub(crate) fn document<'a>(routes: impl Iterator<Item = &'a Route>) -> Value {
     let routes: Vec<&Route> = routes.collect();
     let schemas = Schemas::of(&routes);
@@ -53,10 +51,10 @@ pub(crate) fn document<'a>(routes: impl Iterator<Item = &'a Route>) -> Value {
         },
         "servers": [{"url": "/", "description": "The node that serves this document"}],
         "tags": [
-            {"name": "keys", "description": "Keys, their versions, and what is done with them"},
-            {"name": "access", "description": "Who may do what: sessions, issuers, machines, bindings, policies and namespaces"},
-            {"name": "cluster", "description": "Members, tokens, the KEK, backups and settings"},
-            {"name": "system", "description": "What a node says of itself to anyone"},
+            {"name": "keys", "description": "Keys, key versions and cryptographic operations"},
+            {"name": "access", "description": "Access control: sessions, issuers, machines, bindings, policies and namespaces"},
+            {"name": "cluster", "description": "Cluster: members, tokens, the KEK, backups, settings and the audit log"},
+            {"name": "system", "description": "Node health and API description"},
         ],
         "paths": paths,
         "components": {
@@ -66,7 +64,8 @@ pub(crate) fn document<'a>(routes: impl Iterator<Item = &'a Route>) -> Value {
             },
         },
     });
-    // Whether objects keep their order depends on what else is in the program.
+    // Sort explicitly, because the key order of `serde_json` depends on features that other crates
+    // enable.
     document.sort_all_objects();
     document
 }

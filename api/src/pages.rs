@@ -1,7 +1,8 @@
-//! Pages for people: what a node is, the reference of its API, and what to do about each problem.
+//! Static HTML pages: a home page, the API reference, and help for each error code.
 //!
-//! They are made once, of the `OpenAPI` document and of the manual. They need no credential, as they say nothing
-//! of this cluster, and they have no scripts and load nothing, so that they work wherever a node does.
+//! They are rendered once, from the OpenAPI document and the manual. They reveal nothing about the
+//! cluster, so they need no credential. They use no scripts or external resources, so they work
+//! offline.
 
 mod frame;
 mod home;
@@ -25,15 +26,15 @@ use self::frame::STYLE;
 
 pub(crate) struct Page {
     pub(crate) path: String,
-    /// The path as metrics have it: one for all problems.
+    /// The path label for metrics. All error code pages share one.
     pub(crate) pattern: &'static str,
     pub(crate) html: Bytes,
 }
 
 pub(crate) fn all(document: &Value) -> impl Iterator<Item = Page> {
     let pages = [
-        ("/", home::page_of_a_node()),
-        ("/docs", reference::page_of(document)),
+        ("/", home::render()),
+        ("/docs", reference::render(document)),
         ("/problems", problems::index()),
     ];
     let pages =
@@ -56,7 +57,7 @@ pub(crate) fn headers() -> [(HeaderName, HeaderValue); 5] {
     ]
 }
 
-/// Nothing but the text and the one style that is in it.
+/// A Content Security Policy that allows only the page's inline stylesheet.
 static POLICY: LazyLock<HeaderValue> = LazyLock::new(|| {
     let style = STANDARD.encode(sha256(STYLE.as_bytes()));
     let policy = format!(

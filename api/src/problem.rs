@@ -1,4 +1,4 @@
-//! The only place where an error becomes HTTP (RFC 9457).
+//! Maps every error to an HTTP problem response (RFC 9457).
 
 use axum::http::{HeaderValue, StatusCode};
 use gateway::listener::Overload;
@@ -13,48 +13,51 @@ use crate::legacy;
 use crate::metrics::{PROBLEMS, ProblemCode};
 use crate::response::reply::{HeaderHint, Reply};
 
-/// Seconds after which a caller may try again what a node could not serve.
+/// The `Retry-After` value of retryable errors.
 const RETRY_AFTER_SECONDS: u32 = 1;
 
-/// The same for every cause: which one it was would help to forge a ciphertext.
-const NOT_OPENED: &str = "the key, the `aad` or the bytes are not those of the encryption";
+/// The message for every decryption failure. Revealing the cause would help an attacker forge
+/// ciphertexts.
+const DECRYPTION_FAILED: &str =
+    "decryption failed: the key or the `aad` is wrong, or the ciphertext is damaged";
 
-/// Mentions redirects, because most clients drop the header when they follow one to another host.
+/// The message for a missing credential. It mentions redirects, because most clients drop the
+/// header when they follow one to another host.
 const NO_CREDENTIAL: &str =
-    "there is no `Authorization`: clients leave it out when they follow a redirect";
+    "the request has no `Authorization` header; most clients drop it when they follow a redirect";
 
-/// Why a handler gives no answer of its own.
+/// Why a handler ended without its normal response.
 #[derive(Debug)]
 pub(crate) enum ApiError {
-    /// The request can not be read, or not as it stands. Only callers who are known are told what is wrong.
+    /// The request is malformed or invalid. Only authenticated callers get the details.
     BadRequest(Box<Problem>),
-    /// The caller is told.
+    /// An error that is returned to the caller unchanged.
     Problem(Box<Problem>),
-    /// Everything was checked and nothing was done, as `dry_run` asks.
+    /// A dry run passed all checks, and nothing was executed.
     DryRun,
-    /// Nothing happened: another node leads, or none.
+    /// The request was not executed, because it did not reach a leader.
     NotLeader {
         leader: Option<NodeId>,
     },
-    /// It may have happened, or may yet.
+    /// The request may have taken effect, or may still do so.
     Unknown,
-    /// The caller wants to ask the leader itself, which answers at this address.
+    /// The caller asked for a redirect to the leader, which has this API address.
     LeaderAddress {
         address: String,
     },
     Redirect(HeaderValue),
-    /// What a leader answered whose program is older than format 4.
+    /// The already rendered response of a leader that runs release 0.1.
     LegacyResponse(LegacyResponse),
 }
 
-/// What a caller is told; the cause goes to the log and not to the caller.
+/// An error response, with an optional internal cause that is logged but not returned.
 #[derive(Debug)]
 pub(crate) struct Problem {
-    pub(crate) told: wire::Problem,
+    pub(crate) body: wire::Problem,
     cause: Option<String>,
-    wanted: Option<HeaderHint>,
-    /// What is not found will be there soon.
-    is_early: bool,
+    header_hint: Option<HeaderHint>,
+    /// The missing resource will exist soon, so the 404 response gets a `Retry-After` header.
+    exists_soon: bool,
 }
 
 impl Problem {
@@ -66,48 +69,48 @@ impl Problem {
         Self::of(wire::Problem::new(code).detail(detail))
     }
 
-    /// A body in a content coding, of which none is supported.
-    pub(crate) fn coded() -> Self {
-        let detail = "a body has no `Content-Encoding`";
+    /// The error for a compressed request body. No `Content-Encoding` is supported.
+    pub(crate) fn unsupported_encoding() -> Self {
+        let detail = "the body must not have a `Content-Encoding`";
         Self {
-            wanted: Some(HeaderHint::NoCoding),
+            header_hint: Some(HeaderHint::NoCoding),
             ..Self::because(Code::UnsupportedMediaType, detail)
         }
     }
 
     pub(crate) fn not_yet(detail: &str) -> Self {
-        Self { is_early: true, ..Self::because(Code::NotFound, detail) }
+        Self { exists_soon: true, ..Self::because(Code::NotFound, detail) }
     }
 
-    pub(crate) fn of(told: wire::Problem) -> Self {
-        Self { told, cause: None, wanted: None, is_early: false }
+    pub(crate) fn of(body: wire::Problem) -> Self {
+        Self { body, cause: None, header_hint: None, exists_soon: false }
     }
 
     fn internal(cause: String) -> Self {
         Self { cause: Some(cause), ..Self::new(Code::Internal) }
     }
 
-    /// The answer. The cause is logged here, once, with the request's id.
+    /// Renders the error response, and logs its cause with the request id.
     pub(crate) fn reply(mut self, request_id: &str) -> Reply {
-        self.told.request_id = Some(request_id.to_owned());
-        PROBLEMS[ProblemCode(self.told.code)].inc();
+        self.body.request_id = Some(request_id.to_owned());
+        PROBLEMS[ProblemCode(self.body.code)].inc();
         self.log(request_id);
         let retry_after =
-            (self.is_early || self.told.code.is_retryable()).then_some(RETRY_AFTER_SECONDS);
-        Reply { wanted: self.wanted, ..Reply::problem(&self.told, retry_after) }
+            (self.exists_soon || self.body.code.is_retryable()).then_some(RETRY_AFTER_SECONDS);
+        Reply { header_hint: self.header_hint, ..Reply::problem(&self.body, retry_after) }
     }
 
-    /// As one item of a batch, whose other items may have been served.
+    /// Logs the error and renders it as the result of one batch item.
     pub(crate) fn item(self, request_id: &str) -> wire::Problem {
         self.log(request_id);
-        self.told
+        self.body
     }
 
     fn log(&self, request_id: &str) {
-        let code = self.told.code.as_str();
+        let code = self.body.code.as_str();
         if let Some(cause) = &self.cause {
             error!(request_id, code, %cause, "a request failed on our side");
-        } else if self.told.status >= 500 {
+        } else if self.body.status >= 500 {
             warn!(request_id, code, "a request could not be served");
         }
     }
@@ -121,24 +124,25 @@ impl From<Malformed> for ApiError {
 
 impl ApiError {
     pub(crate) fn malformed(detail: impl Into<String>) -> Self {
-        Self::unread(Code::Malformed, detail)
+        Self::bad_request(Code::Malformed, detail)
     }
 
-    /// A request that did not arrive in time (RFC 9110, 15.5.9). Its code is one that every client knows.
-    pub(crate) fn late(detail: impl Into<String>) -> Self {
-        let told = wire::Problem { status: 408, ..wire::Problem::new(Code::Malformed) };
-        Self::BadRequest(Box::new(Problem::of(told.detail(detail))))
+    /// A 408 Request Timeout (RFC 9110, 15.5.9). It uses the code `malformed`, which all clients
+    /// know.
+    pub(crate) fn timed_out(detail: impl Into<String>) -> Self {
+        let body = wire::Problem { status: 408, ..wire::Problem::new(Code::Malformed) };
+        Self::BadRequest(Box::new(Problem::of(body.detail(detail))))
     }
 
     pub(crate) fn invalid(detail: impl Into<String>) -> Self {
-        Self::unread(Code::InvalidArgument, detail)
+        Self::bad_request(Code::InvalidArgument, detail)
     }
 
     pub(crate) fn not_found(detail: impl Into<String>) -> Self {
-        Self::unread(Code::NotFound, detail)
+        Self::bad_request(Code::NotFound, detail)
     }
 
-    fn unread(code: Code, detail: impl Into<String>) -> Self {
+    fn bad_request(code: Code, detail: impl Into<String>) -> Self {
         Self::BadRequest(Box::new(Problem::because(code, detail)))
     }
 
@@ -149,25 +153,26 @@ impl ApiError {
     /// Classifies this error for the gateway. `target` is called only if the rejection is audited.
     pub(crate) fn classify(self, target: impl FnOnce() -> AuditTarget) -> RequestError<Self> {
         match &self {
-            Self::BadRequest(problem) if problem.told.code == Code::InvalidArgument => {
+            Self::BadRequest(problem) if problem.body.code == Code::InvalidArgument => {
                 RequestError::Invalid(self, Box::new(target()))
             }
-            Self::BadRequest(problem) if problem.told.code == Code::NotFound => {
+            Self::BadRequest(problem) if problem.body.code == Code::NotFound => {
                 RequestError::NotFound(self, Box::new(target()))
             }
             Self::BadRequest(_) => RequestError::Malformed(self),
             // A rejected credential never has a detail; a missing or malformed one always does.
-            Self::Problem(problem) if problem.told.code == Code::Unauthenticated => {
-                match problem.told.detail {
+            Self::Problem(problem) if problem.body.code == Code::Unauthenticated => {
+                match problem.body.detail {
                     None => GatewayError::Service(Error::Unauthenticated).into(),
                     Some(_) => RequestError::Unauthenticated(self),
                 }
             }
-            Self::Problem(problem) if problem.wanted == Some(HeaderHint::Credential) => {
+            Self::Problem(problem) if problem.header_hint == Some(HeaderHint::Credential) => {
                 GatewayError::TooManyFailures.into()
             }
-            Self::LegacyResponse(whole)
-                if legacy::reply(whole).is_some_and(|it| it.status == StatusCode::UNAUTHORIZED) =>
+            Self::LegacyResponse(response)
+                if legacy::reply(response)
+                    .is_some_and(|it| it.status == StatusCode::UNAUTHORIZED) =>
             {
                 RequestError::Unauthenticated(self)
             }
@@ -181,7 +186,7 @@ impl ApiError {
         }
     }
 
-    /// The problem, where it is one that stands by itself.
+    /// Extracts the problem, or returns the error unchanged if it is about routing or a dry run.
     pub(crate) fn into_problem(self) -> Result<Problem, Self> {
         match self {
             Self::BadRequest(problem) | Self::Problem(problem) => Ok(*problem),
@@ -194,17 +199,18 @@ impl ApiError {
         }
     }
 
-    /// Whoever may not do what was asked for is told who may. It is the same whether or not the thing exists,
-    /// and of an item of a batch it is never told.
+    /// Adds details that depend on the action, such as the role that a denied caller needs. They do
+    /// not reveal whether the resource exists, and are not added to batch items.
     pub(crate) fn of(self, action: Action) -> Self {
         match &self {
             Self::Problem(problem)
-                if problem.told.code == Code::Forbidden && problem.told.detail.is_none() =>
+                if problem.body.code == Code::Forbidden && problem.body.detail.is_none() =>
             {
-                Problem::because(Code::Forbidden, needed(action)).into()
+                Problem::because(Code::Forbidden, permission_message(action)).into()
             }
-            Self::Problem(problem) if problem.told.detail.as_deref() == Some(NOT_OPENED) => {
-                Problem::because(Code::CryptographicFailure, not_opened(action)).into()
+            Self::Problem(problem) if problem.body.detail.as_deref() == Some(DECRYPTION_FAILED) => {
+                Problem::because(Code::CryptographicFailure, cryptographic_failure_message(action))
+                    .into()
             }
             Self::Problem(_)
             | Self::BadRequest(_)
@@ -217,7 +223,7 @@ impl ApiError {
         }
     }
 
-    /// What the caller is told.
+    /// Renders the error as the response to the caller.
     pub(crate) fn reply(self, request_id: &str) -> Reply {
         match self {
             Self::BadRequest(problem) | Self::Problem(problem) => problem.reply(request_id),
@@ -227,40 +233,42 @@ impl ApiError {
             }
             Self::Unknown => Problem::new(Code::OutcomeUnknown).reply(request_id),
             Self::Redirect(location) => Reply::redirect(location),
-            Self::LegacyResponse(whole) => legacy::reply(&whole)
+            Self::LegacyResponse(response) => legacy::reply(&response)
                 .unwrap_or_else(|| Problem::new(Code::OutcomeUnknown).reply(request_id)),
         }
     }
 }
 
-fn needed(action: Action) -> String {
-    let Some(right) = action.right() else { return format!("`{action}` is not for this caller") };
+fn permission_message(action: Action) -> String {
+    let Some(right) = action.right() else {
+        return format!("this caller is not permitted to use `{action}`");
+    };
     let roles: Vec<String> = right.roles().map(|role| format!("`{role}`")).collect();
     if roles.is_empty() {
         return format!(
             "`{right}` is in no role: it needs a policy that permits it, and none that forbids it"
         );
     }
-    let there = if right.is_of_cluster() { " at the cluster" } else { "" };
+    let scope = if right.is_of_cluster() { " at the cluster" } else { "" };
     let with =
         if action == Action::RestoreKey { ", with `create_key` or `import_key`," } else { "" };
     format!(
-        "`{right}`{with} needs the role {}{there} or a policy that permits it, and no policy that forbids it",
+        "`{right}`{with} needs the role {}{scope} or a policy that permits it, and no policy that forbids it",
         roles.join(" or ")
     )
 }
 
-/// One text for each action, whatever the cause.
+/// The message for a cryptographic failure. It depends only on the action, so it hides the cause.
 #[expect(clippy::wildcard_enum_match_arm, reason = "all others have an `aad`, or open nothing")]
-fn not_opened(action: Action) -> &'static str {
+fn cryptographic_failure_message(action: Action) -> &'static str {
     match action {
         Action::ImportKey => {
-            "the material does not open or does not fit the algorithm, is not the key's (see \
-             `new_version`), or the `import_id` is used or expired"
+            "the material cannot be decrypted, does not fit the algorithm or differs from the \
+             key's earlier material (see `new_version`), or the `import_id` is used or expired"
         }
         Action::RestoreKey => "the backup is damaged, or was made for another lineage",
         Action::Unwrap | Action::Decapsulate => "the bytes are damaged, or are not for this key",
-        _ => NOT_OPENED,
+        _ => DECRYPTION_FAILED,
     }
 }
 
@@ -277,18 +285,20 @@ impl From<GatewayError> for ApiError {
             GatewayError::Redirect { address } => Self::LeaderAddress { address },
             GatewayError::NotServed => Problem::because(
                 Code::NotFound,
-                "the leader runs an older version that does not serve this",
+                "the leader runs an older version that does not support this request: finish the \
+                 upgrade",
             )
             .into(),
             GatewayError::TooManyFailures => {
-                let detail = "the credential was refused, and too many from this address were";
+                let detail = "the credential was rejected, and this address has too many failed attempts: \
+                     check the credential before you retry";
                 Problem {
-                    wanted: Some(HeaderHint::Credential),
+                    header_hint: Some(HeaderHint::Credential),
                     ..Problem::because(Code::RateLimited, detail)
                 }
                 .into()
             }
-            GatewayError::LegacyResponse(whole) => Self::LegacyResponse(whole),
+            GatewayError::LegacyResponse(response) => Self::LegacyResponse(response),
             GatewayError::MissingCredential => {
                 Problem::because(Code::Unauthenticated, NO_CREDENTIAL).into()
             }
@@ -307,11 +317,13 @@ impl From<BodyError> for ApiError {
                 );
                 Problem::because(Code::TooLarge, detail).into()
             }
-            BodyError::BudgetExhausted => {
-                Problem::because(Code::RateLimited, "too many unknown callers send bodies").into()
-            }
-            BodyError::Incomplete => Self::malformed("the body did not arrive whole"),
-            BodyError::TimedOut => Self::late("the body did not arrive in time"),
+            BodyError::BudgetExhausted => Problem::because(
+                Code::RateLimited,
+                "too many unauthenticated uploads are in progress: retry later",
+            )
+            .into(),
+            BodyError::Incomplete => Self::malformed("the request body is incomplete"),
+            BodyError::TimedOut => Self::timed_out("the body did not arrive in time"),
         }
     }
 }
@@ -344,7 +356,7 @@ impl From<Error> for ApiError {
 }
 
 impl From<Error> for Problem {
-    /// The whole table, one line an error.
+    /// Maps each service error to its API error code and message.
     #[rustfmt::skip]
     fn from(error: Error) -> Self {
         match error {
@@ -353,10 +365,10 @@ impl From<Error> for Problem {
             Error::Frozen => Self::because(Code::Frozen, error.to_string()),
             Error::QuotaExceeded(why) => Self::because(Code::QuotaExceeded, why),
             Error::InvalidPolicy(faults) => {
-                let told = wire::Problem::new(Code::InvalidPolicy);
-                let told = faults.first().into_iter().fold(told, |told, (at, why)| told.detail(format!("at byte {at}: {why}")));
+                let body = wire::Problem::new(Code::InvalidPolicy);
+                let body = faults.first().into_iter().fold(body, |body, (at, why)| body.detail(format!("at byte {at}: {why}")));
                 let errors = faults.into_iter().map(|(offset, message)| wire::PolicyError { offset, message });
-                Self::of(wire::Problem { errors: errors.collect(), ..told })
+                Self::of(wire::Problem { errors: errors.collect(), ..body })
             }
             Error::NeedsSignatures(why) | Error::AboveCeiling(why) => Self::because(Code::Forbidden, why),
             Error::NotFound(what) => Self::because(Code::NotFound, format!("{what} does not exist")),
@@ -364,8 +376,8 @@ impl From<Error> for Problem {
             Error::WrongState(why) => Self::because(Code::WrongState, why),
             Error::InUse { last_used_at } => {
                 let at = crate::response::render::time(last_used_at);
-                let told = wire::Problem::new(Code::WrongState).detail(format!("{error} (last used at {at})"));
-                Self::of(wire::Problem { last_used_at: Some(at), ..told })
+                let body = wire::Problem::new(Code::WrongState).detail(format!("{error} (last used at {at})"));
+                Self::of(wire::Problem { last_used_at: Some(at), ..body })
             }
             Error::AlreadyDone { id } => {
                 Self::of(wire::Problem { id: Some(id), ..wire::Problem::new(Code::AlreadyDone) })
@@ -374,8 +386,9 @@ impl From<Error> for Problem {
             Error::Invalid(why) => Self::because(Code::InvalidArgument, why),
             Error::UnsupportedForKey(why) => Self::because(Code::UnsupportedForKey, why),
             Error::IdempotencyKeyReused => Self::new(Code::IdempotencyKeyReused),
-            // One answer for every way to fail: which check failed is nobody's business.
-            Error::Cryptographic => Self::because(Code::CryptographicFailure, NOT_OPENED),
+            // Use one message for all cryptographic failures, so that it does not reveal which
+            // check failed.
+            Error::Cryptographic => Self::because(Code::CryptographicFailure, DECRYPTION_FAILED),
             Error::TooFewSigners { .. } => Self::because(Code::CryptographicFailure, error.to_string()),
             Error::RateLimited(why) => Self::because(Code::RateLimited, why),
             Error::IssuerUnavailable => Self::because(Code::IssuerUnavailable, error.to_string()),
@@ -387,18 +400,18 @@ impl From<Error> for Problem {
             Error::Internal(cause) => Self::internal(cause),
             Error::NotLeader { .. } | Error::Superseded => Self::new(Code::NoLeader),
             Error::OutcomeUnknown => Self::new(Code::OutcomeUnknown),
-            Error::DryRun => Self::internal("a dry run is no problem".into()),
+            Error::DryRun => Self::internal("a dry run was treated as an error".into()),
         }
     }
 }
 
-/// The status and the detail of a refusal.
+/// Returns the HTTP status and the detail message of an error.
 #[cfg(test)]
-pub(crate) fn told(error: ApiError) -> (u16, String) {
+pub(crate) fn status_and_detail(error: ApiError) -> (u16, String) {
     let (ApiError::BadRequest(problem) | ApiError::Problem(problem)) = error else {
         panic!("no problem: {error:?}")
     };
-    (problem.told.status, problem.told.detail.unwrap_or_default())
+    (problem.body.status, problem.body.detail.unwrap_or_default())
 }
 
 #[cfg(test)]

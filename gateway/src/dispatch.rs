@@ -1,7 +1,7 @@
-//! Takes a request to the node that leads, and repeats it where that is safe.
+//! Sends a request to the leader, and retries it when that is safe.
 //!
-//! A request has one operation id, which it keeps however often it is repeated: a change told to two
-//! leaders happens once. [`LeaderRetry`] decides what follows a failed attempt; the rest carries it out.
+//! A request keeps its operation id across retries, so a change that reaches two leaders is applied
+//! only once. [`LeaderRetry`] decides what to do after each failed attempt.
 
 mod erased;
 mod failed_logins;
@@ -32,22 +32,25 @@ use crate::metadata::{RequestMetadata, Routing};
 use crate::metrics::{Attempt, FORWARDED};
 use crate::node::{Node, Record, RequestKind, TypedRequest};
 
-/// An upgraded member is asked in the new form after this time at the latest.
+/// How long to use the legacy format with a node before checking whether it was upgraded.
 const LEGACY_RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A leader that hands over has finished its uses, but their answers may still be on their way.
+/// How long to wait for responses to cryptographic operations from a leader that just handed over.
+/// It has finished them, but the responses may still be in transit.
 const HANDOVER_GRACE: Duration = Duration::from_millis(100);
 
+/// The timeouts and limits of admission and dispatch.
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     /// The total time that a request may take, including all retries.
     pub request_timeout: Duration,
-    /// How long a request waits for a leader, in all.
+    /// The total time that a request waits for a leader to become available.
     pub leader_wait: Duration,
-    /// For how long after the last word of a leader this node answers stale reads from its own state. What was
-    /// revoked since then is not in it.
+    /// How long this node serves stale reads after its last contact with a leader. Its state lacks
+    /// any revocations made since then.
     pub stale_max: Duration,
-    /// Credentials from one address that are refused before only one a second is; 0 for any number.
+    /// The number of failed logins after which an address is limited to one per second. 0 disables
+    /// the limit.
     pub failures_max: u32,
 }
 
@@ -62,14 +65,14 @@ impl Default for Options {
     }
 }
 
-/// Clones are the same edge.
+/// Routes admitted requests to the leader, which may be this node. Clones share their state.
 #[derive(Clone)]
 pub struct Dispatcher<N> {
-    /// Shared, because each request clones the edge.
+    /// The local node. It is in an `Arc` because every request clones the dispatcher.
     node: Arc<N>,
     forwarder: Arc<dyn Forwarder>,
     pub(crate) options: Options,
-    /// Members that were found to run a program older than format 4, and when.
+    /// The nodes that understand only legacy forwarding (release 0.1), and when that was detected.
     legacy: Arc<Mutex<BTreeMap<NodeId, Instant>>>,
     failures: Arc<FailedLogins>,
 }
@@ -80,7 +83,7 @@ impl<N> std::fmt::Debug for Dispatcher<N> {
     }
 }
 
-/// What became of one attempt.
+/// The result of one attempt to have the leader serve a request.
 enum AttemptOutcome {
     Answered(Result<(), GatewayError>),
     Retry(AttemptError),
@@ -134,6 +137,10 @@ impl<N: Node> Dispatcher<N> {
         }
         let mut pending = PendingRequest::new(&*self.node, typed);
         let mut context = self.new_context(request, typed);
+        if A::KIND == RequestKind::Read {
+            // A follow-up read within an already audited request needs no audit record of its own.
+            context.progress.leaf = request.receipt();
+        }
         let result = self.route(request, &mut context, &mut pending).await;
         request.set_receipt(context.progress.leaf);
         result?;
@@ -208,13 +215,15 @@ impl<N: Node> Dispatcher<N> {
         Ok(pending.into_response()?)
     }
 
-    /// Whether a stale read is answered. The status of the cluster is needed most when the node is cut off.
+    /// Whether this node may serve a stale read. The cluster status has no age limit, because
+    /// operators need it most when the node is partitioned.
     pub(crate) fn may_serve_stale(&self, action: Action) -> bool {
         let is_current = || self.node.led_ago().is_some_and(|ago| ago < self.options.stale_max);
         !self.node.was_removed() && (action == Action::ShowCluster || is_current())
     }
 
-    /// Attempts until there is an answer, which `ask` keeps, or no hope of one in time.
+    /// Tries to reach the leader until it responds or time runs out, and stores the response in
+    /// `typed`. This is the only loop that retries after "no leader".
     async fn send_to_leader(
         &self,
         request: &RequestMetadata,
@@ -236,7 +245,8 @@ impl<N: Node> Dispatcher<N> {
                         unless_leader_changes(typed.serve(context), &watch, to, kind).await;
                     response.map_or(AttemptOutcome::Retry(AttemptError::Unknown), classify)
                 }
-                // Sent elsewhere it would be another operation, which must not follow a lost one.
+                // An earlier attempt may have taken effect. A redirected request would get a new
+                // operation id and could be applied twice.
                 Some(_) if redirect && retry.may_have_happened() => {
                     return Err(Error::OutcomeUnknown.into());
                 }
@@ -248,9 +258,9 @@ impl<N: Node> Dispatcher<N> {
                 Some(to) => self.forward(to, request, context, typed, &watch).await,
             };
             let failed = match outcome {
-                // A refusal is about this attempt; an earlier one may have done it.
+                // This attempt was rejected, but an earlier one may have taken effect.
                 AttemptOutcome::Answered(Err(error))
-                    if retry.may_have_happened() && error.says_nothing_was_done() =>
+                    if retry.may_have_happened() && error.implies_no_effect() =>
                 {
                     return Err(Error::OutcomeUnknown.into());
                 }
@@ -266,7 +276,8 @@ impl<N: Node> Dispatcher<N> {
             if was_cut_off
                 || matches!(failed, AttemptError::NotLeader { .. } | AttemptError::NotSent)
             {
-                // A leader that is cut off takes its time to find out: that is waiting too.
+                // A partitioned leader is slow to fail, so count the attempt against the wait
+                // budget.
                 retry.record_wait(began.elapsed());
             }
             target = match retry.next(target, failed, Instant::now() >= request.deadline) {
@@ -274,7 +285,8 @@ impl<N: Node> Dispatcher<N> {
                 RetryStep::GiveUp(error) => return Err(error.into()),
                 RetryStep::Wait(wait) => {
                     let began = Instant::now();
-                    // Woken at once when a leader appears; a dropped sender means the end is near.
+                    // Wake as soon as the leader changes. A closed channel means that the node is
+                    // shutting down.
                     if let Ok(Err(_)) = timeout(wait, watch.changed()).await {
                         let lost = retry.may_have_happened();
                         let error = if lost { Error::OutcomeUnknown } else { Error::ShuttingDown };
@@ -347,7 +359,7 @@ impl<N: Node> Dispatcher<N> {
                 }
                 Err(failed) => AttemptOutcome::Retry(failed),
             },
-            // It was upgraded meanwhile, and format 4 came into force.
+            // The node was upgraded in the meantime and no longer accepts the legacy format.
             Err(ForwardError::UnknownFormat) => {
                 self.set_legacy(to, false);
                 AttemptOutcome::Retry(AttemptError::NotSent)
@@ -373,8 +385,8 @@ impl<N: Node> Dispatcher<N> {
 }
 
 impl GatewayError {
-    /// That it was done before is no such thing.
-    fn says_nothing_was_done(&self) -> bool {
+    /// Whether a caller would conclude from this error that the request had no effect.
+    fn implies_no_effect(&self) -> bool {
         match self {
             Self::Service(Error::AlreadyDone { .. } | Error::DryRun) => false,
             Self::Service(_)
@@ -402,8 +414,8 @@ fn leader(watch: &mut watch::Receiver<Option<(u64, NodeId)>>) -> Option<NodeId> 
     watch.borrow_and_update().map(|(_, leader)| leader)
 }
 
-/// The answer of `at`, unless another node leads before it comes: a paused or cut-off leader would
-/// keep the caller waiting for nothing. Requests that would happen twice wait it out.
+/// Awaits an attempt on node `at`, but gives up if another node becomes leader first, because a
+/// paused or partitioned leader may never respond. Requests that cannot be retried keep waiting.
 async fn unless_leader_changes<T>(
     attempt: impl Future<Output = T> + Unpin,
     watch: &watch::Receiver<Option<(u64, NodeId)>>,
@@ -415,7 +427,8 @@ async fn unless_leader_changes<T>(
     }
     let mut watch = watch.clone();
     let moved = async {
-        // Only news counts: the attempt may have been made on a better hint than this node's own.
+        // React only to changes: the attempt may follow a leader hint that is newer than this
+        // node's view.
         while watch.changed().await.is_ok() {
             if watch.borrow_and_update().is_some_and(|(_, leader)| leader != at) {
                 if kind == RequestKind::Use {
@@ -424,7 +437,7 @@ async fn unless_leader_changes<T>(
                 return;
             }
         }
-        // Nobody will tell any more, which is no reason to drop the attempt.
+        // The leader watch has closed. Let the attempt run to completion.
         std::future::pending::<()>().await;
     };
     tokio::select! {

@@ -1,20 +1,24 @@
-//! Why a request has no answer.
+//! The errors of admission and dispatch.
 
 use pipeline::Error;
 
 use crate::forwarding::legacy::LegacyResponse;
 
+/// Why the gateway returned no typed response. Each protocol maps this to its own errors.
 #[derive(Clone, Debug, PartialEq)]
 pub enum GatewayError {
-    /// By the node that decides. That no node leads, and that the outcome is unknown, are errors too.
+    /// An error from the request pipeline or a service, including "no leader" and "outcome
+    /// unknown".
     Service(Error),
-    /// The caller wanted to be told where the leader answers.
+    /// The caller asked for a redirect instead of forwarding. `address` is the leader's API
+    /// address.
     Redirect { address: String },
-    /// The leader runs an older program, which does not know this request.
+    /// The leader runs an older release that does not support this request.
     NotServed,
-    /// The credential was refused, like too many others from its address.
+    /// The credential was rejected, and its source address has too many failed logins.
     TooManyFailures,
-    /// The whole answer of a leader whose program is older than format 4, as its door encoded it.
+    /// A leader running release 0.1 returned an already rendered HTTP response, which may be a
+    /// success.
     LegacyResponse(LegacyResponse),
     /// The action requires authentication, but the request has no credential.
     MissingCredential,

@@ -1,4 +1,4 @@
-//! One request, apart from what it asks for.
+//! The metadata that every request carries, regardless of its type and protocol.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -14,67 +14,67 @@ use zeroize::Zeroizing;
 
 use crate::forwarding::legacy::{AttemptError, LegacyResponse};
 
-/// What the caller showed, as it came.
+/// The credential exactly as the caller presented it.
 ///
-/// The text of a token travels to the leader, which hashes it. What the state knows of a token is thereby
-/// worth nothing to whoever copies a state and speaks for a member.
+/// The token itself is forwarded, and the leader hashes it. The token hashes in the state are
+/// therefore useless to an attacker who has a copy of the state and can impersonate a node.
 #[derive(Clone, Deserialize, PartialEq, Serialize)]
 pub enum Credential {
     None,
     Bearer(Zeroizing<Vec<u8>>),
-    /// A client's certificate, and those that follow it.
+    /// A client certificate chain in DER, leaf first.
     Certificates(Vec<Vec<u8>>),
-    /// The digest of a token's text: all that members forward whose program is older than format 4.
+    /// The SHA-256 hash of a token, which nodes of release 0.1 forward instead of the token.
     #[serde(skip)]
     Digest([u8; 32]),
 }
 
-/// How far a request is taken.
+/// What a follower does with a request that needs the leader.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Routing {
-    /// To the node that leads.
+    /// Forward the request to the leader.
     Leader,
-    /// The caller wants to be told where the leader is, and to ask there itself.
+    /// Return the leader's address, so that the caller can connect to it directly.
     Redirect,
-    /// Not past this node: another one forwarded it.
+    /// Serve the request on this node or fail, because it was already forwarded once.
     Here,
 }
 
+/// The caller, ids, deadline and options of a request.
 #[derive(Clone, Debug)]
 pub struct RequestMetadata {
     pub credential: Credential,
-    /// Where the caller's connection comes from.
+    /// The caller's IP address, if it is known.
     pub source: Option<IpAddr>,
-    /// A trusted proxy told the source.
+    /// The source address was reported by a trusted proxy.
     pub is_forwarded: bool,
     pub id: String,
-    /// Kept when the request is repeated: a change that is told twice happens once.
+    /// Stays the same across retries, so that a change that is proposed twice is applied once.
     pub operation: OperationId,
     pub namespace: Namespace,
     pub deadline: Instant,
     pub dry_run: bool,
     pub precondition: Precondition,
     pub idempotency: Option<IdempotencyKey>,
-    /// Read from this node's own state, however old.
+    /// Serve a read from the local state, which may lag behind the leader's.
     pub stale: bool,
     pub routing: Routing,
-    /// The same request for a leader whose program is older than format 4.
+    /// Encodes this request for a leader that runs release 0.1.
     pub legacy: Option<Arc<dyn LegacyEncoder>>,
 }
 
-/// The same request for a leader whose program is older than format 4, which knows requests only as the
-/// door for HTTP has them. With it a rolling upgrade loses no request; once format 4 is in force no member
-/// needs it.
+/// Encodes a request for a leader that runs release 0.1 and accepts only wrapped HTTP requests. It
+/// keeps requests working during a rolling upgrade, and is unused from state format 4 on.
 pub trait LegacyEncoder: fmt::Debug + Send + Sync {
-    /// Of the time that its caller is willing to wait this much is left.
+    /// Encodes the request. `remaining` is the time that the leader has to respond.
     fn encode(&self, request: &RequestMetadata, remaining: Duration) -> Bytes;
 
-    /// Reads what the leader sent back.
+    /// Checks whether the leader's message is a final response or a reason to retry.
     fn read(&self, response: Bytes) -> Result<LegacyResponse, AttemptError>;
 }
 
 impl RequestMetadata {
-    /// One of the node itself, without a caller.
+    /// Metadata for a request that the node itself makes, without a credential.
     pub(crate) fn internal(operation: OperationId, deadline: Instant) -> Self {
         Self::new(Credential::None, operation.to_string(), operation, deadline)
     }
@@ -148,7 +148,7 @@ impl Credential {
         }
     }
 
-    /// What the state can be asked for.
+    /// Converts the credential to the form that the pipeline verifies, which hashes a bearer token.
     pub fn to_verifiable(&self) -> pipeline::Credential {
         match self {
             Self::None => pipeline::Credential::None,

@@ -1,4 +1,4 @@
-//! What is counted of requests that another node answers.
+//! Metrics for requests that are forwarded to the leader.
 
 use telemetry::{Counter, Each};
 

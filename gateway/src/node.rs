@@ -1,4 +1,4 @@
-//! What the edge stands on, and what can be asked of it.
+//! The gateway's interface to the local node, and the trait that all typed requests implement.
 
 use std::future::Future;
 use std::net::IpAddr;
@@ -15,27 +15,29 @@ use tokio::time::Instant;
 use crate::forwarding::encoding::{Decoder, Encoded};
 use crate::metadata::Credential;
 
-/// What may be done with a request whose first attempt failed.
+/// Where a request is served, and whether it may be retried.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum RequestKind {
-    /// Answered by the node that received it, to anyone.
+    /// Served by the receiving node, without authentication.
     Public,
-    /// Answered by the node that received it, after it has caught up with the leader.
+    /// Served by the receiving node, after it has caught up with the leader.
     Local,
-    /// A read: repeated freely.
+    /// A read, which is always safe to retry.
     Read,
-    /// A use of a key: repeated freely. The record of a repeat names that of the attempt before.
+    /// A cryptographic operation. It is safe to retry; the retry's audit record refers to the
+    /// earlier attempt.
     Use,
-    /// A change told to the log under an operation id: told twice, it happens once.
+    /// A state change. It is safe to retry, because its operation id makes it apply only once.
     Change,
-    /// Something that would happen twice: not repeated once it may have begun.
+    /// A request that is not idempotent. It is not retried once it may have started.
     Once,
 }
 
 impl RequestKind {
     pub(crate) fn nature(self, action: Action) -> Nature {
         match self {
-            // A copy of the whole state does not leave before its record is committed.
+            // Audit a backup like a change, so that its record is committed before any data is
+            // sent.
             Self::Local if action == Action::MakeBackup => Nature::Change,
             Self::Public | Self::Local | Self::Read => Nature::Read,
             Self::Use => Nature::Use,
@@ -44,8 +46,8 @@ impl RequestKind {
     }
 }
 
-/// Has the leader record a request that this node answers. The answer is an index that holds everything
-/// acknowledged before.
+/// Asks the leader to audit a request that this node serves or rejects itself. The response is a
+/// Raft log index that covers all changes acknowledged so far.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Record {
@@ -64,7 +66,7 @@ impl<N: Node> TypedRequest<N> for Record {
     }
 }
 
-/// The answer is an index that holds everything acknowledged before. It is the node that asks, not a caller.
+/// An internal request for the leader's read index, which covers all changes acknowledged so far.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct CatchUp {}
@@ -79,13 +81,14 @@ impl<N: Node> TypedRequest<N> for CatchUp {
     }
 }
 
-/// One thing that can be asked of a node that leads. It is served by reference, as it may be repeated.
+/// A request that a leader of type `N` can serve. It is served by reference, so that it can be
+/// retried.
 pub trait TypedRequest<N>: DeserializeOwned + Serialize + Send + Sync {
     const ACTION: Action;
     const KIND: RequestKind;
     type Response: DeserializeOwned + Serialize + Send;
 
-    /// Its resource, and what else policies have to know of it.
+    /// The request's resource, and the other attributes that access policies evaluate.
     fn about(&self) -> About {
         About::default()
     }
@@ -107,39 +110,43 @@ pub trait TypedRequest<N>: DeserializeOwned + Serialize + Send + Sync {
     ) -> ResponseFuture<'a, Self::Response>;
 }
 
-/// An answer on its way. It has no type of its own: that would be compiled again by every crate that asks.
+/// A future response. It is boxed so that each calling crate does not compile the service code
+/// again.
 pub type ResponseFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Error>> + Send + 'a>>;
 
-/// The answer to a request that another node forwarded; `None` where this program does not know it.
+/// The future encoded response to a forwarded request, or `None` if the request is not supported.
 pub type EncodedFuture<'a> = Pin<Box<dyn Future<Output = Option<Encoded>> + Send + 'a>>;
 
+/// What the gateway needs from the local node. Tests implement this with a mock.
 pub trait Node: Clone + Send + Sync + 'static {
     fn id(&self) -> NodeId;
 
     fn watch_leader(&self) -> watch::Receiver<Option<(u64, NodeId)>>;
 
-    /// Where a node answers callers.
+    /// The address at which `node` serves the public API.
     fn api_address(&self, node: NodeId) -> Option<String>;
 
-    /// Where ids come from.
+    /// The injected clock and RNG, from which request and operation ids are generated.
     fn seams(&self) -> &Seams;
 
-    /// Whether this node's own state, however old, knows a credential. Not for granting anything.
+    /// Whether the local, possibly stale state accepts a credential. Never use this to grant
+    /// access.
     fn knows(&self, credential: &pipeline::Credential) -> bool;
 
-    /// The same, and that it may be used from there.
+    /// Like [`Self::knows`], but also checks that the credential may be used from `source`.
     fn knows_from(&self, credential: &pipeline::Credential, source: Option<IpAddr>) -> bool;
 
-    /// On the leader: an index that holds everything acknowledged before.
+    /// Runs a read barrier on the leader, and returns a log index that covers all acknowledged
+    /// changes.
     fn barrier(&self) -> ResponseFuture<'_, u64>;
 
-    /// Returns when its own state has this index.
+    /// Waits until the local state machine has applied the log up to `index`.
     fn applied(&self, index: u64, until: Instant) -> ResponseFuture<'_, ()>;
 
-    /// The format in force in this node's state.
+    /// The version of the state format that the cluster uses, according to the local state.
     fn state_format(&self) -> Result<u16, Error>;
 
-    /// Whether its cluster has an audit log.
+    /// Whether the cluster has an audit log.
     fn is_audited(&self) -> bool;
 
     fn record<'a>(
@@ -148,13 +155,13 @@ pub trait Node: Clone + Send + Sync + 'static {
         context: &'a mut Invocation,
     ) -> ResponseFuture<'a, u64>;
 
-    /// Somebody who is not known was turned away.
+    /// Counts a rejected unauthenticated request for the audit log.
     fn count_unauthenticated(&self, source: Option<IpAddr>);
 
-    /// Whether it is a member no more: what it knows may be revoked long since.
+    /// Whether this node was removed from the cluster. Its state may then lack revocations.
     fn was_removed(&self) -> bool;
 
-    /// How long ago this node last knew a leader; `None` if it never did.
+    /// The time since this node last had contact with a leader, or `None` if it never had any.
     fn led_ago(&self) -> Option<Duration>;
 
     fn serve<'a>(&'a self, body: Decoder<'a>, context: Invocation) -> EncodedFuture<'a>;

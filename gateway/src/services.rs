@@ -1,4 +1,4 @@
-//! What a node serves: one service a noun, put together by whoever starts the node.
+//! Bundles the node's services and implements [`Node`] for them.
 
 use std::net::IpAddr;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use crate::forwarding::encoding::Decoder;
 use crate::node::{EncodedFuture, Node, Record, ResponseFuture};
 use crate::requests::registry;
 
-/// Clones are the same services.
+/// The services that handle requests on this node. Clones share them.
 #[derive(Clone, Debug)]
 pub struct Services {
     pub(crate) local: LocalState,
@@ -31,7 +31,7 @@ pub struct Services {
 }
 
 impl Services {
-    /// They are out of reach afterwards: a protocol can only ask the edge.
+    /// Bundles the services. They are private from here on, so protocols must use the dispatcher.
     pub fn new(
         pipeline: &Pipeline,
         keys: Keys,
@@ -50,7 +50,8 @@ impl Services {
         }
     }
 
-    /// After a caller was refused: whether an issuer turns out to have keys that the state did not know.
+    /// If the caller's JWT has an unknown signing key, fetches the issuer's keys. Returns whether
+    /// there are new ones.
     pub(crate) async fn refresh_issuer_keys(&self, context: &mut Invocation) -> bool {
         match context.progress.take_issuer_to_refresh() {
             Some(issuer) => self.access.look_for_key(&issuer).await,

@@ -1,5 +1,5 @@
-//! Three nodes in one process, for tests of the edge and of the doors before it. They know one ask of each
-//! kind and note what they carried out; what lies between them loses messages when told to.
+//! A mock three-node cluster in one process, for testing the gateway and protocol crates. The nodes
+//! serve one request of each kind and record what they execute. Tests can inject network faults.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{Future, ready};
@@ -26,13 +26,13 @@ use crate::requests::sealing::{BatchResults, Used};
 use crate::requests::{Authenticate, Encrypt};
 use crate::{AdmittedRequest, Credential, Dispatcher, Gateway, Options, RequestMetadata};
 
-/// Who shows it is known to the nodes.
+/// The only bearer token that the mock nodes accept.
 pub const TOKEN: &str = "t0ken";
-/// How long the nodes wait for a leader.
+/// How long a request waits for a leader in the mock cluster.
 pub const LEADER_WAIT: Duration = Duration::from_millis(300);
 
 type ForwardFuture<'a> = Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send + 'a>>;
-/// What a node answers whose program is older than format 4.
+/// Handles a forwarded request as a node of release 0.1 would.
 type LegacyHandler = Box<dyn Fn(NodeId, Bytes) -> ForwardFuture<'static> + Send + Sync>;
 
 /// Returns an admitted request without a credential, for unit tests of handlers.
@@ -42,7 +42,7 @@ pub fn admitted_request(action: Action) -> AdmittedRequest {
     AdmittedRequest::for_tests(action, request)
 }
 
-/// One of three nodes.
+/// One node of a [`MockCluster`].
 #[derive(Clone, Debug)]
 pub struct MockNode {
     id: NodeId,
@@ -50,16 +50,17 @@ pub struct MockNode {
     cluster: Arc<MockCluster>,
 }
 
+/// Three mock nodes with ids 1 to 3, and the simulated network between them.
 pub struct MockCluster {
     leader: watch::Sender<Option<(u64, NodeId)>>,
     dispatchers: OnceLock<BTreeMap<NodeId, Dispatcher<MockNode>>>,
     faults: Mutex<BTreeMap<NodeId, Fault>>,
     legacy: OnceLock<LegacyHandler>,
-    /// Who carried what out, in order.
+    /// The executed requests in order, each with the node that executed it.
     done: Mutex<Vec<(NodeId, Invocation)>>,
-    /// How long ago each node knew a leader.
+    /// The time since the last leader contact, which all nodes report.
     led_ago: Mutex<Option<Duration>>,
-    /// Those whose state does not know [`TOKEN`] yet.
+    /// The nodes that have not replicated [`TOKEN`] yet.
     lagging: Mutex<BTreeSet<NodeId>>,
     barriers: AtomicUsize,
     audit_log: Mutex<Option<Vec<(NodeId, Action)>>>,
@@ -74,13 +75,13 @@ impl std::fmt::Debug for MockCluster {
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Fault {
-    /// Can not be reached.
+    /// The node is unreachable.
     Dead,
-    /// Does what it is asked, and its answer is lost.
+    /// The node executes requests, but its responses are lost.
     DropsResponses,
-    /// Is reached, and nothing happens.
+    /// The node accepts requests, but never executes or answers them.
     Paused,
-    /// Its program is older than format 4.
+    /// The node runs release 0.1 and accepts only legacy forwarding.
     Legacy,
 }
 
@@ -132,7 +133,7 @@ impl MockCluster {
         self.audit_log.lock().unwrap().clone().unwrap_or_default()
     }
 
-    /// Has a node lead from now on.
+    /// Makes a node the leader in a new term.
     pub fn lead(&self, leader: u64) {
         self.leader.send_modify(|now| *now = Some((now.map_or(1, |(t, _)| t) + 1, NodeId(leader))));
     }
@@ -141,22 +142,22 @@ impl MockCluster {
         self.leader.send_replace(None);
     }
 
-    /// The last word of a leader came so long ago.
+    /// Sets the time since the nodes last had contact with a leader.
     pub fn set_leader_contact_age(&self, ago: Option<Duration>) {
         *self.led_ago.lock().unwrap() = ago;
     }
 
-    /// The node does not know [`TOKEN`] until it has caught up.
+    /// Makes a node reject [`TOKEN`] until it has caught up with the leader.
     pub fn lag(&self, node: u64) {
         self.lagging.lock().unwrap().insert(NodeId(node));
     }
 
-    /// How often a node asked the leader how far its log is.
+    /// The number of read barriers that the leader has run.
     pub fn barriers(&self) -> usize {
         self.barriers.load(Ordering::Relaxed)
     }
 
-    /// From where those came who were turned away, in order.
+    /// The source addresses of the rejected unauthenticated requests, in order.
     pub fn unauthenticated(&self) -> Vec<Option<IpAddr>> {
         self.unauthenticated.lock().unwrap().clone()
     }
@@ -169,7 +170,7 @@ impl MockCluster {
         self.faults.lock().unwrap().clear();
     }
 
-    /// What nodes answer that are struck by [`Fault::Older`].
+    /// Sets the request handler for nodes that have [`Fault::Legacy`].
     pub fn set_legacy_handler(
         &self,
         program: impl Fn(NodeId, Bytes) -> ForwardFuture<'static> + Send + Sync + 'static,
@@ -177,12 +178,12 @@ impl MockCluster {
         assert!(self.legacy.set(Box::new(program)).is_ok(), "there is one older program");
     }
 
-    /// Who carried what out, in order.
+    /// The node and operation id of each executed request, in order.
     pub fn done(&self) -> Vec<(NodeId, OperationId)> {
         self.done.lock().unwrap().iter().map(|(node, what)| (*node, what.operation)).collect()
     }
 
-    /// What came with the last request that was carried out.
+    /// The context of the most recently executed request.
     pub fn last(&self) -> Option<Invocation> {
         self.done.lock().unwrap().last().map(|(_, context)| context.clone())
     }
@@ -221,7 +222,7 @@ impl Node for MockNode {
     fn barrier(&self) -> ResponseFuture<'_, u64> {
         self.cluster.barriers.fetch_add(1, Ordering::Relaxed);
         Box::pin(async {
-            // Others come meanwhile.
+            // Yield, so that concurrent requests arrive while the barrier is in progress.
             tokio::task::yield_now().await;
             Ok(0)
         })
@@ -334,7 +335,7 @@ macro_rules! mock_requests {
         impl TypedRequest<MockNode> for $name {
             const ACTION: Action = Action::$action;
             const KIND: RequestKind = RequestKind::$kind;
-            /// Who did it.
+            /// The id of the node that executed the request.
             type Response = NodeId;
 
             fn serve<'a>(
@@ -405,7 +406,7 @@ impl TypedRequest<MockNode> for Encrypt {
     }
 }
 
-/// Does it if it leads, as a service would.
+/// Records the request as executed if the node is the leader and the credential is valid.
 fn act(member: &MockNode, context: &Invocation) -> Result<NodeId, Error> {
     if member.cluster.leader.borrow().is_none_or(|(_, leader)| leader != member.id) {
         return Err(Error::NotLeader { leader: None });
@@ -420,7 +421,7 @@ fn act(member: &MockNode, context: &Invocation) -> Result<NodeId, Error> {
     Ok(member.id)
 }
 
-/// A revocation of the caller's own token: repeated, it meets a caller who is unknown by now.
+/// Simulates revoking the caller's own token, so that a retry fails authentication.
 fn revoke_own_token(member: &MockNode, context: &Invocation) -> Result<NodeId, Error> {
     repeated(member, context, Error::Unauthenticated)
 }
@@ -435,7 +436,7 @@ fn repeated(member: &MockNode, context: &Invocation, error: Error) -> Result<Nod
     if done.len() == 1 { Ok(member.id) } else { Err(error) }
 }
 
-/// As a leader that reaches no quorum does: it takes its time, and finds out that it does not lead.
+/// Simulates a leader without a quorum, which fails with `NotLeader` after a delay.
 async fn cut_off() -> Result<NodeId, Error> {
     tokio::time::sleep(LEADER_WAIT).await;
     Err(Error::NotLeader { leader: None })

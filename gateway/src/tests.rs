@@ -1,4 +1,4 @@
-//! The edge among three nodes in one process.
+//! Tests admission and dispatch against a mock three-node cluster.
 
 mod admission;
 mod legacy;

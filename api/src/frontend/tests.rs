@@ -1,4 +1,4 @@
-//! The door among three nodes in one process, which know one action of each kind.
+//! Tests the REST front end and the gateway's admission against a mock three-node cluster.
 
 mod callers;
 mod paths;
@@ -23,7 +23,7 @@ use crate::response::reply::Reply;
 use crate::routes::route::{get, post};
 use crate::routes::table::RouteTable;
 
-/// A call of which only the request around it matters.
+/// Builds an admitted request without parameters or a body.
 pub(crate) fn call() -> RestRequest {
     let request = gateway::testing::admitted_request(Action::RotateKey);
     let route = post("/v1/x", Action::RotateKey, "X");
@@ -63,7 +63,7 @@ async fn echo(_: Dispatcher<MockNode>, call: RestRequest) -> HandlerResult {
     Reply::json(&body)
 }
 
-/// As a login by certificate does, it goes by the credential of the request.
+/// A mock login handler that succeeds only with a client certificate.
 async fn log_in(dispatcher: Dispatcher<MockNode>, call: RestRequest) -> HandlerResult {
     let is_certificate = matches!(call.request.credential, Credential::Certificates(_));
     if is_certificate {
@@ -73,7 +73,7 @@ async fn log_in(dispatcher: Dispatcher<MockNode>, call: RestRequest) -> HandlerR
     }
 }
 
-/// The doors of three nodes.
+/// A mock cluster with a REST router for each of its three nodes.
 struct TestNodes {
     cluster: Arc<MockCluster>,
     routers: BTreeMap<u64, Router>,
@@ -225,7 +225,7 @@ async fn a_caller_may_ask_to_be_sent_to_the_leader() {
     let location = "https://node-2:8443/v1/read?consistency=linearizable";
     assert_eq!(response.headers["location"], location);
     assert_eq!(nodes.send(2, with("GET /v1/read")).await.status, 200);
-    // Most clients that follow it leave the token behind.
+    // Most clients drop the token when they follow a redirect.
     let mut followed = request("GET /v1/read");
     followed.headers_mut().remove("authorization");
     let response = nodes.send(2, followed).await;
@@ -233,7 +233,7 @@ async fn a_caller_may_ask_to_be_sent_to_the_leader() {
     assert!(response.is(401, "unauthenticated") && detail.contains("redirect"), "{response:?}");
 }
 
-/// Connections of callers who are known may idle for longer.
+/// The listener needs this marker to give authenticated connections a longer idle timeout.
 #[tokio::test]
 async fn a_connection_is_told_whose_caller_is_known() {
     let nodes = nodes(2);

@@ -1,4 +1,5 @@
-//! `/v1/sys`: what a node says of itself to anyone. Reasons are for operators (`/v1/cluster`).
+//! Unauthenticated health endpoints under `/v1/sys`. Only `/v1/cluster` shows the causes of
+//! failures.
 
 use axum::http::StatusCode;
 use gateway::{Dispatcher, Health, Phase, Role, Services, Storage, StorageState};
@@ -8,35 +9,36 @@ use crate::parse::request::RestRequest;
 use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
-/// The process answers.
+/// The liveness probe, which succeeds whenever the process responds.
 pub(crate) async fn live(_: Dispatcher<Services>, _: RestRequest) -> HandlerResult {
     Reply::json(&wire::Live { live: true })
 }
 
-/// For those who steer callers.
+/// The readiness probe for load balancers.
 pub(crate) async fn ready(dispatcher: Dispatcher<Services>, _: RestRequest) -> HandlerResult {
     let ready = dispatcher.report_ready();
-    Ok(unless(ready, Reply::json(&wire::Ready { ready })?))
+    Ok(unavailable_unless(ready, Reply::json(&wire::Ready { ready })?))
 }
 
-/// For those who replace nodes one after another, and may steer callers by the same answer.
+/// The probe for rolling updates: whether they may proceed to the next node. It can also serve as a
+/// readiness probe.
 pub(crate) async fn settled(dispatcher: Dispatcher<Services>, _: RestRequest) -> HandlerResult {
     let settled = dispatcher.report_settled();
-    Ok(unless(settled, Reply::json(&wire::Settled { settled })?))
+    Ok(unavailable_unless(settled, Reply::json(&wire::Settled { settled })?))
 }
 
 pub(crate) async fn health(dispatcher: Dispatcher<Services>, _: RestRequest) -> HandlerResult {
-    Ok(unless(dispatcher.is_ready(), Reply::json(&rendered(dispatcher.health()))?))
+    Ok(unavailable_unless(dispatcher.is_ready(), Reply::json(&to_response(dispatcher.health()))?))
 }
 
-fn unless(holds: bool, reply: Reply) -> Reply {
+fn unavailable_unless(holds: bool, reply: Reply) -> Reply {
     if holds {
         return reply;
     }
     Reply { retry_after: Some(1), ..reply.status(StatusCode::SERVICE_UNAVAILABLE) }
 }
 
-fn rendered(health: Health) -> wire::Health {
+fn to_response(health: Health) -> wire::Health {
     wire::Health {
         node_id: Some(health.node_id.0),
         phase: phase(health.phase),
@@ -79,7 +81,7 @@ pub(crate) fn role(role: Role) -> wire::Role {
     }
 }
 
-/// Everything that is no embedded token is reached through PKCS#11.
+/// Parses the kind of HSM. Any HSM other than the embedded software token uses PKCS#11.
 pub(crate) fn hsm_kind(kind: &str) -> HsmKind {
     kind.parse().unwrap_or(HsmKind::Pkcs11)
 }

@@ -1,4 +1,4 @@
-//! Pins the bytes of the legacy forwarding, which nodes use until the cluster has format 4.
+//! Pins the bytes of legacy forwarding, which nodes use until the cluster reaches state format 4.
 
 use bytes::Bytes;
 use golden::{Codec, Decoded, Suite};

@@ -1,4 +1,4 @@
-//! What goes back to the member that forwarded a request.
+//! Encodes the leader's response to a request that was forwarded in the legacy format.
 
 use axum::http::StatusCode;
 use bytes::Bytes;
@@ -34,7 +34,7 @@ pub(super) enum ResponseHead {
 pub(crate) fn encode(outcome: &LegacyOutcome) -> Bytes {
     match outcome {
         LegacyOutcome::Answered(reply) => {
-            let told = ResponseHead::Answered {
+            let head = ResponseHead::Answered {
                 status: reply.status.as_u16(),
                 is_problem: reply.is_problem,
                 revision: reply.revision,
@@ -42,7 +42,7 @@ pub(crate) fn encode(outcome: &LegacyOutcome) -> Bytes {
                 replayed: reply.replayed,
                 retry_after: reply.retry_after,
             };
-            frame(&told, &reply.body)
+            frame(&head, &reply.body)
         }
         LegacyOutcome::Failed(AttemptError::NotLeader { leader }) => {
             frame(&ResponseHead::NotLeader { leader: *leader }, b"")
@@ -54,12 +54,12 @@ pub(crate) fn encode(outcome: &LegacyOutcome) -> Bytes {
     }
 }
 
-/// An answer that can not be read says nothing of what happened.
+/// Decodes the leader's response. If it is corrupt, the request's outcome is unknown.
 pub(crate) fn decode(payload: &Bytes) -> LegacyOutcome {
-    let Some((told, body)) = unframe::<ResponseHead>(payload) else {
+    let Some((head, body)) = unframe::<ResponseHead>(payload) else {
         return LegacyOutcome::Failed(AttemptError::Unknown);
     };
-    match told {
+    match head {
         ResponseHead::Answered { status, is_problem, revision, index, replayed, retry_after } => {
             let Ok(status) = StatusCode::from_u16(status) else {
                 return LegacyOutcome::Failed(AttemptError::Unknown);
@@ -67,7 +67,7 @@ pub(crate) fn decode(payload: &Bytes) -> LegacyOutcome {
             let location = None;
             LegacyOutcome::Answered(Reply {
                 max_age: None,
-                wanted: None,
+                header_hint: None,
                 status,
                 body,
                 is_problem,
@@ -85,7 +85,8 @@ pub(crate) fn decode(payload: &Bytes) -> LegacyOutcome {
     }
 }
 
-/// The body may hold a plaintext, so the copy made here is wiped when it has been sent.
+/// Concatenates a header and a body. The body may contain a plaintext, so the buffer is zeroized on
+/// drop.
 pub(crate) fn frame(head: &impl Serialize, body: &[u8]) -> Bytes {
     let head = postcard::to_stdvec(head).expect("a head is plain data");
     let mut payload = Zeroizing::new(Vec::with_capacity(head.len() + body.len()));
@@ -99,9 +100,9 @@ pub(crate) fn unframe<T: for<'de> Deserialize<'de>>(payload: &Bytes) -> Option<(
     Some((head, payload.slice_ref(body)))
 }
 
-/// The whole answer of such a leader.
-pub(crate) fn reply(whole: &LegacyResponse) -> Option<Reply> {
-    match decode(&whole.response) {
+/// Extracts the HTTP reply from the response of a leader that runs release 0.1.
+pub(crate) fn reply(legacy: &LegacyResponse) -> Option<Reply> {
+    match decode(&legacy.response) {
         LegacyOutcome::Answered(reply) => Some(reply),
         LegacyOutcome::Failed(_) => None,
     }
@@ -114,11 +115,15 @@ mod tests {
     #[test]
     fn outcomes_round_trip() {
         let reply = Reply { index: Some(4), replayed: true, ..Reply::dry_run() }.at(2);
-        let LegacyOutcome::Answered(back) = decode(&encode(&LegacyOutcome::Answered(reply))) else {
+        let LegacyOutcome::Answered(decoded) = decode(&encode(&LegacyOutcome::Answered(reply)))
+        else {
             panic!("an answer")
         };
-        assert_eq!((back.status.as_u16(), back.index, back.revision), (200, Some(4), Some(2)));
-        assert!(back.replayed && back.body == "{\"dry_run\":true}");
+        assert_eq!(
+            (decoded.status.as_u16(), decoded.index, decoded.revision),
+            (200, Some(4), Some(2))
+        );
+        assert!(decoded.replayed && decoded.body == "{\"dry_run\":true}");
         for (failed, expected) in [
             (
                 AttemptError::NotLeader { leader: Some(NodeId(2)) },
@@ -128,7 +133,7 @@ mod tests {
             (AttemptError::Unknown, AttemptError::Unknown),
         ] {
             match decode(&encode(&LegacyOutcome::Failed(failed))) {
-                LegacyOutcome::Failed(back) => assert_eq!(back, expected),
+                LegacyOutcome::Failed(decoded) => assert_eq!(decoded, expected),
                 LegacyOutcome::Answered(_) => panic!("{failed:?} is no answer"),
             }
         }

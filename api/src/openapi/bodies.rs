@@ -1,16 +1,16 @@
-//! Names for bodies that are one of several: one item or a batch, an answer or that of a dry run.
+//! Named schemas for bodies with alternatives: one item or a batch, a result or a dry-run result.
 //!
-//! Generators make a type of each name; without one they make up their own.
+//! Client generators create a type for each name, and would otherwise invent their own names.
 
 use serde_json::{Value, json};
 
-use super::json::refer;
+use super::json::schema_ref;
 use crate::routes::route::{Batch, BodySchema, Route};
 
 const PROBLEM: &str = "Problem";
 const DRY_RUN: &str = "DryRun";
 
-/// The schemas that a route needs besides those of its types.
+/// The batch and dry-run wrapper schemas that a route needs.
 pub(super) fn named(route: &Route) -> Vec<(String, Value)> {
     let mut schemas = Vec::new();
     if let Some(shape) = &route.request
@@ -22,57 +22,57 @@ pub(super) fn named(route: &Route) -> Vec<(String, Value)> {
             request(shape),
             json!({
                 "description": "One item, or a batch of them.",
-                "anyOf": [refer(&one), refer(&batch)],
+                "anyOf": [schema_ref(&one), schema_ref(&batch)],
             }),
         ));
         schemas.push((
             batch,
             json!({
-                "description": "A batch of items. The answer has their results in the same order.",
+                "description": "A batch of items. The response has their results in the same order.",
                 "type": "object",
                 "required": ["batch"],
-                "properties": {"batch": list(&refer(&one), 1)},
+                "properties": {"batch": list(&schema_ref(&one), 1)},
                 "additionalProperties": false,
             }),
         ));
     }
-    let Some(shape) = &route.answer else { return schemas };
+    let Some(shape) = &route.response else { return schemas };
     let one = (shape.name)();
-    let mut forms = vec![refer(&one)];
+    let mut forms = vec![schema_ref(&one)];
     if shape.batch == Batch::Results {
         let (results, result) = (format!("{one}Results"), format!("{one}Result"));
-        forms.push(refer(&results));
+        forms.push(schema_ref(&results));
         schemas.push((
             results,
             json!({
-                "description": "The results of a batch, in its order.",
+                "description": "The results of a batch, in the order of its items.",
                 "type": "object",
                 "required": ["results"],
-                "properties": {"results": list(&refer(&result), 0)},
+                "properties": {"results": list(&schema_ref(&result), 0)},
             }),
         ));
         schemas.push((result, json!({
             "description": "The result of one item of a batch, or the problem that it failed with.",
-            "anyOf": [refer(&one), refer("FailedItem")],
+            "anyOf": [schema_ref(&one), schema_ref("FailedItem")],
         })));
         schemas.push((
             "FailedItem".into(),
             json!({
-                "description": "An item of a batch that failed. The others may have been served.",
+                "description": "A batch item that failed. The other items may have succeeded.",
                 "type": "object",
                 "required": ["problem"],
-                "properties": {"problem": refer(PROBLEM)},
+                "properties": {"problem": schema_ref(PROBLEM)},
             }),
         ));
     }
-    if may_be_dry(route) {
-        forms.insert(0, refer(DRY_RUN));
+    if shares_status_with_dry_run(route) {
+        forms.insert(0, schema_ref(DRY_RUN));
     }
     if forms.len() > 1 {
         schemas.push((
-            answer(route, shape),
+            response(route, shape),
             json!({
-                "description": "What was asked for, or the answer to a dry run.",
+                "description": "The result of the operation, or of a dry run.",
                 "anyOf": forms,
             }),
         ));
@@ -80,7 +80,7 @@ pub(super) fn named(route: &Route) -> Vec<(String, Value)> {
     schemas
 }
 
-/// The name of what a request has to be.
+/// The schema name of a request body.
 pub(super) fn request(shape: &BodySchema) -> String {
     let one = (shape.name)();
     match shape.batch {
@@ -89,17 +89,21 @@ pub(super) fn request(shape: &BodySchema) -> String {
     }
 }
 
-/// The name of what an answer is.
-pub(super) fn answer(route: &Route, shape: &BodySchema) -> String {
+/// The schema name of a response body.
+pub(super) fn response(route: &Route, shape: &BodySchema) -> String {
     let one = (shape.name)();
-    if shape.batch == Batch::Results || may_be_dry(route) { format!("{one}Answer") } else { one }
+    if shape.batch == Batch::Results || shares_status_with_dry_run(route) {
+        format!("{one}Answer")
+    } else {
+        one
+    }
 }
 
-/// Whether a dry run is answered with the same status as a real one.
-fn may_be_dry(route: &Route) -> bool {
+/// Whether the route's dry-run response has the same HTTP status as its real response.
+fn shares_status_with_dry_run(route: &Route) -> bool {
     route.takes_dry_run() && route.status == axum::http::StatusCode::OK
 }
 
-fn list(item: &Value, least: usize) -> Value {
-    json!({"type": "array", "items": item, "minItems": least, "maxItems": wire::BATCH_MAX})
+fn list(item: &Value, min_value: usize) -> Value {
+    json!({"type": "array", "items": item, "minItems": min_value, "maxItems": wire::BATCH_MAX})
 }

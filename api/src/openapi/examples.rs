@@ -1,4 +1,4 @@
-//! Examples: a value of each text, and bodies that are put together of them.
+//! Example values for fields, and example bodies that are assembled from them.
 
 use std::collections::BTreeMap;
 
@@ -9,14 +9,14 @@ use super::json::text;
 const POLICY: &str =
     r#"permit(principal in Group::"corp/billing", action == Action::"decrypt", resource);"#;
 
-/// An example of a field that its type does not give.
-pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
-    let example = of_access(schema, field).or_else(|| of_others(schema, field))?;
+/// The example for a field, if the default example of its type does not fit.
+pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
+    let example = for_access_field(schema, field).or_else(|| for_other_field(schema, field))?;
     Some(json!({"examples": [example]}))
 }
 
-/// Of the bodies that say who may do what.
-fn of_access(schema: &str, field: &str) -> Option<Value> {
+/// Examples for the fields of access control requests and responses.
+fn for_access_field(schema: &str, field: &str) -> Option<Value> {
     Some(match (schema, field) {
         ("Login" | "CheckCredential", "jwt") => {
             json!("eyJhbGciOiJFZERTQSJ9.eyJzdWIiOiJhbm4ifQ.c2lnbmF0dXJl")
@@ -43,7 +43,7 @@ fn of_access(schema: &str, field: &str) -> Option<Value> {
         ("Issuer" | "LoginIssuer", "name") => json!("corp"),
         ("PutIssuer" | "Issuer" | "LoginIssuer", "url") => json!("https://login.example.org"),
         ("PutIssuer" | "Issuer", "audiences") => json!(["strongroom"]),
-        // The key of RFC 8037, A.2. With it, nothing is fetched for whoever tries the example.
+        // The key from RFC 8037, A.2. With an inline key, trying the example fetches no JWKS.
         ("PutIssuer" | "Issuer", "keys") => json!([{
             "kty": "OKP", "crv": "Ed25519", "kid": "1", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo",
         }]),
@@ -71,7 +71,7 @@ fn of_access(schema: &str, field: &str) -> Option<Value> {
     })
 }
 
-fn of_others(schema: &str, field: &str) -> Option<Value> {
+fn for_other_field(schema: &str, field: &str) -> Option<Value> {
     Some(match (schema, field) {
         ("CreateJoinToken", "name_pattern" | "zone")
         | ("Wrap", "key")
@@ -140,7 +140,8 @@ fn of_others(schema: &str, field: &str) -> Option<Value> {
     })
 }
 
-/// An example of a whole schema. What may be missing is there where an example is given for it.
+/// Builds an example for a schema. Optional fields are included only if they have their own
+/// example.
 pub(super) fn of(schema: &Value, schemas: &BTreeMap<String, Value>) -> Value {
     if let Some(example) = schema["examples"].get(0) {
         return example.clone();
@@ -171,7 +172,7 @@ pub(super) fn of(schema: &Value, schemas: &BTreeMap<String, Value>) -> Value {
     }
 }
 
-/// The type of a value that is there, also where it may be `null`.
+/// The JSON type of a schema, ignoring `null` if the schema is nullable.
 fn kind(schema: &Value) -> &str {
     let mut types = schema["type"].as_array().into_iter().flatten().map(text);
     types.find(|of| *of != "null").unwrap_or_else(|| text(&schema["type"]))

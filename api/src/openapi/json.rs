@@ -1,8 +1,8 @@
-//! Small parts of the document, which is JSON.
+//! JSON helpers for building the OpenAPI document.
 
 use serde_json::{Value, json};
 
-pub(super) fn refer(name: &str) -> Value {
+pub(super) fn schema_ref(name: &str) -> Value {
     json!({"$ref": format!("#/components/schemas/{name}")})
 }
 

@@ -1,7 +1,7 @@
-//! What values may be beyond their types, field by field, from the constants that the code checks.
+//! JSON Schema constraints for fields, built from the constants that the server enforces.
 //!
-//! Whatever depends on a setting or on the calendar, such as how long a duration may be, is said in the
-//! comment of its field: a schema can not.
+//! A schema cannot express limits that depend on a setting or on the date. Those are described in
+//! the field's doc comment.
 
 use model::KekPolicy;
 use model_types::limits::{
@@ -15,25 +15,26 @@ use model_types::{Algorithm, KeyName, Name, NodeName, Right, Scheme, host};
 use serde::Serialize;
 use serde_json::{Value, json};
 
-/// One line of text: no control characters. Invisible ones are refused too, but generators do not agree on how
-/// a pattern names them.
+/// Matches one line of text without control characters. The server also rejects invisible
+/// characters, but client generators share no regex syntax for them.
 const LINE: &str = r"^[^\x00-\x1f\x7f-\x9f]*$";
-/// The same with line feeds and tabs.
+/// Matches text without control characters other than line feeds and tabs.
 const TEXT: &str = r"^[^\x00-\x08\x0b-\x1f\x7f-\x9f]*$";
-/// Standard base64 with padding, whose last character has no bits that say nothing.
+/// Matches canonical standard base64: padded, and with the unused trailing bits set to zero.
 const BASE64: &str =
     "^([A-Za-z0-9+/]{4})*([A-Za-z0-9+/][AQgw]==|[A-Za-z0-9+/]{2}[AEIMQUYcgkosw048]=)?$";
-/// From 1970 on.
+/// Matches an RFC 3339 time in UTC, from 1970 on.
 const TIME: &str = r"^(19[7-9]\d|[2-9]\d{3})-\d{2}-\d{2}T\d{2}:\d{2}:\d{2}(\.\d{1,9})?Z$";
-/// With so many digits it stays within 64 bits of milliseconds, as long as nobody tries hard.
+/// Matches a duration. The digit limits keep all but contrived values within 64 bits of
+/// milliseconds.
 const SPAN: &str = "^(([0-9]{1,8} ?(s|m|h|d|w|mo|y|(sec|second|min|minute|hr|hour|day|week|month|yr|year)s?)|[0-9]{1,19} ?ms) ?){1,6}$";
 const PLAIN_NAME: &str = "^[a-z0-9][a-z0-9-]{0,62}$";
 const ID: &str = "^[0-9a-f]{32}$";
-/// Audiences, scopes and the like of one issuer.
+/// The maximum length of an issuer's lists, such as its audiences and scopes.
 const ISSUER_WORDS_MAX: usize = 16;
 
-/// The limits of a named schema itself.
-pub(super) fn of_schema(name: &str) -> Option<Value> {
+/// The constraints that apply to a named schema as a whole.
+pub(super) fn for_schema(name: &str) -> Option<Value> {
     Some(match name {
         "Bytes64" | "SecretBase64" => json!({"pattern": BASE64, "format": "byte"}),
         "Time" => json!({"pattern": TIME, "format": "date-time"}),
@@ -42,9 +43,9 @@ pub(super) fn of_schema(name: &str) -> Option<Value> {
         "CheckCredential" => one_of("jwt", "certificate_pem"),
         "Wrap" => one_of("key_material", "key"),
         "CertificateRequest" => one_of("self_signed", "pem"),
-        // The name that a released document gave to the ids of nodes.
+        // A released OpenAPI document named the node id schema `u64`, so the name must stay.
         "u64" => json!({
-            "description": "The number that the cluster gave to a node. No number is given twice.",
+            "description": "The id that the cluster assigned to a node. Ids are never reused.",
             "minimum": 1,
             "maximum": i64::MAX,
         }),
@@ -52,8 +53,8 @@ pub(super) fn of_schema(name: &str) -> Option<Value> {
     })
 }
 
-/// The limits of a field of a request.
-pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
+/// The constraints on one field of a request.
+pub(super) fn for_field(schema: &str, field: &str) -> Option<Value> {
     Some(match (schema, field) {
         ("CreateKey" | "RestoreKey", "name") | ("Reencrypt", "to_key") | ("Wrap", "key") => {
             key_name()
@@ -79,7 +80,7 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         ("Wrap", "key_material") => bytes(KEY_MATERIAL_MAX),
         ("CompromiseRequest" | "AcceptExposure", "reason") => line(1, REASON_MAX),
         ("Import", "import_id") => json!({"pattern": ID}),
-        // These may be 0.
+        // Key versions start at 1, except in `AuditKey` and `CallContext`, where 0 is allowed.
         (_, "version" | "decrypt_from" | "protect_from")
             if !matches!(schema, "AuditKey" | "CallContext") =>
         {
@@ -121,7 +122,8 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
         (_, "recipient") => {
             json!({"minLength": base64_length(32), "maxLength": base64_length(1_568)})
         }
-        // 128, 192, 256 or 512. Of an `enum` generators would make a type of its own.
+        // Allows 128, 192, 256 or 512. An `enum` would make client generators create a separate
+        // type.
         ("DataKeyRequest", "bits") => {
             let others = json!({"enum": [320, 384, 448]});
             json!({"minimum": 128, "maximum": 512, "multipleOf": 64, "not": others})
@@ -135,12 +137,12 @@ pub(super) fn of_field(schema: &str, field: &str) -> Option<Value> {
             json!({"maxItems": host::LISTED_MAX, "items": name})
         }
         ("SettingsPatch", "rewrap_rate") => json!({"maximum": u32::MAX}),
-        _ => return of_access(schema, field),
+        _ => return for_access_field(schema, field),
     })
 }
 
-/// The same for the requests that say who may do what.
-fn of_access(schema: &str, field: &str) -> Option<Value> {
+/// The constraints on the fields of access control requests.
+fn for_access_field(schema: &str, field: &str) -> Option<Value> {
     Some(match (schema, field) {
         ("CreateMachine" | "CreateNamespace", "name")
         | ("Login", "issuer" | "machine")
@@ -151,8 +153,8 @@ fn of_access(schema: &str, field: &str) -> Option<Value> {
         }
         ("CreateMachineSecret", "uses") => json!({"minimum": 1, "maximum": u32::MAX}),
         ("Quotas" | "QuotasPatch", _) | ("CallContext", "version") => json!({"maximum": u32::MAX}),
-        ("CreateBinding", "subject") => holder("user|service|group"),
-        ("RevokePrincipal" | "Explain", "principal") => holder("user|service"),
+        ("CreateBinding", "subject") => principal("user|service|group"),
+        ("RevokePrincipal" | "Explain", "principal") => principal("user|service"),
         ("RefuseCredential", "sha256") => json!({"pattern": "^[0-9a-fA-F]{64}$"}),
         ("PutPolicy" | "DraftPolicy", "text") => {
             json!({"minLength": 1, "maxLength": POLICY_TEXT_MAX})
@@ -193,7 +195,7 @@ fn of_access(schema: &str, field: &str) -> Option<Value> {
 }
 
 /// The schema of a parameter in a path or a query string.
-pub(super) fn of_parameter(path: &str, name: &str) -> Value {
+pub(super) fn for_parameter(path: &str, name: &str) -> Value {
     let schema = match name {
         "name" => key_name(),
         "ns" | "policy" | "issuer" | "machine" => json!({"pattern": Name::PATTERN}),
@@ -208,7 +210,7 @@ pub(super) fn of_parameter(path: &str, name: &str) -> Value {
         "page_size" => return number(PAGE_SIZE_MAX.into()),
         "page_token" => json!({"pattern": "^[A-Za-z0-9_-]*$"}),
         "label" => json!({"pattern": "^[^:]+:"}),
-        "id" if numbered(path) => return number(i64::MAX),
+        "id" if has_node_id(path) => return number(i64::MAX),
         "id" => json!({"pattern": ID}),
         "Idempotency-Key" => json!({"pattern": r"^[!-~]([\t -~]{0,253}[!-~])?$"}),
         "If-Match" | "If-None-Match" => json!({"pattern": r#"^("[0-9]{1,18}"|\*)$"#}),
@@ -222,35 +224,36 @@ fn string(mut schema: Value) -> Value {
     schema
 }
 
-/// Of texts.
-fn list(most: usize, item: Value) -> Value {
-    json!({"maxItems": most, "items": string(item)})
+/// Constrains an array of strings.
+fn list(max_value: usize, item: Value) -> Value {
+    json!({"maxItems": max_value, "items": string(item)})
 }
 
-/// A token, a machine, or somebody of these kinds whom an issuer names.
-fn holder(kinds: &str) -> Value {
+/// Matches a principal: a token, a machine, or one of `kinds` from an external issuer.
+fn principal(kinds: &str) -> Value {
     let (name, id) = (Name::PATTERN.trim_matches(['^', '$']), ID.trim_matches(['^', '$']));
     let subject = format!("{}{{1,{SUBJECT_NAME_MAX}}}", LINE.trim_matches(['^', '*', '$']));
     json!({"pattern": format!("^(token:{id}|machine:{name}|({kinds}):{name}/{subject})$")})
 }
 
-/// Exactly one of two fields. Of a `oneOf` generators would make two types; they pass over an `if`.
+/// Requires exactly one of two fields. It uses `if`, which client generators ignore, because
+/// `oneOf` would make them create two types.
 fn one_of(first: &str, second: &str) -> Value {
     let given = |field: &str| json!({"required": [field], "properties": {field: {"not": {"type": "null"}}}});
     json!({"if": given(first), "then": {"not": given(second)}, "else": given(second)})
 }
 
-/// Some of the words of a type, which stays the type of the field.
+/// Restricts a field to some values of its enum, without changing the field's type.
 fn only<T: Serialize>(all: &[T], is_allowed: impl Fn(&T) -> bool) -> Value {
     json!({"not": {"enum": all.iter().filter(|word| !is_allowed(word)).collect::<Vec<_>>()}})
 }
 
-fn number(most: i64) -> Value {
-    json!({"type": "integer", "format": "int64", "minimum": 1, "maximum": most})
+fn number(max_value: i64) -> Value {
+    json!({"type": "integer", "format": "int64", "minimum": 1, "maximum": max_value})
 }
 
-/// Whether the id in a path is the number of a node.
-fn numbered(path: &str) -> bool {
+/// Whether the `{id}` parameter of `path` is a numeric node id.
+fn has_node_id(path: &str) -> bool {
     ["nodes", "joins", "exposures"].iter().any(|of| path.contains(&format!("/{of}/{{id}}")))
 }
 
@@ -262,8 +265,8 @@ fn node_name() -> Value {
     json!({"pattern": NodeName::PATTERN, "maxLength": NodeName::MAX})
 }
 
-fn line(least: usize, most: usize) -> Value {
-    json!({"pattern": LINE, "minLength": least, "maxLength": most})
+fn line(min_value: usize, max_value: usize) -> Value {
+    json!({"pattern": LINE, "minLength": min_value, "maxLength": max_value})
 }
 
 fn labels(kind: &Value) -> Value {
@@ -274,8 +277,8 @@ fn labels(kind: &Value) -> Value {
     json!({"maxProperties": LABELS_MAX, "propertyNames": name, "additionalProperties": value})
 }
 
-fn bytes(most: usize) -> Value {
-    json!({"maxLength": base64_length(most)})
+fn bytes(max_value: usize) -> Value {
+    json!({"maxLength": base64_length(max_value)})
 }
 
 const fn base64_length(bytes: usize) -> usize {

@@ -1,28 +1,28 @@
-//! What an answer is good for next: its values as parameters of other operations.
+//! OpenAPI links, which say how the values of a response become parameters of other operations.
 
 use model_types::Action;
 use serde_json::{Map, Value, json};
 
-use self::Takes::{Ciphertext, Field, Version};
+use self::LinkSource::{Ciphertext, Field, Version};
 use crate::routes::route::Route;
 
-/// What the next operation takes from an answer.
+/// The values that a linked operation takes from a response.
 #[derive(Clone, Copy, Debug)]
-enum Takes {
-    /// A field, as this parameter of its path.
+enum LinkSource {
+    /// A response field, and the path parameter that receives its value.
     Field(&'static str, &'static str),
-    /// `name` and `primary_version`, as the name and the version in its path.
+    /// The response's `name` and `primary_version` become the path parameters `name` and `version`.
     Version,
-    /// `ciphertext`, in its body, and the name of the same key in its path. The parsers of some generators
-    /// refuse a body in a link, so that is said in words.
+    /// The response's `ciphertext` goes into the next request's body, for the same key. The link
+    /// says this in its description, because some generators reject a body in a link.
     Ciphertext,
 }
 
-const NAME: Takes = Field("name", "name");
-const ID: Takes = Field("id", "id");
+const NAME: LinkSource = Field("name", "name");
+const ID: LinkSource = Field("id", "id");
 
 #[rustfmt::skip]
-const LINKS: &[(Action, Takes, &[Action])] = &[
+const LINKS: &[(Action, LinkSource, &[Action])] = &[
     (Action::CreateKey, NAME, &[
         Action::ShowKey, Action::UpdateKey, Action::RotateKey, Action::Encrypt, Action::MakeDataKey,
         Action::ListVersions, Action::DisableKey, Action::ScheduleKeyDestruction,
@@ -49,7 +49,8 @@ const LINKS: &[(Action, Takes, &[Action])] = &[
     (Action::FreezeNamespace, Field("name", "ns"), &[Action::ThawNamespace]),
 ];
 
-/// The links of the answer of a route. They stay in its scope: from `put_policy_at_key` to `show_policy_at_key`.
+/// The links of a route's response. They keep the scope: `put_policy_at_key` links to
+/// `show_policy_at_key`.
 pub(super) fn of(route: &Route) -> Option<Value> {
     let (_, takes, next) = LINKS.iter().find(|(from, ..)| *from == route.action)?;
     let ending = route.name.strip_prefix(route.action.as_str())?;
@@ -58,11 +59,11 @@ pub(super) fn of(route: &Route) -> Option<Value> {
     Some(links.collect::<Map<_, _>>().into())
 }
 
-fn link(route: &Route, takes: Takes, next: &str) -> Value {
+fn link(route: &Route, takes: LinkSource, next: &str) -> Value {
     match takes {
         Field(field, parameter) => {
             let mut parameters = json!({parameter: format!("$response.body#/{field}")});
-            // What the answer is a part of.
+            // Pass on the key or machine that owns the returned resource.
             for owner in ["name", "machine"] {
                 if owner != parameter && route.path.contains(&format!("{{{owner}}}")) {
                     parameters[owner] = json!(format!("$request.path.{owner}"));

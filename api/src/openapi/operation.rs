@@ -1,11 +1,11 @@
-//! One operation of the document, from its line in the table of routes.
+//! Builds the OpenAPI operation for one route.
 
 use axum::http::Method;
 use gateway::RequestKind;
 use model_types::{Action, Right, TokenRole};
 use serde_json::{Map, Value, json};
 
-use super::json::refer;
+use super::json::schema_ref;
 use super::schemas::Schemas;
 use super::{bodies, limits, links};
 use crate::parse::headers::MERGE_PATCH;
@@ -13,10 +13,11 @@ use crate::routes::route::{Parameter, Route};
 
 const JSON: &str = "application/json";
 
-/// They answer with the same body, and status 503, when the node can not do what they are asked about.
-const MAY_SAY_NO: [Action; 3] = [Action::Ready, Action::Settled, Action::Health];
+/// Health probes, which report failure with status 503 and their normal body.
+const HEALTH_PROBES: [Action; 3] = [Action::Ready, Action::Settled, Action::Health];
 
-/// At its own path, or at the one that begins with a namespace, whose parameter is then named.
+/// Builds the operation for a route or, if `namespace` names a path parameter, for its namespaced
+/// variant.
 pub(super) fn of(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> Value {
     let id = if namespace.is_some() {
         format!("{}_in_namespace", route.name)
@@ -32,20 +33,20 @@ pub(super) fn of(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> V
     parameters.extend(headers(route).iter().map(|(name, describe)| {
         json!({
             "name": name, "in": "header", "description": describe,
-            "schema": limits::of_parameter(route.path, name),
+            "schema": limits::for_parameter(route.path, name),
         })
     }));
     let mut operation = json!({
         "operationId": id,
         "summary": route.summary,
-        "description": described(route),
+        "description": description(route),
         "tags": [tag(route.path)],
         "parameters": parameters,
         "responses": responses(route, schemas, namespace.is_none()),
     });
     if let Some(shape) = &route.request {
         let media_type = if route.method == Method::PATCH { MERGE_PATCH } else { JSON };
-        let schema = refer(&bodies::request(shape));
+        let schema = schema_ref(&bodies::request(shape));
         let example = schemas.example(&schema);
         operation["requestBody"] = json!({
             "required": route.request_required,
@@ -53,7 +54,8 @@ pub(super) fn of(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> V
         });
     }
     if !route.action.is_public() {
-        // Any of them is enough. OpenAPI 3.1 has the roles of a bearer token here.
+        // Any one role is sufficient. OpenAPI 3.1 allows role names in a bearer security
+        // requirement.
         let mut roles: Vec<_> = roles(route).map(|role| json!({"bearer": [role]})).collect();
         if roles.is_empty() {
             roles.push(json!({"bearer": []}));
@@ -63,29 +65,29 @@ pub(super) fn of(route: &Route, schemas: &Schemas, namespace: Option<&str>) -> V
     operation
 }
 
-/// Who may, and what a schema can not say of the whole request.
-fn described(route: &Route) -> String {
+/// The operation's description: the permission that it needs, and its body size limit.
+fn description(route: &Route) -> String {
     let roles: Vec<String> = roles(route).map(|role| format!("`{role}`")).collect();
     let is_of_cluster = route.action.right().is_some_and(Right::is_of_cluster)
         || route.path.starts_with("/v1/cluster/");
-    let there = if is_of_cluster { " at the cluster" } else { "" };
-    let who = match (route.action.right(), &roles[..]) {
+    let scope = if is_of_cluster { " at cluster scope" } else { "" };
+    let permission = match (route.action.right(), &roles[..]) {
         (None, _) if route.action.is_public() => "Needs no token.".to_owned(),
         (None, _) => "Needs a credential, and no role.".to_owned(),
         (Some(right), []) => format!("Needs a policy that permits `{right}`: no role has it."),
         (Some(right), [role]) => {
-            format!("Needs the role {role}{there}, or a policy that permits `{right}`.")
+            format!("Needs the role {role}{scope}, or a policy that permits `{right}`.")
         }
         (Some(right), roles) => {
             format!(
-                "Needs one of the roles {}{there}, or a policy that permits `{right}`.",
+                "Needs one of the roles {}{scope}, or a policy that permits `{right}`.",
                 roles.join(", ")
             )
         }
     };
-    let mut lines = vec![who];
+    let mut lines = vec![permission];
     if route.request.is_some() {
-        lines.push(format!("The body has at most {} MiB.", route.body_max >> 20));
+        lines.push(format!("The body must not exceed {} MiB.", route.body_max >> 20));
     }
     lines.join(" ")
 }
@@ -108,24 +110,27 @@ fn tag(path: &str) -> &'static str {
 }
 
 fn headers(route: &Route) -> &'static [(&'static str, &'static str)] {
-    const ONCE: (&str, &str) = (
+    const IDEMPOTENCY_KEY: (&str, &str) = (
         "Idempotency-Key",
-        "The same request under the same key happens once, also when it is repeated. At most 255 \
+        "A request that you repeat with the same key takes effect only once. At most 255 \
          characters.",
     );
-    const SAME: (&str, &str) =
-        ("If-Match", "The `ETag` that the resource must still have. Not every kind has one.");
+    const IF_MATCH: (&str, &str) =
+        ("If-Match", "The `ETag` that the resource must still have. Not all resources have one.");
     match route.kind {
-        // Its answer is a secret, which is not kept, and nothing has a revision.
+        // A login cannot be replayed, because its secret response is not stored, and it has no
+        // ETag.
         _ if route.action == Action::Login => &[],
-        _ if route.method == Method::PUT => {
-            &[ONCE, SAME, ("If-None-Match", "`*` creates the resource, and replaces none.")]
-        }
+        _ if route.method == Method::PUT => &[
+            IDEMPOTENCY_KEY,
+            IF_MATCH,
+            ("If-None-Match", "`*` creates the resource only if it does not exist."),
+        ],
         RequestKind::Read if route.has_revision() => &[(
             "If-None-Match",
-            "The `ETag` of the answer that the caller has. While it is the same, the answer is 304.",
+            "The `ETag` of your cached response. If it is still current, the status is 304.",
         )],
-        RequestKind::Change | RequestKind::Once => &[ONCE, SAME],
+        RequestKind::Change | RequestKind::Once => &[IDEMPOTENCY_KEY, IF_MATCH],
         RequestKind::Public | RequestKind::Local | RequestKind::Read | RequestKind::Use => &[],
     }
 }
@@ -140,9 +145,9 @@ fn in_path(path: &str, name: &str) -> Value {
         "leaf" => ("The index of the record", json!(1)),
         "tile" => ("The path of the tile", json!("0/000.p/1")),
         "version" => ("The number of the version", json!(1)),
-        _ => ("The id, as lists have it", Value::Null),
+        _ => ("The id, as shown in the list response", Value::Null),
     };
-    let schema = limits::of_parameter(path, name);
+    let schema = limits::for_parameter(path, name);
     let mut parameter = json!({
         "name": name, "in": "path", "required": true, "description": describe, "schema": schema,
     });
@@ -155,8 +160,8 @@ fn in_path(path: &str, name: &str) -> Value {
 fn in_query(path: &str, parameter: &Parameter) -> Value {
     let schema = match parameter.words {
         ["true", "false"] => json!({"type": "boolean"}),
-        [] if parameter.name == "algorithm" => refer("Algorithm"),
-        [] => limits::of_parameter(path, parameter.name),
+        [] if parameter.name == "algorithm" => schema_ref("Algorithm"),
+        [] => limits::for_parameter(path, parameter.name),
         words => json!({"type": "string", "enum": words}),
     };
     json!({
@@ -166,16 +171,16 @@ fn in_query(path: &str, parameter: &Parameter) -> Value {
 
 fn responses(route: &Route, schemas: &Schemas, has_links: bool) -> Value {
     let content = |name: &str| {
-        let schema = refer(name);
+        let schema = schema_ref(name);
         let example = schemas.example(&schema);
         json!({JSON: {"schema": schema, "example": example}})
     };
-    let mut done = json!({"description": "Done"});
-    if let Some(shape) = &route.answer {
-        done["content"] = content(&bodies::answer(route, shape));
+    let mut done = json!({"description": "Success"});
+    if let Some(shape) = &route.response {
+        done["content"] = content(&bodies::response(route, shape));
     } else if route.stream == Some(wire::JSON_LINES) {
-        // Generators of clients refuse this media type.
-        done["description"] = json!("`application/jsonl`: one `AuditEntry` a line");
+        // Describe JSON Lines in text only, because client generators reject this media type.
+        done["description"] = json!("`application/jsonl`: one `AuditEntry` per line");
     } else if let Some(media_type) = route.stream {
         let binary = json!({"type": "string", "format": "binary"});
         let schema = if media_type == JSON { json!({"type": "object"}) } else { binary };
@@ -185,9 +190,9 @@ fn responses(route: &Route, schemas: &Schemas, has_links: bool) -> Value {
         done["links"] = links;
     }
     let mut responses = Map::new();
-    if MAY_SAY_NO.contains(&route.action) {
+    if HEALTH_PROBES.contains(&route.action) {
         let mut no = done.clone();
-        no["description"] = json!("Not now");
+        no["description"] = json!("The node is not ready");
         responses.insert("503".into(), no);
     }
     if route.method == Method::PUT {
@@ -197,13 +202,13 @@ fn responses(route: &Route, schemas: &Schemas, has_links: bool) -> Value {
     }
     responses.insert(route.status.as_str().to_owned(), done);
     if route.takes_dry_run() && route.status != axum::http::StatusCode::OK {
-        let dry = json!({"description": "A dry run would succeed", "content": content("DryRun")});
+        let dry = json!({"description": "Dry run: the request would succeed", "content": content("DryRun")});
         responses.insert("2XX".into(), dry);
     }
     if route.kind == RequestKind::Read && route.has_revision() {
-        responses.insert("304".into(), json!({"description": "The caller has the answer already"}));
+        responses.insert("304".into(), json!({"description": "Not modified"}));
     }
-    let problem = refer("Problem");
+    let problem = schema_ref("Problem");
     let example = schemas.example(&problem);
     responses.insert(
         "default".into(),

@@ -1,4 +1,4 @@
-//! The named schemas: what `wire` says of its types, with their limits, examples and names for every body.
+//! Collects the schemas of the API types, and adds constraints, examples and wrapper schemas.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,20 +8,20 @@ use super::json::text;
 use super::{bodies, examples, limits};
 use crate::routes::route::{Batch, BodySchema, Route};
 
-/// By name.
+/// The component schemas of the OpenAPI document, by name.
 pub(super) struct Schemas(BTreeMap<String, Value>);
 
 impl Schemas {
     pub(super) fn of(routes: &[&Route]) -> Self {
-        let asked = named(routes.iter().filter_map(|route| route.request.as_ref()));
-        let mut answered = named(routes.iter().filter_map(|route| route.answer.as_ref()));
+        let requests = named(routes.iter().filter_map(|route| route.request.as_ref()));
+        let mut responses = named(routes.iter().filter_map(|route| route.response.as_ref()));
         for shape in
             [BodySchema::of::<wire::Problem>(Batch::No), BodySchema::of::<wire::DryRun>(Batch::No)]
         {
-            answered.extend(named([&shape].into_iter()));
+            responses.extend(named([&shape].into_iter()));
         }
-        let names: BTreeSet<String> = asked.keys().cloned().collect();
-        let mut schemas: BTreeMap<_, _> = answered.into_iter().chain(asked).collect();
+        let names: BTreeSet<String> = requests.keys().cloned().collect();
+        let mut schemas: BTreeMap<_, _> = responses.into_iter().chain(requests).collect();
         for (name, schema) in &mut schemas {
             finish(name, schema, names.contains(name));
         }
@@ -40,7 +40,7 @@ impl Schemas {
     }
 }
 
-/// Every type that these bodies need.
+/// The schemas of these bodies and of all types that they refer to.
 fn named<'a>(shapes: impl Iterator<Item = &'a BodySchema>) -> BTreeMap<String, Value> {
     let mut schemas = Vec::new();
     shapes.for_each(|shape| (shape.collect)(&mut schemas));
@@ -48,25 +48,25 @@ fn named<'a>(shapes: impl Iterator<Item = &'a BodySchema>) -> BTreeMap<String, V
     schemas.into_iter().map(|(name, schema)| (name, json(schema))).collect()
 }
 
-fn finish(name: &str, schema: &mut Value, is_asked: bool) {
-    extend(schema, limits::of_schema(name));
+fn finish(name: &str, schema: &mut Value, is_request: bool) {
+    extend(schema, limits::for_schema(name));
     let required: BTreeSet<String> =
         schema["required"].as_array().into_iter().flatten().map(|name| text(name).into()).collect();
     for part in parts(schema) {
         for (field, value) in part {
-            if !is_asked && !required.contains(field) {
+            if !is_request && !required.contains(field) {
                 never_null(value);
             }
             raise_description(value);
-            extend(value, limits::of_field(name, field));
-            extend(value, examples::of_field(name, field));
-            wide(value);
+            extend(value, limits::for_field(name, field));
+            extend(value, examples::for_field(name, field));
+            widen_integer(value);
         }
     }
-    wide(schema);
+    widen_integer(schema);
 }
 
-/// The properties of an object, and of the objects that it is put together of.
+/// The property maps of an object schema and of its `allOf` parts.
 fn parts(schema: &mut Value) -> Vec<&mut Map<String, Value>> {
     let Value::Object(fields) = schema else { return Vec::new() };
     let mut found = Vec::new();
@@ -80,7 +80,7 @@ fn parts(schema: &mut Value) -> Vec<&mut Map<String, Value>> {
     found
 }
 
-/// An answer leaves out what it does not know.
+/// Removes `null` from the type of a response field, because responses omit absent values.
 fn never_null(value: &mut Value) {
     if let Some(types) = value["type"].as_array() {
         let left: Vec<_> = types.iter().filter(|of| *of != "null").cloned().collect();
@@ -96,20 +96,20 @@ fn never_null(value: &mut Value) {
     }
 }
 
-/// What is said of a field that may be `null` stands at the field, and not at one of its forms.
+/// Moves the description of a nullable field from its `oneOf` alternative to the field itself.
 fn raise_description(value: &mut Value) {
     let forms = value.get_mut("oneOf").and_then(Value::as_array_mut);
-    let said = forms
+    let description = forms
         .into_iter()
         .flatten()
         .find_map(|form| form.as_object_mut().and_then(|form| form.remove("description")));
-    if let Some(said) = said {
-        value["description"] = said;
+    if let Some(description) = description {
+        value["description"] = description;
     }
 }
 
-/// Unsigned numbers of 32 bits do not fit into what OpenAPI calls `int32`.
-fn wide(value: &mut Value) {
+/// Widens `int32` to `int64`, because a `u32` does not fit into OpenAPI's signed `int32`.
+fn widen_integer(value: &mut Value) {
     if value["format"] == "int32" {
         value["format"] = json!("int64");
     }

@@ -1,4 +1,5 @@
-//! The document is what the router serves, what the types say, and what generators of clients can read.
+//! Tests that the OpenAPI document matches the router and the API types, and suits client
+//! generators.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +8,7 @@ use wire::Code;
 use super::json::text;
 use super::*;
 
-/// Every call of API.md that is not for a later issue.
+/// The method and path of every operation in the public API.
 const CONTRACT: &str = "
     GET /v1/sys/live  GET /v1/sys/ready  GET /v1/sys/settled  GET /v1/sys/health
     GET /v1/cluster  POST /v1/cluster/join-tokens  GET /v1/cluster/joins
@@ -70,7 +71,7 @@ const CONTRACT: &str = "
     POST /v1/namespaces  GET /v1/namespaces  GET /v1/namespaces/{ns}  PATCH /v1/namespaces/{ns}
     DELETE /v1/namespaces/{ns}  POST /v1/namespaces/{ns}/freeze  POST /v1/namespaces/{ns}/thaw";
 
-/// How the paths begin that every namespace has, and those among them that are the cluster's.
+/// The path prefixes that also exist under `/v1/namespaces/{ns}`. `SHARED` lists the exceptions.
 const NAMESPACED: &str = "keys decrypt random hash jwks backup-recipient audit/entries audit/tail
     tokens machines bindings policies explain who-can";
 const SHARED: [&str; 2] = ["GET /v1/audit/entries/{leaf}/proof", "GET /v1/policies/schema"];
@@ -155,7 +156,7 @@ fn walk(value: &Value, references: &mut Vec<String>, ids: &mut Vec<String>) {
                 match (name.as_str(), value.as_str()) {
                     ("$ref", Some(reference)) => references.push(reference.to_owned()),
                     ("operationId", Some(id)) => ids.push(id.to_owned()),
-                    // They name the ids of other operations.
+                    // Skip links, because their `operationId` refers to another operation.
                     ("links", _) => {}
                     _ => walk(value, references, ids),
                 }
@@ -170,7 +171,7 @@ fn walk(value: &Value, references: &mut Vec<String>, ids: &mut Vec<String>) {
     }
 }
 
-/// Every object in the document, with the way to it.
+/// Visits every JSON object in the document, with its path.
 fn visit(value: &Value, path: &str, see: &mut impl FnMut(&str, &Map<String, Value>)) {
     if let Value::Object(fields) = value {
         see(path, fields);
@@ -210,7 +211,7 @@ fn enumerations_are_the_words_of_the_api() {
     assert_eq!(words("Algorithm"), algorithms);
 }
 
-/// Generators make up names for what has none, and other ones with every change.
+/// Client generators invent names for unnamed schemas, and those names change between releases.
 #[test]
 fn every_body_has_a_name_and_an_example() {
     let mut bodies = 0;
@@ -256,14 +257,15 @@ fn requests_say_their_limits() {
     assert_eq!(schemas["Encrypt"]["properties"]["plaintext"]["maxLength"], 87_384);
 }
 
-/// Descriptions are for callers, and come from comments in the code.
+/// Descriptions come from doc comments, but API users read them, so they must contain no Rust
+/// syntax.
 #[test]
 fn no_description_speaks_of_the_code() {
     let mut texts = 0;
     visit(&parsed(), "", &mut |path, fields| {
         let Some(Value::String(text)) = fields.get("description") else { return };
         texts += 1;
-        // Callers write `Service::"a"` in policies.
+        // Allow `::` in Cedar entity references such as `Service::"a"`.
         let text = text.replace("::\"", "\"");
         for trace in ["[`", "::", "serde", "Clone", "/// ", "`POST ", "`GET ", "`PATCH "] {
             assert!(!text.contains(trace), "{path}: {trace:?} in {text:?}");
@@ -318,7 +320,7 @@ fn every_operation_has_a_known_tag_and_the_parameters_of_its_path() {
     }
 }
 
-/// It is compared between nodes and between releases.
+/// The document must be deterministic, because it is compared between nodes and between releases.
 #[test]
 fn the_members_of_every_object_are_sorted() {
     visit(&parsed(), "", &mut |path, fields| assert!(fields.keys().is_sorted(), "{path}"));

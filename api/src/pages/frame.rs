@@ -1,10 +1,10 @@
-//! What is around the content of every page.
+//! The HTML layout that all pages share.
 
 use super::html;
 
 pub(super) const STYLE: &str = include_str!("style.css");
 
-/// A whole page around its content, which is HTML already.
+/// Wraps `content`, which must already be escaped HTML, in a complete page.
 pub(super) fn page(title: &str, content: &str) -> String {
     let title = html::text(title);
     format!(

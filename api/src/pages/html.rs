@@ -1,8 +1,8 @@
-//! HTML of texts: everything is escaped, and of Markdown there is as much as our own texts use.
+//! Escapes text for HTML, and renders the small subset of Markdown that the API descriptions use.
 
 use std::fmt::Write as _;
 
-/// A text as it is.
+/// Escapes plain text for HTML.
 pub(super) fn text(text: &str) -> String {
     text.chars().fold(String::with_capacity(text.len()), |mut escaped, character| {
         match character {
@@ -17,7 +17,7 @@ pub(super) fn text(text: &str) -> String {
     })
 }
 
-/// A line of Markdown: `code` and **bold**.
+/// Renders one line of Markdown, with inline code and bold text.
 pub(super) fn line(markdown: &str) -> String {
     let mut html = String::new();
     for (at, part) in markdown.split('`').enumerate() {
@@ -33,7 +33,7 @@ pub(super) fn line(markdown: &str) -> String {
     html
 }
 
-/// Paragraphs and lists of Markdown.
+/// Renders Markdown paragraphs and bullet lists.
 pub(super) fn paragraphs(markdown: &str) -> String {
     let mut html = String::new();
     for block in markdown.split("\n\n").filter(|block| !block.trim().is_empty()) {

@@ -1,14 +1,15 @@
-//! A page for each code of a problem, where its `type` leads. The texts are those of the manual.
+//! One help page per error code, with text from the manual. A problem's `type` URI links to its
+//! page.
 
 use std::fmt::Write as _;
 
 use super::frame::page;
 use super::html;
 
-/// A table with a row for each code.
+/// The manual page that has a table with one row per error code.
 const MANUAL: &str = include_str!("../../../docs/reference/problems.md");
 
-/// A row of the manual.
+/// One row of the manual's table of error codes.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) struct Row {
     pub(super) code: &'static str,
@@ -28,14 +29,14 @@ pub(super) fn rows() -> impl Iterator<Item = Row> {
     })
 }
 
-/// Each page with its path.
+/// Returns the URL path and the HTML of each error code's page.
 pub(super) fn pages() -> impl Iterator<Item = (String, String)> {
     rows().map(|row| {
         let Row { code, status, title, reason, what_to_do } = row;
         let mut content = format!("<p><code>{code}</code>, HTTP status {status}</p>\n");
-        for (heading, says) in [("Reason", reason), ("What to do", what_to_do)] {
-            if !says.is_empty() {
-                let _ = writeln!(content, "<h2>{heading}</h2>\n<p>{}</p>", html::line(says));
+        for (heading, label) in [("Reason", reason), ("What to do", what_to_do)] {
+            if !label.is_empty() {
+                let _ = writeln!(content, "<h2>{heading}</h2>\n<p>{}</p>", html::line(label));
             }
         }
         if !matches!(code, "outcome_unknown" | "already_done" | "internal") {
@@ -55,7 +56,7 @@ pub(super) fn index() -> String {
     page("Problems", &(table + "</table>\n"))
 }
 
-/// Where the `type` of such a problem leads.
+/// The URL path of an error code's page, which is also the problem's `type`.
 fn path(code: &str) -> String {
     format!("/problems/{}", code.replace('_', "-"))
 }

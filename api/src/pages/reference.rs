@@ -1,7 +1,8 @@
-//! The reference of the API, as a page that is made of the `OpenAPI` document.
+//! Renders the OpenAPI document as the HTML API reference at `/docs`.
 
 use std::fmt::Write as _;
 
+use model_types::Action;
 use serde_json::Value;
 
 use super::frame::page;
@@ -9,51 +10,89 @@ use super::html::{paragraphs, text};
 
 const METHODS: [&str; 5] = ["get", "post", "put", "patch", "delete"];
 
-pub(super) fn page_of(document: &Value) -> String {
-    let mut content = paragraphs(says(document, "/info/description"));
-    content += "<p>The same for programs: <a href=\"/v1/openapi.json\">/v1/openapi.json</a>. The paths \
-                of keys, tokens, machines, bindings, policies and entries of the audit log are those of the \
-                namespace <code>default</code>. For another one, <code>/v1/namespaces/{ns}</code> stands in the \
-                place of <code>/v1</code>.</p>\n";
+/// The operations that the table of contents lists first.
+const COMMON_CALLS: [Action; 10] = [
+    Action::CreateKey,
+    Action::Encrypt,
+    Action::Decrypt,
+    Action::MakeDataKey,
+    Action::Sign,
+    Action::Verify,
+    Action::RotateKey,
+    Action::ListKeys,
+    Action::Login,
+    Action::CreateToken,
+];
+
+pub(super) fn render(document: &Value) -> String {
+    let mut content = paragraphs(string_at(document, "/info/description"));
+    content += "<p>This reference is also available as <a \
+         href=\"/v1/openapi.json\">/v1/openapi.json</a>. The paths for keys, tokens, machines, \
+         bindings, policies and audit entries refer to the namespace <code>default</code>. For \
+         another namespace, replace <code>/v1</code> with <code>/v1/namespaces/{ns}</code>.</p>\n";
+    content += &table_of_contents(document);
     for tag in document["tags"].as_array().into_iter().flatten() {
-        let name = says(tag, "/name");
-        let _ = writeln!(content, "<h2>{}</h2>", text(says(tag, "/description")));
+        let name = string_at(tag, "/name");
+        let _ = writeln!(
+            content,
+            "<h2 id=\"section-{name}\">{}</h2>",
+            text(string_at(tag, "/description"))
+        );
         for (path, method, operation) in operations(document) {
             if operation["tags"][0] == name {
-                content += &of_operation(path, method, operation);
+                content += &render_operation(path, method, operation);
             }
         }
     }
-    content += "<h2>Schemas</h2>\n";
+    content += "<h2 id=\"section-schemas\">Schemas</h2>\n";
     for (name, schema) in fields(&document["components"]["schemas"]) {
-        content += &of_schema(name, schema);
+        content += &render_schema(name, schema);
     }
     page("API reference", &content)
 }
 
-/// Without those that are there again for a namespace.
+fn table_of_contents(document: &Value) -> String {
+    let mut html = String::from("<h2>Contents</h2>\n<h3>Common calls</h3>\n<ul>\n");
+    for id in COMMON_CALLS.map(Action::as_str) {
+        if let Some((path, method, operation)) =
+            operations(document).find(|(.., operation)| operation["operationId"] == id)
+        {
+            let call = format!("<code>{} {}</code>", method.to_uppercase(), text(path));
+            let summary = text(string_at(operation, "/summary"));
+            let _ = writeln!(html, "<li><a href=\"#{id}\">{summary}</a>: {call}</li>");
+        }
+    }
+    html += "</ul>\n<h3>All calls</h3>\n<ul>\n";
+    for tag in document["tags"].as_array().into_iter().flatten() {
+        let (name, title) = (string_at(tag, "/name"), text(string_at(tag, "/description")));
+        let _ = writeln!(html, "<li><a href=\"#section-{name}\">{title}</a></li>");
+    }
+    html + "<li><a href=\"#section-schemas\">Schemas</a></li>\n</ul>\n"
+}
+
+/// Lists the path, method and definition of each operation, without the namespaced duplicates.
 fn operations(document: &Value) -> impl Iterator<Item = (&str, &str, &Value)> {
     let all = fields(&document["paths"]).flat_map(|(path, item)| {
         let of = move |method: &'static str| Some((path, method, item.get(method)?));
         METHODS.into_iter().filter_map(of)
     });
-    all.filter(|(.., operation)| !says(operation, "/operationId").ends_with("_in_namespace"))
+    all.filter(|(.., operation)| !string_at(operation, "/operationId").ends_with("_in_namespace"))
 }
 
-fn of_operation(path: &str, method: &str, operation: &Value) -> String {
-    let id = text(says(operation, "/operationId"));
+fn render_operation(path: &str, method: &str, operation: &Value) -> String {
+    let id = text(string_at(operation, "/operationId"));
     let (method, path) = (method.to_uppercase(), text(path));
-    let summary = text(says(operation, "/summary"));
+    let summary = text(string_at(operation, "/summary"));
     let mut html = format!(
         "<details id=\"{id}\"><summary><code>{method} {path}</code> {summary}</summary>\n{}",
-        paragraphs(says(operation, "/description")),
+        paragraphs(string_at(operation, "/description")),
     );
     let parameters = operation["parameters"].as_array().into_iter().flatten();
     let rows: String = parameters
         .map(|parameter| {
-            let place = says(parameter, "/in");
-            let said = says(parameter, "/description");
-            row(says(parameter, "/name"), place, &parameter["schema"], said)
+            let place = string_at(parameter, "/in");
+            let description = string_at(parameter, "/description");
+            row(string_at(parameter, "/name"), place, &parameter["schema"], description)
         })
         .collect();
     html += &table("Parameter", "In", &rows);
@@ -62,9 +101,9 @@ fn of_operation(path: &str, method: &str, operation: &Value) -> String {
     }
     for (status, response) in fields(&operation["responses"]) {
         if status != "default" {
-            let of_status = format!("Answer {status}");
+            let heading = format!("Response {status}");
             for content in fields(&response["content"]) {
-                html += &body(&of_status, content);
+                html += &body(&heading, content);
             }
         }
     }
@@ -81,11 +120,11 @@ fn body(heading: &str, (media_type, content): (&str, &Value)) -> String {
     html
 }
 
-fn of_schema(name: &str, schema: &Value) -> String {
+fn render_schema(name: &str, schema: &Value) -> String {
     let name = text(name);
     let mut html = format!(
         "<details id=\"schema-{name}\"><summary><code>{name}</code></summary>\n{}",
-        paragraphs(says(schema, "/description")),
+        paragraphs(string_at(schema, "/description")),
     );
     let mut rows = String::new();
     let parts = schema["allOf"].as_array().into_iter().flatten();
@@ -95,7 +134,7 @@ fn of_schema(name: &str, schema: &Value) -> String {
             let is_required =
                 required.is_some_and(|required| required.iter().any(|it| it == field));
             let needed = if is_required { "always" } else { "optional" };
-            rows += &row(field, needed, value, says(value, "/description"));
+            rows += &row(field, needed, value, string_at(value, "/description"));
         }
     }
     if rows.is_empty() {
@@ -112,17 +151,17 @@ fn table(first: &str, second: &str, rows: &str) -> String {
     format!("<table>\n<tr>{heads}</tr>\n{rows}</table>\n")
 }
 
-fn row(name: &str, second: &str, schema: &Value, said: &str) -> String {
+fn row(name: &str, second: &str, schema: &Value, description: &str) -> String {
     let (name, second) = (text(name), text(second));
-    let (kind, said) = (kind(schema), super::html::line(said));
+    let (kind, description) = (kind(schema), super::html::line(description));
     format!(
-        "<tr><td><code>{name}</code></td><td>{second}</td><td>{kind}</td><td>{said}</td></tr>\n"
+        "<tr><td><code>{name}</code></td><td>{second}</td><td>{kind}</td><td>{description}</td></tr>\n"
     )
 }
 
-/// The type of a value and its limits.
+/// Renders a schema's type and constraints as HTML.
 fn kind(schema: &Value) -> String {
-    if let Some(name) = says(schema, "/$ref").strip_prefix("#/components/schemas/") {
+    if let Some(name) = string_at(schema, "/$ref").strip_prefix("#/components/schemas/") {
         let name = text(name);
         return format!("<a href=\"#schema-{name}\">{name}</a>{}", limits(schema));
     }
@@ -148,7 +187,7 @@ fn limits(schema: &Value) -> String {
             words.iter().map(|word| word.as_str().map_or_else(|| word.to_string(), str::to_owned));
         limits.push(words.collect::<Vec<_>>().join(", "));
     }
-    for (keyword, says) in [
+    for (keyword, label) in [
         ("minimum", "from"),
         ("maximum", "to"),
         ("minItems", "from"),
@@ -158,7 +197,7 @@ fn limits(schema: &Value) -> String {
     ] {
         if let Some(limit) = schema.get(keyword) {
             let limit = limit.as_str().map_or_else(|| limit.to_string(), str::to_owned);
-            limits.push(format!("{says} {limit}"));
+            limits.push(format!("{label} {limit}"));
         }
     }
     if limits.is_empty() {
@@ -168,7 +207,7 @@ fn limits(schema: &Value) -> String {
     }
 }
 
-fn says<'a>(value: &'a Value, pointer: &str) -> &'a str {
+fn string_at<'a>(value: &'a Value, pointer: &str) -> &'a str {
     value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 

@@ -1,4 +1,4 @@
-//! What a browser gets, and what it is told not to load.
+//! Tests the content and the security headers of the HTML pages.
 
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
@@ -12,7 +12,7 @@ use super::*;
 use crate::frontend::RestFrontend;
 use crate::routes::table::RouteTable;
 
-async fn got(path: &str) -> (Response, String) {
+async fn get_page(path: &str) -> (Response, String) {
     let document = crate::openapi::document(crate::routes::table().routes.iter());
     let table = all(&document).fold(RouteTable::default(), RouteTable::page);
     let router = table.router(RestFrontend::new(MockCluster::new(Some(1)).gateway(1)));
@@ -27,7 +27,7 @@ async fn got(path: &str) -> (Response, String) {
 async fn every_problem_leads_to_its_page() {
     for &code in Code::ALL {
         let problem = wire::Problem::new(code);
-        let (response, page) = got(&problem.r#type).await;
+        let (response, page) = get_page(&problem.r#type).await;
         assert_eq!(response.status(), StatusCode::OK, "{code}");
         assert!(page.contains(&format!("<code>{code}</code>, HTTP status {}", code.status())));
         assert!(page.contains(&html::text(code.title())), "{code}");
@@ -40,7 +40,7 @@ async fn every_problem_leads_to_its_page() {
 #[tokio::test]
 async fn pages_load_nothing_and_run_nothing() {
     for path in ["/", "/docs", "/problems", "/problems/forbidden"] {
-        let (response, page) = got(path).await;
+        let (response, page) = get_page(path).await;
         let policy = response.headers()[CONTENT_SECURITY_POLICY].to_str().unwrap();
         let (_, style) = page.split_once("<style>").unwrap();
         let (style, _) = style.split_once("</style>").unwrap();
@@ -61,7 +61,7 @@ async fn pages_load_nothing_and_run_nothing() {
 
 #[tokio::test]
 async fn the_reference_has_every_operation_and_every_schema() {
-    let (_, page) = got("/docs").await;
+    let (_, page) = get_page("/docs").await;
     for route in crate::routes::table().routes {
         let heading = format!(
             "<details id=\"{}\"><summary><code>{} {}</code>",
@@ -73,4 +73,12 @@ async fn the_reference_has_every_operation_and_every_schema() {
     for target in links {
         assert!(page.contains(&format!("id=\"{target}\"")), "#{target} leads nowhere");
     }
+}
+
+#[tokio::test]
+async fn the_reference_starts_with_links_to_common_calls() {
+    let (_, page) = get_page("/docs").await;
+    let position = |text| page.find(text).unwrap();
+    assert!(position("href=\"#encrypt\"") < position("href=\"#section-keys\""));
+    assert!(position("href=\"#section-schemas\"") < position("<details"));
 }

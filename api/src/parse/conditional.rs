@@ -1,7 +1,7 @@
-//! Conditional requests (RFC 9110, section 13): a client names the revisions that it has seen.
+//! Conditional requests (RFC 9110, section 13), whose ETags are revision numbers.
 //!
-//! The conditions of a change go with it to the leader, where nothing comes between comparing and changing.
-//! That of a read is compared with its answer.
+//! The precondition of a change is sent to the leader, which checks it atomically with the change.
+//! The precondition of a read is checked against the response.
 
 use axum::http::header::{HeaderName, IF_MATCH, IF_NONE_MATCH};
 use axum::http::{HeaderMap, Method, StatusCode};
@@ -15,15 +15,16 @@ use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 use crate::routes::route::Route;
 
-/// The revision of what is not there.
+/// The revision that represents a resource that does not exist.
 const ABSENT: Revision = Revision(0);
 
-/// The revisions that a change is meant for.
+/// Parses `If-Match` and `If-None-Match` into the precondition of a change.
 pub(crate) fn for_change(headers: &HeaderMap, route: &Route) -> Result<Precondition, ApiError> {
-    let revisions = |tags: Vec<Tag>| tags.into_iter().filter_map(|tag| tag.revision).map(Revision);
-    let any_of = match Tags::of(headers, &IF_MATCH)? {
-        None | Some(Tags::Any) => None,
-        Some(Tags::These(mut tags)) => {
+    let revisions =
+        |tags: Vec<EntityTag>| tags.into_iter().filter_map(|tag| tag.revision).map(Revision);
+    let any_of = match EntityTags::of(headers, &IF_MATCH)? {
+        None | Some(EntityTags::Any) => None,
+        Some(EntityTags::List(mut tags)) => {
             tags.retain(|tag| !tag.is_weak);
             Some(revisions(tags).collect())
         }
@@ -32,24 +33,27 @@ pub(crate) fn for_change(headers: &HeaderMap, route: &Route) -> Result<Precondit
     if !(route.changes() && route.has_revision()) {
         return Ok(condition);
     }
-    let mut condition = match Tags::of(headers, &IF_NONE_MATCH)? {
+    let mut condition = match EntityTags::of(headers, &IF_NONE_MATCH)? {
         None => condition,
-        // A `PUT` creates what is absent. To any other change of it the answer is 404.
-        Some(Tags::Any) => Precondition::never(),
-        Some(Tags::These(tags)) => Precondition { none_of: revisions(tags).collect(), ..condition },
+        // `If-None-Match: *` fails for any existing resource. A missing one is created by `PUT`,
+        // and is a 404 for other methods.
+        Some(EntityTags::Any) => Precondition::never(),
+        Some(EntityTags::List(tags)) => {
+            Precondition { none_of: revisions(tags).collect(), ..condition }
+        }
     };
     if route.method == Method::PUT && headers.contains_key(IF_MATCH) {
-        // Whatever it names, it is not meant to create anything.
+        // A `PUT` with `If-Match` must never create the resource.
         condition.none_of.push(ABSENT);
     }
     Ok(condition)
 }
 
-/// The conditions of a read.
+/// The `If-Match` and `If-None-Match` headers of a read.
 #[derive(Debug, Default)]
 pub(crate) struct Conditions {
-    matches: Option<Tags>,
-    none_matches: Option<Tags>,
+    matches: Option<EntityTags>,
+    none_matches: Option<EntityTags>,
 }
 
 impl Conditions {
@@ -57,16 +61,17 @@ impl Conditions {
         if !matches!(*method, Method::GET | Method::HEAD) {
             return Ok(Self::default());
         }
-        let matches = Tags::of(headers, &IF_MATCH)?;
-        Ok(Self { matches, none_matches: Tags::of(headers, &IF_NONE_MATCH)? })
+        let matches = EntityTags::of(headers, &IF_MATCH)?;
+        Ok(Self { matches, none_matches: EntityTags::of(headers, &IF_NONE_MATCH)? })
     }
 
-    /// The answer, or that its reader has it already. Only an answer that would be good is compared.
+    /// Turns a 200 response into 304 or 412 if the conditions require it. Other responses are
+    /// unchanged.
     pub(crate) fn settle(self, reply: Reply) -> HandlerResult {
         if reply.status != StatusCode::OK {
             return Ok(reply);
         }
-        let has = |tags: Tags, weakly| tags.has(reply.revision, weakly);
+        let has = |tags: EntityTags, weakly| tags.has(reply.revision, weakly);
         if self.matches.is_some_and(|tags| !has(tags, false)) {
             return Err(Problem::new(Code::RevisionMismatch).into());
         }
@@ -77,23 +82,24 @@ impl Conditions {
     }
 }
 
-/// What a condition names.
+/// The value of an `If-Match` or `If-None-Match` header.
 #[derive(Debug, Eq, PartialEq)]
-enum Tags {
-    /// `*`: whatever there is.
+enum EntityTags {
+    /// `*`, which matches any existing resource.
     Any,
-    These(Vec<Tag>),
+    List(Vec<EntityTag>),
 }
 
 #[derive(Debug, Eq, PartialEq)]
-struct Tag {
+struct EntityTag {
     is_weak: bool,
-    /// Nothing where the tag can not be one of ours.
+    /// The revision in the ETag, or `None` if this server cannot have issued the tag.
     revision: Option<u64>,
 }
 
-impl Tags {
-    /// Several headers of one name are one list, but a change is meant for what one of them says.
+impl EntityTags {
+    /// Parses a conditional header. Repeated headers form one list, but differing `If-Match`
+    /// headers are rejected as ambiguous.
     fn of(headers: &HeaderMap, name: &HeaderName) -> Result<Option<Self>, ApiError> {
         if *name == IF_MATCH {
             only(headers, name)?;
@@ -102,8 +108,9 @@ impl Tags {
         if values.peek().is_none() {
             return Ok(None);
         }
-        let wrong =
-            || ApiError::malformed(format!("`{}` is ETags such as \"17\", or `*`", title(name)));
+        let wrong = || {
+            ApiError::malformed(format!("`{}` must be ETags such as \"17\", or `*`", title(name)))
+        };
         let mut tags = Vec::new();
         for value in values {
             if value.as_bytes().trim_ascii() == b"*" {
@@ -111,13 +118,13 @@ impl Tags {
             }
             tags.extend(list(value.as_bytes()).ok_or_else(wrong)?);
         }
-        if tags.is_empty() { Err(wrong()) } else { Ok(Some(Self::These(tags))) }
+        if tags.is_empty() { Err(wrong()) } else { Ok(Some(Self::List(tags))) }
     }
 
     fn has(&self, revision: Option<u64>, weakly: bool) -> bool {
         match self {
             Self::Any => true,
-            Self::These(tags) => tags.iter().any(|tag| {
+            Self::List(tags) => tags.iter().any(|tag| {
                 revision.is_some() && tag.revision == revision && (weakly || !tag.is_weak)
             }),
         }
@@ -128,8 +135,8 @@ fn title(name: &HeaderName) -> &'static str {
     if *name == IF_MATCH { "If-Match" } else { "If-None-Match" }
 }
 
-/// `"1", W/"2"`; places in the list may be empty.
-fn list(mut text: &[u8]) -> Option<Vec<Tag>> {
+/// Parses an ETag list such as `"1", W/"2"`. Empty elements are allowed.
+fn list(mut text: &[u8]) -> Option<Vec<EntityTag>> {
     let mut tags = Vec::new();
     loop {
         text = text.trim_ascii_start();
@@ -151,11 +158,11 @@ fn list(mut text: &[u8]) -> Option<Vec<Tag>> {
         if !text.is_empty() && !text.starts_with(b",") {
             return None;
         }
-        tags.push(Tag { is_weak, revision: revision(tag) });
+        tags.push(EntityTag { is_weak, revision: revision(tag) });
     }
 }
 
-/// Tags are compared as texts: `017` is not `17`.
+/// Parses an ETag as a revision. ETags are compared as text, so `017` does not match revision 17.
 fn revision(tag: &[u8]) -> Option<u64> {
     let text = std::str::from_utf8(tag).ok()?;
     text.parse().ok().filter(|revision: &u64| revision.to_string() == text)
@@ -167,7 +174,7 @@ mod tests {
     use model_types::Action;
 
     use super::*;
-    use crate::problem::told;
+    use crate::problem::status_and_detail;
     use crate::routes::route::{get, patch, post, put};
 
     fn headers(name: &HeaderName, values: &[&'static str]) -> HeaderMap {
@@ -197,9 +204,9 @@ mod tests {
             assert_eq!(expected(values).unwrap(), condition, "{values:?}");
         }
         for bad in ["17", "\"17", "\"17\" \"18\"", "", ",", "w/\"17\"", "\"1 7\""] {
-            assert_eq!(told(expected(&[bad]).unwrap_err()).0, 400, "{bad}");
+            assert_eq!(status_and_detail(expected(&[bad]).unwrap_err()).0, 400, "{bad}");
         }
-        assert_eq!(told(expected(&["\"3\"", "\"17\""]).unwrap_err()).0, 400);
+        assert_eq!(status_and_detail(expected(&["\"3\"", "\"17\""]).unwrap_err()).0, 400);
     }
 
     #[test]
@@ -245,7 +252,9 @@ mod tests {
         let route = get("/v1/keys/{name}", Action::ShowKey, "X");
         let read = |name, value, reply: Reply| {
             let conditions = Conditions::of(&route.method, &headers(&name, &[value])).unwrap();
-            conditions.settle(reply).map_or_else(|error| told(error).0, |it| it.status.as_u16())
+            conditions
+                .settle(reply)
+                .map_or_else(|error| status_and_detail(error).0, |it| it.status.as_u16())
         };
         let key = || Reply::document(b"{}"[..].into()).at(17);
         for (name, value, status) in [

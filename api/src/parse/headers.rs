@@ -1,4 +1,4 @@
-//! What the headers of a request say.
+//! Parses the credential, idempotency and content headers of a request.
 
 use axum::http::header::{CONTENT_ENCODING, CONTENT_TYPE};
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method};
@@ -12,7 +12,7 @@ use crate::parse::unique_header::only;
 use crate::problem::{ApiError, Problem};
 use crate::routes::route::Route;
 
-/// The longest `Idempotency-Key`.
+/// The maximum length of an `Idempotency-Key` header.
 const IDEMPOTENCY_KEY_MAX: usize = 255;
 
 /// The headers that make a change conditional or idempotent.
@@ -43,7 +43,7 @@ pub(crate) fn credential(
         _ => b"",
     };
     if token.is_empty() {
-        let detail = "`Authorization` is `Bearer <token>`";
+        let detail = "`Authorization` must be `Bearer <token>`";
         return Err(Problem::because(Code::Unauthenticated, detail).into());
     }
     Ok(Credential::new(Some(token), certificates))
@@ -54,14 +54,14 @@ fn idempotency_key(value: &HeaderValue) -> Result<String, ApiError> {
     match text {
         Some(text) if text.len() <= IDEMPOTENCY_KEY_MAX => Ok(text.to_owned()),
         Some(text) => Err(ApiError::invalid(format!(
-            "`Idempotency-Key` has at most {IDEMPOTENCY_KEY_MAX} characters, got {}",
+            "`Idempotency-Key` must have at most {IDEMPOTENCY_KEY_MAX} characters, got {}",
             text.len()
         ))),
-        None => Err(ApiError::malformed("`Idempotency-Key` is visible ASCII")),
+        None => Err(ApiError::malformed("`Idempotency-Key` must be visible ASCII")),
     }
 }
 
-/// The media type and the coding of a body, when there is one.
+/// Checks that a non-empty body is declared as uncompressed JSON.
 pub(crate) fn check_content(
     method: &Method,
     headers: &HeaderMap,
@@ -74,19 +74,20 @@ pub(crate) fn check_content(
     let codings = codings.flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
     let mut codings = codings.map(<[u8]>::trim_ascii).filter(|coding| !coding.is_empty());
     if codings.any(|coding| !coding.eq_ignore_ascii_case(b"identity")) {
-        return Err(Problem::coded().into());
+        return Err(Problem::unsupported_encoding().into());
     }
     let value = headers.get(CONTENT_TYPE).map_or(&b""[..], HeaderValue::as_bytes);
     let mut parts = value.split(|byte| *byte == b';').map(<[u8]>::trim_ascii);
     let essence = parts.next().unwrap_or_default();
     let is_patch = method == Method::PATCH && essence.eq_ignore_ascii_case(MERGE_PATCH.as_bytes());
     if !essence.eq_ignore_ascii_case(b"application/json") && !is_patch {
-        let detail = "a body has the header `Content-Type: application/json`";
+        let detail = "a request with a body must have `Content-Type: application/json`";
         return Err(Problem::because(Code::UnsupportedMediaType, detail).into());
     }
-    // JSON is UTF-8 (RFC 8259); where a body is, it is no matter what its sender calls it.
+    // JSON must be UTF-8 (RFC 8259). A body that is valid UTF-8 is accepted with any declared
+    // charset.
     if parts.any(is_other_charset) && std::str::from_utf8(body).is_err() {
-        return Err(Problem::because(Code::UnsupportedMediaType, "JSON is in UTF-8").into());
+        return Err(Problem::because(Code::UnsupportedMediaType, "JSON must be in UTF-8").into());
     }
     Ok(())
 }
@@ -106,7 +107,7 @@ mod tests {
     use axum::http::header::AUTHORIZATION;
 
     use super::*;
-    use crate::problem::told;
+    use crate::problem::status_and_detail;
 
     fn header(text: &'static str) -> HeaderValue {
         HeaderValue::from_static(text)
@@ -120,15 +121,19 @@ mod tests {
             assert_eq!(bearer(good).unwrap(), text, "{good}");
         }
         for bad in ["Bearer", "Bearer ", "Basic dDp0", "t0ken", ""] {
-            assert_eq!(told(bearer(bad).unwrap_err()).0, 401, "{bad}");
+            assert_eq!(status_and_detail(bearer(bad).unwrap_err()).0, 401, "{bad}");
         }
         let chain = [b"der".to_vec()];
         let shown = Credential::Certificates(chain.to_vec());
         assert_eq!(credential(None, &chain).unwrap(), shown);
         assert_eq!(credential(None, &[]).unwrap(), Credential::None);
-        // Whoever names a credential never acts under that of the connection.
+        // With an `Authorization` header, even an invalid one, the client certificate is never
+        // used.
         assert_eq!(credential(Some(&header("Bearer t0ken")), &chain).unwrap(), text);
-        assert_eq!(told(credential(Some(&header("Basic dDp0")), &chain).unwrap_err()).0, 401);
+        assert_eq!(
+            status_and_detail(credential(Some(&header("Basic dDp0")), &chain).unwrap_err()).0,
+            401
+        );
     }
 
     #[test]
@@ -138,7 +143,7 @@ mod tests {
                 values.iter().map(|value| (AUTHORIZATION, header(value))).collect();
             match only(&headers, &AUTHORIZATION) {
                 Ok(value) => Ok(value.cloned()),
-                Err(error) => Err(told(error)),
+                Err(error) => Err(status_and_detail(error)),
             }
         };
         assert_eq!(of(&[]).unwrap(), None);
@@ -152,9 +157,9 @@ mod tests {
         let long = HeaderValue::try_from("k".repeat(255)).unwrap();
         assert_eq!(idempotency_key(&long).unwrap().len(), 255);
         let longer = HeaderValue::try_from("k".repeat(256)).unwrap();
-        let (status, detail) = told(idempotency_key(&longer).unwrap_err());
+        let (status, detail) = status_and_detail(idempotency_key(&longer).unwrap_err());
         assert!(status == 422 && detail.contains("255") && detail.contains("256"), "{detail}");
-        assert_eq!(told(idempotency_key(&header("")).unwrap_err()).0, 400);
+        assert_eq!(status_and_detail(idempotency_key(&header("")).unwrap_err()).0, 400);
     }
 
     #[test]

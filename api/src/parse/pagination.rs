@@ -1,4 +1,4 @@
-//! Pages of lists: `page_size` and `page_token`.
+//! Parses the `page_size` and `page_token` parameters of list requests.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,17 +10,20 @@ use crate::problem::ApiError;
 use crate::routes::route::Parameter;
 
 pub(crate) const SIZE: Parameter =
-    Parameter { name: "page_size", words: &[], describe: "1 to 1000; 100 when absent" };
-pub(crate) const TOKEN: Parameter =
-    Parameter { name: "page_token", words: &[], describe: "`next_page_token` of the page before" };
+    Parameter { name: "page_size", words: &[], describe: "1 to 1000; the default is 100" };
+pub(crate) const TOKEN: Parameter = Parameter {
+    name: "page_token",
+    words: &[],
+    describe: "The `next_page_token` of the previous page",
+};
 
 pub(crate) fn page(call: &RestRequest) -> Result<Page, ApiError> {
     let size = call.parameter(SIZE.name).map_or(Ok(PAGE_SIZE_DEFAULT as usize), size)?;
-    let after = call.parameter(TOKEN.name).map(open).transpose()?;
+    let after = call.parameter(TOKEN.name).map(decode_token).transpose()?;
     Ok(Page { size, after })
 }
 
-/// The token that `open` reads: what comes last on this page, in a form nobody takes for a name.
+/// Encodes the last entry of a page as an opaque page token.
 pub(crate) fn token(last: Option<String>) -> Option<String> {
     last.map(|last| URL_SAFE_NO_PAD.encode(last))
 }
@@ -30,17 +33,17 @@ fn size(text: &str) -> Result<usize, ApiError> {
     match number::<usize>(text) {
         Some(size) if (1..=max).contains(&size) => Ok(size),
         Some(size) => {
-            Err(ApiError::invalid(format!("`page_size` is {size}, allowed are 1 to {max}")))
+            Err(ApiError::invalid(format!("`page_size` is {size}, but must be 1 to {max}")))
         }
-        None => Err(ApiError::malformed("`page_size` is a number")),
+        None => Err(ApiError::malformed("`page_size` must be a number")),
     }
 }
 
-fn open(token: &str) -> Result<String, ApiError> {
+fn decode_token(token: &str) -> Result<String, ApiError> {
     let bytes = URL_SAFE_NO_PAD.decode(token).ok();
-    bytes
-        .and_then(|bytes| String::from_utf8(bytes).ok())
-        .ok_or_else(|| ApiError::malformed("`page_token` is not one that this list gave"))
+    bytes.and_then(|bytes| String::from_utf8(bytes).ok()).ok_or_else(|| {
+        ApiError::malformed("`page_token` must be a `next_page_token` from this list")
+    })
 }
 
 #[cfg(test)]
@@ -50,8 +53,8 @@ mod tests {
     #[test]
     fn tokens_round_trip() {
         let given = token(Some("payments.card-pan_v2".to_owned())).unwrap();
-        assert_eq!(open(&given).unwrap(), "payments.card-pan_v2");
-        assert!(open("***").is_err());
+        assert_eq!(decode_token(&given).unwrap(), "payments.card-pan_v2");
+        assert!(decode_token("***").is_err());
         assert_eq!(token(None), None);
     }
 

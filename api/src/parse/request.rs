@@ -1,7 +1,7 @@
-//! One request as its handler sees it.
+//! Gives handlers typed access to the path, query and body of a request.
 //!
-//! Whoever is asked here answers with a name: which parameter or field is wrong, and what it should have
-//! been. Values are never echoed, as any of them may be a secret in the wrong place.
+//! Errors name the invalid parameter or field and say what is expected. They never repeat the
+//! value, which could be a misplaced secret.
 
 use std::str::FromStr;
 
@@ -18,20 +18,20 @@ use wire::body::{self, Malformed};
 
 use crate::parse::headers::ChangeHeaders;
 use crate::problem::{ApiError, Problem};
-use crate::routes::route::{FIXED_ENDS, Route};
+use crate::routes::route::{LITERAL_SEGMENTS, Route};
 
-/// One request.
+/// An admitted REST request, as its handler receives it.
 #[derive(Debug)]
 pub(crate) struct RestRequest {
-    /// What the edge takes to the leader, with what is asked.
+    /// The proof of admission that the dispatcher demands, with the request's metadata.
     pub(crate) request: AdmittedRequest,
     body: Bytes,
     path: Pairs,
     query: Pairs,
-    is_of_cluster: bool,
+    is_cluster_path: bool,
 }
 
-/// Names and values, few enough to be searched one by one.
+/// Parameter names and values. There are few, so a linear search is enough.
 pub(crate) type Pairs = Vec<(String, String)>;
 
 impl RestRequest {
@@ -43,11 +43,11 @@ impl RestRequest {
         query: Option<&str>,
         body: Bytes,
     ) -> Result<Self, ApiError> {
-        complete(route, &mut path);
+        restore_literal_parameter(route, &mut path);
         let query = parse_query(route, query)?;
         let changes = route.changes();
         if headers.precondition.any_of.is_some() && changes && !route.has_revision() {
-            // Nothing here carries an ETag, so none can match.
+            // This route's resource has no ETag, so `If-Match` can never match.
             return Err(Problem::new(Code::RevisionMismatch).into());
         }
         let has_parameter = |name, value| query.iter().any(|(n, v)| n == name && v == value);
@@ -63,25 +63,25 @@ impl RestRequest {
             }),
             stale: has_parameter("consistency", "stale"),
         });
-        let is_of_cluster = route.path.starts_with("/v1/cluster/");
-        Ok(Self { request, body, path, query, is_of_cluster })
+        let is_cluster_path = route.path.starts_with("/v1/cluster/");
+        Ok(Self { request, body, path, query, is_cluster_path })
     }
 
     pub(crate) fn key_name(&self) -> Result<KeyName, ApiError> {
         key_name(self.segment("name"))
     }
 
-    /// The name of an issuer, a machine or a policy in the path.
+    /// Parses a path parameter as the name of an issuer, a machine or a policy.
     pub(crate) fn name_of(&self, segment: &str) -> Result<Name, ApiError> {
         Name::new(self.segment(segment))
             .map_err(|why| ApiError::invalid(format!("`{segment}` in the path {why}")))
     }
 
-    /// Where the bindings or policies of its path stand.
+    /// The scope (cluster, namespace or key) of the bindings or policies that the path refers to.
     pub(crate) fn place(&self) -> Result<Place, ApiError> {
         match find(&self.path, "name") {
             Some(name) => key_name(name).map(Place::Key),
-            None if self.is_of_cluster => Ok(Place::Cluster),
+            None if self.is_cluster_path => Ok(Place::Cluster),
             None => Ok(Place::Namespace),
         }
     }
@@ -93,17 +93,17 @@ impl RestRequest {
     pub(crate) fn version(&self) -> Result<Version, ApiError> {
         match number(self.segment("version")) {
             Some(version) if version > 0 => Ok(Version(version)),
-            _ => Err(ApiError::malformed("`version` in the path is a number from 1")),
+            _ => Err(ApiError::malformed("`version` in the path must be a positive integer")),
         }
     }
 
     pub(crate) fn node_id(&self) -> Result<NodeId, ApiError> {
         let id = number(self.segment("id")).map(NodeId);
-        id.ok_or_else(|| ApiError::malformed("`id` in the path is the number of a node"))
+        id.ok_or_else(|| ApiError::malformed("`id` in the path must be a numeric node id"))
     }
 
     pub(crate) fn token_id(&self) -> Result<TokenId, ApiError> {
-        // Ids are 32 hexadecimal digits; anything else is the id of nothing.
+        // No token can have a malformed id, so report it as not found.
         TokenId::parse(self.segment("id")).ok_or_else(|| ApiError::not_found("no such token"))
     }
 
@@ -115,35 +115,36 @@ impl RestRequest {
         find(&self.path, name).unwrap_or_default()
     }
 
-    /// A parameter of the query string.
+    /// Returns the value of a query parameter.
     pub(crate) fn parameter(&self, name: &str) -> Option<&str> {
         find(&self.query, name)
     }
 
-    /// The body, which has to be there.
+    /// Parses the required JSON body.
     pub(crate) fn json<T: DeserializeOwned>(&self) -> Result<T, ApiError> {
         Ok(body::parse(&self.body)?)
     }
 
-    /// A body with one item or many.
+    /// Parses a JSON body that holds one item or a batch.
     pub(crate) fn items<T: DeserializeOwned>(
         &self,
     ) -> Result<wire::Input<Result<T, Malformed>>, ApiError> {
         Ok(body::parse_items(&self.body)?)
     }
 
-    /// The body, or what its absence stands for.
+    /// Parses the JSON body, or returns the default if the body is empty.
     pub(crate) fn json_or_default<T: DeserializeOwned + Default>(&self) -> Result<T, ApiError> {
         if self.body.is_empty() { Ok(T::default()) } else { self.json() }
     }
 
-    /// Refuses a body that says anything.
+    /// Fails unless the body is empty or `{}`.
     pub(crate) fn no_body(&self) -> Result<(), ApiError> {
-        self.json_or_default::<Nothing>().map(drop)
+        self.json_or_default::<EmptyBody>().map(drop)
     }
 }
 
-/// Digits only: `parse` also takes a `+`, and whoever looked at the request before may not.
+/// Parses a number that has only digits. `str::parse` also accepts `+`, which a filtering proxy
+/// might interpret differently.
 pub(crate) fn number<T: FromStr>(text: &str) -> Option<T> {
     text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok())?
 }
@@ -154,13 +155,14 @@ pub(crate) fn key_name(text: &str) -> Result<KeyName, ApiError> {
 
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Nothing {}
+struct EmptyBody {}
 
-/// Gives a path with a fixed end the parameter that stands there.
-fn complete(route: &Route, path: &mut Pairs) {
+/// Restores the last path parameter when the router matched it as a literal, as for a key named
+/// `restore`.
+fn restore_literal_parameter(route: &Route, path: &mut Pairs) {
     let last =
         route.path.strip_suffix('}').and_then(|rest| rest.rsplit_once('{')).map(|(_, name)| name);
-    for (name, end) in FIXED_ENDS {
+    for (name, end) in LITERAL_SEGMENTS {
         if last == Some(name) && find(path, name).is_none() {
             path.push((name.into(), end.into()));
         }
@@ -170,12 +172,12 @@ fn complete(route: &Route, path: &mut Pairs) {
 pub(crate) fn namespace(path: &Pairs) -> Result<Namespace, ApiError> {
     let named = find(path, "ns").map(Namespace::new).transpose();
     Ok(named
-        .map_err(|_| ApiError::not_found("no namespace can have such a name"))?
+        .map_err(|_| ApiError::not_found("the namespace name in the path is not valid"))?
         .unwrap_or_default())
 }
 
-/// Parameters that the route does not know are refused by name: a misspelt `dry_run` must not do
-/// what it was meant only to try.
+/// Parses the query string and rejects unknown parameters, so that a misspelt `dry_run` cannot
+/// execute the request for real.
 fn parse_query(route: &Route, query: Option<&str>) -> Result<Pairs, ApiError> {
     let Some(query) = query.filter(|query| !query.is_empty()) else { return Ok(Pairs::new()) };
     let uri: Uri = format!("/?{query}").parse().expect("it was the query of a URI");
@@ -190,7 +192,7 @@ fn parse_query(route: &Route, query: Option<&str>) -> Result<Pairs, ApiError> {
             return Err(ApiError::malformed(format!("unknown query parameter `{name}`")));
         };
         if pairs[..at].iter().any(|(earlier, _)| earlier == name) {
-            return Err(ApiError::malformed(format!("query parameter `{name}` stands twice")));
+            return Err(ApiError::malformed(format!("query parameter `{name}` appears twice")));
         }
         let words = parameter.words;
         if !words.is_empty() && !words.contains(&value.as_str()) {
@@ -201,11 +203,11 @@ fn parse_query(route: &Route, query: Option<&str>) -> Result<Pairs, ApiError> {
     Ok(pairs)
 }
 
-/// What makes two requests under one idempotency key the same request. `If-Match` is not in it: a
-/// repeat is looked up before it is compared.
+/// Hashes the parts that must be equal when an idempotency key is reused. `If-Match` is left out,
+/// because a replay is detected before the precondition is checked.
 fn fingerprint(route: &Route, path: &Pairs, query: &Pairs, body: &[u8]) -> [u8; 32] {
-    // `/v1/keys` and `/v1/namespaces/default/keys` are one place. The two paths of tokens bind roles to different
-    // scopes.
+    // Ignore the namespace, because `/v1/keys` and `/v1/namespaces/default/keys` are equivalent.
+    // Token creation is the exception: its two paths bind roles to different scopes.
     let counts = |name: &str| name != "ns" || route.action == Action::CreateToken;
     let parameters = path.iter().filter(|(name, _)| counts(name)).chain(query);
     gateway::idempotency_fingerprint(
@@ -222,13 +224,14 @@ fn find<'a>(pairs: &'a [(String, String)], name: &str) -> Option<&'a str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::problem::told;
+    use crate::problem::status_and_detail;
     use crate::routes::route::{self, Parameter};
 
     #[test]
     fn a_body_that_may_be_absent() {
-        assert!(body::parse::<Nothing>(b"{}").is_ok());
-        let (status, detail) = told(body::parse::<Nothing>(b"{\"x\":1}").err().unwrap().into());
+        assert!(body::parse::<EmptyBody>(b"{}").is_ok());
+        let (status, detail) =
+            status_and_detail(body::parse::<EmptyBody>(b"{\"x\":1}").err().unwrap().into());
         assert!(status == 400 && detail.contains("`x`"), "{status}: {detail}");
     }
 
@@ -246,7 +249,7 @@ mod tests {
             ("consistency=eventual", "stale"),
             ("dry_run=true", "`dry_run`"),
         ] {
-            let (status, detail) = told(parse(query).unwrap_err());
+            let (status, detail) = status_and_detail(parse(query).unwrap_err());
             assert!(status == 400 && detail.contains(expected), "{query}: {detail}");
         }
         let route = route::post("/v1/x", Action::RotateKey, "X");
@@ -285,7 +288,7 @@ mod tests {
         assert_eq!(namespace(&pair("default")).unwrap(), Namespace::default());
         assert_eq!(namespace(&pair("other")).unwrap(), "other");
         for other in ["_system", "Other", "a\0b", "a/b", "", &"a".repeat(64)] {
-            assert_eq!(told(namespace(&pair(other)).unwrap_err()).0, 404, "{other}");
+            assert_eq!(status_and_detail(namespace(&pair(other)).unwrap_err()).0, 404, "{other}");
         }
     }
 }

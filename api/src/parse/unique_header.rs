@@ -1,10 +1,10 @@
-//! Headers that a request has once.
+//! Reads headers that must have only one value.
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue};
 
 use crate::problem::ApiError;
 
-/// The value of a header. Of two that differ nobody can know which one was meant.
+/// Returns the value of a header, and rejects the request as ambiguous if it has differing values.
 pub(crate) fn only<'a>(
     headers: &'a HeaderMap,
     name: &HeaderName,

@@ -34,11 +34,11 @@ fn every_error_has_its_line() {
         let reply = ApiError::from(error).reply("r-1");
         assert_eq!(reply.status.as_u16(), status, "{shown}");
         assert_eq!(reply.retry_after.is_some(), matches!(status, 429 | 503), "{shown}");
-        let told: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
-        assert_eq!(told["code"], code.as_str());
-        assert_eq!(told["status"], status);
-        assert_eq!(told["request_id"], "r-1");
-        assert!(!told.to_string().contains("CKR_"), "{told}");
+        let body: serde_json::Value = serde_json::from_slice(&reply.body).unwrap();
+        assert_eq!(body["code"], code.as_str());
+        assert_eq!(body["status"], status);
+        assert_eq!(body["request_id"], "r-1");
+        assert!(!body.to_string().contains("CKR_"), "{body}");
     }
 }
 
@@ -67,12 +67,15 @@ fn whoever_may_not_is_told_who_may() {
         ),
         (Action::ExportKey, format!("`export_key` is in no role: {policy}")),
     ] {
-        assert_eq!(told(ApiError::from(Error::Forbidden).of(action)), (403, expected));
+        assert_eq!(status_and_detail(ApiError::from(Error::Forbidden).of(action)), (403, expected));
     }
     let other = ApiError::from(Error::NotFound("the key a".into())).of(Action::ShowKey);
-    assert_eq!(told(other), (404, "the key a does not exist".to_owned()));
+    assert_eq!(status_and_detail(other), (404, "the key a does not exist".to_owned()));
     let few = ApiError::from(Error::TooFewSigners { expected: 2, found: 1 });
-    assert_eq!(told(few), (422, "1 of the operators signed the statement, 2 must".to_owned()));
+    assert_eq!(
+        status_and_detail(few),
+        (422, "1 of the operators signed the statement, 2 must".to_owned())
+    );
 }
 
 #[test]
@@ -80,27 +83,31 @@ fn already_done_says_what_was_made() {
     let ApiError::Problem(problem) = ApiError::from(Error::AlreadyDone { id: "7f".into() }) else {
         panic!("a problem")
     };
-    let told: serde_json::Value = serde_json::from_slice(&problem.reply("r").body).unwrap();
-    assert_eq!(told["id"], "7f");
+    let body: serde_json::Value = serde_json::from_slice(&problem.reply("r").body).unwrap();
+    assert_eq!(body["id"], "7f");
 }
 
 #[test]
 fn a_refusal_that_says_why_keeps_its_words() {
     let above = ApiError::from(Error::AboveCeiling("you do not hold `user`".into()));
-    assert_eq!(told(above.of(Action::CreateToken)), (403, "you do not hold `user`".to_owned()));
+    assert_eq!(
+        status_and_detail(above.of(Action::CreateToken)),
+        (403, "you do not hold `user`".to_owned())
+    );
 }
 
 #[test]
 fn an_invalid_policy_is_told_with_every_fault_and_its_place() {
     let faults = vec![(7, "first".to_owned()), (30, "second".to_owned())];
     let reply = ApiError::from(Error::InvalidPolicy(faults)).reply("r");
-    let told: wire::Problem = serde_json::from_slice(&reply.body).unwrap();
-    assert_eq!(told.detail.as_deref(), Some("at byte 7: first"));
-    let errors: Vec<_> = told.errors.iter().map(|it| (it.offset, it.message.as_str())).collect();
+    let body: wire::Problem = serde_json::from_slice(&reply.body).unwrap();
+    assert_eq!(body.detail.as_deref(), Some("at byte 7: first"));
+    let errors: Vec<_> = body.errors.iter().map(|it| (it.offset, it.message.as_str())).collect();
     assert_eq!(errors, [(7, "first"), (30, "second")]);
 }
 
-/// Clients wait for a quota, and give up on a credential.
+/// `WWW-Authenticate` lets clients tell a bad credential, which is final, from a rate limit, which
+/// they retry.
 #[test]
 fn of_all_429_only_that_for_a_refused_credential_challenges() {
     let challenges = |error: ApiError| {

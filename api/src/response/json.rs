@@ -1,4 +1,4 @@
-//! What a handler answers: a reply, made of what it was told, or a refusal.
+//! Builds JSON replies from the results of services.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -15,17 +15,17 @@ use zeroize::Zeroizing;
 use crate::problem::ApiError;
 use crate::response::reply::Reply;
 
-/// The length of a value in JSON.
+/// The length in bytes of a value's JSON encoding.
 pub(crate) fn length(value: &impl Serialize) -> Result<usize, ApiError> {
-    let mut written = Written(0);
+    let mut written = ByteCounter(0);
     serde_json::to_writer(&mut written, value).map_err(|e| ApiError::internal(e.to_string()))?;
     Ok(written.0)
 }
 
-/// Counts what is written to it, and keeps nothing.
-struct Written(usize);
+/// A writer that only counts bytes.
+struct ByteCounter(usize);
 
-impl io::Write for Written {
+impl io::Write for ByteCounter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.0 += bytes.len();
         Ok(bytes.len())
@@ -36,7 +36,7 @@ impl io::Write for Written {
     }
 }
 
-/// What a handler answers.
+/// The return type of a route handler.
 pub(crate) type HandlerResult = Result<Reply, ApiError>;
 
 impl Reply {
@@ -44,30 +44,31 @@ impl Reply {
         Ok(Self::new(StatusCode::OK, to_json(value)?.into()))
     }
 
-    /// JSON with a secret in it, in a buffer that is wiped after it was sent. `size` is at least its
-    /// length, so that growing leaves no copy behind.
+    /// Renders JSON that contains a secret into a buffer that is zeroized on drop. `size` must be
+    /// at least the JSON's length, because a growing buffer would leave a copy in memory.
     pub(crate) fn secret(value: &impl Serialize, size: usize) -> HandlerResult {
         let mut body = Zeroizing::new(Vec::with_capacity(size));
         serde_json::to_writer(&mut *body, value).map_err(|e| ApiError::internal(e.to_string()))?;
         Ok(Self::new(StatusCode::OK, Bytes::from_owner(body)))
     }
 
-    /// What was created, or replaced.
+    /// The reply to a `PUT`: 201 if the resource is new, or 200 if it was replaced.
     pub(crate) fn put(value: &impl Serialize, is_new: bool) -> HandlerResult {
         Ok(Self::json(value)?.status(if is_new { StatusCode::CREATED } else { StatusCode::OK }))
     }
 
-    /// `rest` with a secret that is text: under this name, or as `sealed`.
+    /// Renders `rest` plus a text secret: in the field `name` if it is plaintext, otherwise in
+    /// `sealed`.
     pub(crate) fn with_text(rest: &impl Serialize, name: &str, secret: Secret) -> HandlerResult {
         #[derive(Serialize)]
-        struct Both<'a, T> {
+        struct WithSecret<'a, T> {
             #[serde(flatten)]
             rest: &'a T,
             #[serde(flatten)]
             secret: BTreeMap<&'a str, &'a str>,
         }
         let write = |name, text: &str| {
-            let both = Both { rest, secret: BTreeMap::from([(name, text)]) };
+            let both = WithSecret { rest, secret: BTreeMap::from([(name, text)]) };
             Self::secret(&both, length(&both)?)
         };
         match secret {
@@ -78,7 +79,7 @@ impl Reply {
         }
     }
 
-    /// The answer to a read.
+    /// Renders the result of a read, with the Raft log index at which it was read.
     pub(crate) fn seen<T>(
         Seen { value, index }: Seen<T>,
         render: impl FnOnce(T) -> Result<Self, ApiError>,
@@ -86,7 +87,7 @@ impl Reply {
         Ok(Self { index: Some(index), ..render(value)? })
     }
 
-    /// The answer to a change.
+    /// Renders the result of a change, with its revision, Raft log index and replay flag.
     pub(crate) fn changed<T>(
         changed: Changed<T>,
         render: impl FnOnce(T) -> Result<Self, ApiError>,

@@ -36,7 +36,7 @@ pub(crate) fn set_entries(public: &PublicVersion) -> Vec<Jwk> {
     entries
 }
 
-/// `None` for ML-DSA, whose key type already includes `alg`.
+/// The JWS `alg` of a key. It is `None` for ML-DSA, whose JWK already includes `alg`.
 fn jws_algorithm(public: &PublicVersion) -> Option<&'static str> {
     const CURVES: [(&str, Algorithm); 5] = [
         ("ES256", Algorithm::EcdsaP256),

@@ -1,4 +1,4 @@
-//! What the domain says, as the wire says it, and back.
+//! Converts between the types of the state machine and the JSON types of the API.
 
 use std::collections::BTreeMap;
 
@@ -87,7 +87,8 @@ pub(crate) fn version(
     }
 }
 
-/// The wire has the words of the lifecycle, and one more for those that a later release adds.
+/// Converts a key state by name. The API type also has `Unknown`, for states that later releases
+/// add.
 fn key_state(state: State) -> wire::KeyState {
     state.as_str().parse().unwrap_or(wire::KeyState::Unknown)
 }

@@ -1,4 +1,4 @@
-//! An answer before it is HTTP: what a handler says, and what travels between nodes.
+//! The response that a handler returns, and its conversion to HTTP.
 
 use axum::body::Body;
 use axum::http::header::{
@@ -16,18 +16,18 @@ const NODE: HeaderName = HeaderName::from_static(wire::header::NODE);
 const INDEX: HeaderName = HeaderName::from_static(wire::header::INDEX);
 const REPLAYED: HeaderName = HeaderName::from_static(wire::header::IDEMPOTENT_REPLAYED);
 
-/// An answer that is no JSON, or too long to be held: bytes as they come.
+/// A response with a streamed body, for content that is not JSON or is too large to buffer.
 #[derive(Debug)]
 pub(crate) struct StreamedReply {
     pub(crate) index: Option<u64>,
     pub(crate) media_type: &'static str,
-    /// Fewer than these are none.
+    /// The `Content-Length`, if known, which lets the client detect a truncated body.
     pub(crate) bytes: Option<u64>,
     pub(crate) body: Body,
 }
 
 impl StreamedReply {
-    /// As HTTP, from this node.
+    /// Converts the reply to an HTTP response that names the request id and the responding node.
     pub(crate) fn into_response(self, request_id: HeaderValue, node: NodeId) -> Response {
         let Self { index, media_type, bytes, body } = self;
         let head = Reply { index, ..Reply::new(StatusCode::OK, Bytes::new()) };
@@ -39,12 +39,13 @@ impl StreamedReply {
     }
 }
 
-/// What a refusal asks for in a header, where its status does not say it.
+/// An extra header for an error response, which does not follow from its status.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum HeaderHint {
-    /// The body came in a content coding; another media type is not meant.
+    /// Sends `Accept-Encoding: identity`, to show that the 415 is about compression, not the media
+    /// type.
     NoCoding,
-    /// It is no 401, but stands for one.
+    /// Sends `WWW-Authenticate`, to show that the 429 replaces a 401.
     Credential,
 }
 
@@ -57,10 +58,10 @@ pub(crate) struct Reply {
     pub(crate) index: Option<u64>,
     pub(crate) replayed: bool,
     pub(crate) retry_after: Option<u32>,
-    /// For how many seconds caches may keep it. `None` for not at all.
+    /// How many seconds the response may be cached. `None` forbids caching.
     pub(crate) max_age: Option<u32>,
-    pub(crate) wanted: Option<HeaderHint>,
-    /// Only with a redirect, which never travels between nodes.
+    pub(crate) header_hint: Option<HeaderHint>,
+    /// The target of a redirect. Redirects are never forwarded between nodes.
     pub(crate) location: Option<HeaderValue>,
 }
 
@@ -75,7 +76,7 @@ impl Reply {
             replayed: false,
             retry_after: None,
             max_age: None,
-            wanted: None,
+            header_hint: None,
             location: None,
         }
     }
@@ -84,7 +85,7 @@ impl Reply {
         Self::new(StatusCode::NO_CONTENT, Bytes::new())
     }
 
-    /// JSON that was made before.
+    /// A 200 reply with already encoded JSON.
     pub(crate) fn document(json: Bytes) -> Self {
         Self::new(StatusCode::OK, json)
     }
@@ -93,12 +94,12 @@ impl Reply {
         Self::new(StatusCode::OK, Bytes::from_static(b"{\"dry_run\":true}"))
     }
 
-    /// With the revision that its `ETag` is made of.
+    /// Sets the revision that is sent as the `ETag`.
     pub(crate) fn at(self, revision: u64) -> Self {
         Self { revision: Some(revision), ..self }
     }
 
-    /// Its reader has it: what was said of it stays, the body does not.
+    /// Turns the reply into 304 Not Modified, keeping the headers and dropping the body.
     pub(crate) fn not_modified(self) -> Self {
         Self { status: StatusCode::NOT_MODIFIED, body: Bytes::new(), ..self }
     }
@@ -107,9 +108,9 @@ impl Reply {
         Self { status, ..self }
     }
 
-    pub(crate) fn problem(told: &wire::Problem, retry_after: Option<u32>) -> Self {
-        let status = StatusCode::from_u16(told.status).expect("the catalogue holds real codes");
-        let body = serde_json::to_vec(told).expect("a problem is strings and numbers");
+    pub(crate) fn problem(problem: &wire::Problem, retry_after: Option<u32>) -> Self {
+        let status = StatusCode::from_u16(problem.status).expect("the catalogue holds real codes");
+        let body = serde_json::to_vec(problem).expect("a problem is strings and numbers");
         Self { is_problem: true, retry_after, ..Self::new(status, body.into()) }
     }
 
@@ -118,32 +119,35 @@ impl Reply {
         Self { location, ..Self::new(StatusCode::TEMPORARY_REDIRECT, Bytes::new()) }
     }
 
-    /// Whether it says that another node may serve what this one can not.
-    fn sends_elsewhere(&self) -> bool {
+    /// Whether this is an error that the client should retry on another node.
+    fn suggests_another_node(&self) -> bool {
         let code = || serde_json::from_slice(&self.body).map(|problem: wire::Problem| problem.code);
         self.is_problem
             && self.status == StatusCode::SERVICE_UNAVAILABLE
             && matches!(code(), Ok(Code::NoLeader | Code::ShuttingDown))
     }
 
-    /// As HTTP, from this node.
+    /// Converts the reply to an HTTP response that names the request id and the responding node.
     pub(crate) fn into_response(self, request_id: HeaderValue, node: NodeId) -> Response {
         let has_body = !self.body.is_empty();
-        let sends_elsewhere = self.sends_elsewhere();
+        let suggests_another_node = self.suggests_another_node();
         let mut response = Response::new(Body::from(self.body));
         *response.status_mut() = self.status;
         let headers = response.headers_mut();
         headers.insert(REQUEST_ID, request_id);
         headers.insert(NODE, HeaderValue::from(node.0));
-        // Answers may hold plaintexts, and all of them hold what may be revoked a moment later.
-        let kept = self.max_age.and_then(|seconds| format!("max-age={seconds}").try_into().ok());
-        headers.insert(CACHE_CONTROL, kept.unwrap_or(HeaderValue::from_static("no-store")));
+        // Forbid caching by default: responses may contain plaintexts, and access can be revoked at
+        // any time.
+        let max_age_header =
+            self.max_age.and_then(|seconds| format!("max-age={seconds}").try_into().ok());
+        headers
+            .insert(CACHE_CONTROL, max_age_header.unwrap_or(HeaderValue::from_static("no-store")));
         if has_body {
             let json = if self.is_problem { wire::PROBLEM_JSON } else { "application/json" };
             headers.insert(CONTENT_TYPE, HeaderValue::from_static(json));
         }
-        if sends_elsewhere {
-            // Behind one address of many nodes, only a new connection leads to another.
+        if suggests_another_node {
+            // Behind a load balancer, the client needs a new connection to reach another node.
             headers.insert(CONNECTION, HeaderValue::from_static("close"));
         }
         if let Some(index) = self.index {
@@ -159,10 +163,12 @@ impl Reply {
         if let Some(seconds) = self.retry_after {
             headers.insert(RETRY_AFTER, HeaderValue::from(seconds));
         }
-        if self.wanted == Some(HeaderHint::NoCoding) {
+        if self.header_hint == Some(HeaderHint::NoCoding) {
             headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("identity"));
         }
-        if self.status == StatusCode::UNAUTHORIZED || self.wanted == Some(HeaderHint::Credential) {
+        if self.status == StatusCode::UNAUTHORIZED
+            || self.header_hint == Some(HeaderHint::Credential)
+        {
             headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
         }
         if let Some(location) = self.location {

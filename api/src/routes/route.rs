@@ -1,4 +1,4 @@
-//! What a route is: the line of the table that the router and the OpenAPI document are made of.
+//! Describes one route, for both the router and the OpenAPI document.
 
 use axum::http::{Method, StatusCode};
 use gateway::RequestKind;
@@ -12,7 +12,7 @@ use utoipa::openapi::schema::Schema;
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Parameter {
     pub(crate) name: &'static str,
-    /// The values it may have; any when empty.
+    /// The allowed values of the parameter. If empty, any value is allowed.
     pub(crate) words: &'static [&'static str],
     pub(crate) describe: &'static str,
 }
@@ -20,15 +20,15 @@ pub(crate) struct Parameter {
 const CONSISTENCY: Parameter = Parameter {
     name: "consistency",
     words: &["linearizable", "stale"],
-    describe: "`stale` lets the asked node answer from its own state",
+    describe: "`stale` lets the node respond from its local state, which may lag behind the leader's",
 };
 const DRY_RUN: Parameter = Parameter {
     name: "dry_run",
     words: &["true", "false"],
-    describe: "`true` authenticates, authorizes and validates, and does nothing",
+    describe: "`true` authenticates, authorizes and validates the request without executing it",
 };
 
-/// What every namespace has, by the first segment of its path.
+/// The first path segments of the routes that also exist under `/v1/namespaces/{ns}`.
 const NAMESPACED: [&str; 11] = [
     "keys",
     "decrypt",
@@ -43,48 +43,49 @@ const NAMESPACED: [&str; 11] = [
     "who-can",
 ];
 
-/// Ends of paths that are fixed, and the parameters in whose place they stand. A key and a policy may have such a
-/// name too, and keep their routes.
-pub(crate) const FIXED_ENDS: [(&str, &str); 2] = [("name", "restore"), ("policy", "test")];
+/// Path parameters and the literal segments that collide with them. A key named `restore` or a
+/// policy named `test` must still reach its own routes.
+pub(crate) const LITERAL_SEGMENTS: [(&str, &str); 2] = [("name", "restore"), ("policy", "test")];
 
-/// One line of the table.
+/// The method, path, action and body types of one API operation.
 #[derive(Clone, Debug)]
 pub(crate) struct Route {
     pub(crate) method: Method,
     pub(crate) path: &'static str,
     pub(crate) action: Action,
-    /// The name of the action, with an ending where several routes have it: the operation's id in the OpenAPI document.
+    /// The OpenAPI operation id: the action's name, with a suffix if several routes share the
+    /// action.
     pub(crate) name: &'static str,
     pub(crate) summary: &'static str,
     pub(crate) kind: RequestKind,
     pub(crate) query: &'static [Parameter],
     pub(crate) request: Option<BodySchema>,
     pub(crate) request_required: bool,
-    /// Bytes of a body.
+    /// The maximum size of the request body in bytes.
     pub(crate) body_max: usize,
-    pub(crate) answer: Option<BodySchema>,
-    /// The media type of an answer that is no JSON.
+    pub(crate) response: Option<BodySchema>,
+    /// The media type of a streamed response.
     pub(crate) stream: Option<&'static str>,
     pub(crate) status: StatusCode,
 }
 
-/// The JSON of a body.
+/// The JSON schema of a request or response body.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BodySchema {
-    /// The name of its type in the document.
+    /// Returns the schema's name in the OpenAPI document.
     pub(crate) name: fn() -> String,
-    /// All the named schemas it needs.
+    /// Appends this schema and all named schemas that it refers to.
     pub(crate) collect: fn(&mut Vec<(String, RefOr<Schema>)>),
     pub(crate) batch: Batch,
 }
 
-/// Whether a body may be many.
+/// Whether a body can also be a batch.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(crate) enum Batch {
     No,
-    /// Or `{"batch": [...]}`.
+    /// A request that is one item or `{"batch": [...]}`.
     Items,
-    /// Or `{"results": [...]}`.
+    /// A response that is one result or `{"results": [...]}`.
     Results,
 }
 
@@ -121,7 +122,7 @@ impl Route {
             request: None,
             request_required: false,
             body_max: wire::BODY_MAX,
-            answer: None,
+            response: None,
             stream: None,
             status: StatusCode::NO_CONTENT,
         }
@@ -147,7 +148,8 @@ impl Route {
         Self { request: Some(BodySchema::of::<T>(Batch::Items)), ..self.takes::<T>() }
     }
 
-    /// What `encrypt` answered to a full body fits into one.
+    /// Accepts a batch with a higher size limit, so that the output of the largest `encrypt`
+    /// request fits.
     pub(crate) fn takes_ciphertexts<T: ToSchema>(self) -> Self {
         self.takes_batch::<T>().with_ciphertexts()
     }
@@ -156,12 +158,12 @@ impl Route {
         Self { body_max: wire::CIPHERTEXTS_BODY_MAX, ..self }
     }
 
-    pub(crate) fn answers<T: ToSchema>(self) -> Self {
-        Self { answer: Some(BodySchema::of::<T>(Batch::No)), status: StatusCode::OK, ..self }
+    pub(crate) fn returns<T: ToSchema>(self) -> Self {
+        Self { response: Some(BodySchema::of::<T>(Batch::No)), status: StatusCode::OK, ..self }
     }
 
-    pub(crate) fn answers_batch<T: ToSchema>(self) -> Self {
-        Self { answer: Some(BodySchema::of::<T>(Batch::Results)), status: StatusCode::OK, ..self }
+    pub(crate) fn returns_batch<T: ToSchema>(self) -> Self {
+        Self { response: Some(BodySchema::of::<T>(Batch::Results)), status: StatusCode::OK, ..self }
     }
 
     pub(crate) fn streams(self, media_type: &'static str) -> Self {
@@ -169,10 +171,11 @@ impl Route {
     }
 
     pub(crate) fn creates<T: ToSchema>(self) -> Self {
-        Self { status: StatusCode::CREATED, ..self.answers::<T>() }
+        Self { status: StatusCode::CREATED, ..self.returns::<T>() }
     }
 
-    /// Every parameter the route knows: its own, and those of its kind.
+    /// All query parameters of the route: its own, plus `consistency` or `dry_run` where they
+    /// apply.
     pub(crate) fn parameters(&self) -> impl Iterator<Item = &'static Parameter> {
         let common: &'static [Parameter] = match self.kind {
             RequestKind::Public | RequestKind::Local => &[],
@@ -182,13 +185,13 @@ impl Route {
         self.query.iter().chain(common)
     }
 
-    /// Whether parameters that it does not know are of no matter: those who ask how a node is can not always
-    /// leave out what they add to every request.
+    /// Whether unknown query parameters are ignored. Some health checkers add parameters that
+    /// cannot be turned off.
     pub(crate) fn ignores_parameters(&self) -> bool {
         matches!(self.action, Action::Live | Action::Ready | Action::Health)
     }
 
-    /// Whether `If-Match` and `Idempotency-Key` mean something.
+    /// Whether the route changes state, so that `If-Match` and `Idempotency-Key` apply.
     pub(crate) fn changes(&self) -> bool {
         match self.kind {
             RequestKind::Change | RequestKind::Once => true,
@@ -198,12 +201,13 @@ impl Route {
         }
     }
 
-    /// Whether it can be tried without doing anything.
+    /// Whether the route supports the `dry_run` parameter.
     pub(crate) fn takes_dry_run(&self) -> bool {
         self.parameters().any(|parameter| parameter.name == DRY_RUN.name)
     }
 
-    /// Whether what the route is about has a revision to be compared. Versions have that of their key.
+    /// Whether the route's resource has a revision to use as its ETag. Key versions use their key's
+    /// revision.
     pub(crate) fn has_revision(&self) -> bool {
         let is_one = ["{policy}", "{issuer}", "{machine}", "{machine}/secrets", "bindings/{id}"];
         (self.path.starts_with("/v1/keys/{name}") && !self.path.ends_with("/policies"))
@@ -211,7 +215,7 @@ impl Route {
             || is_one.iter().any(|end| self.path.ends_with(end))
     }
 
-    /// The path of the same resource in a named namespace.
+    /// The route's path under `/v1/namespaces/{ns}`, if it has one.
     pub(crate) fn namespaced(&self) -> Option<String> {
         let rest = self.path.strip_prefix("/v1/")?;
         let is_namespaced = match rest.split('/').next()? {
@@ -225,7 +229,7 @@ impl Route {
         is_namespaced.then(|| format!("/v1/namespaces/{{ns}}/{rest}"))
     }
 
-    /// Of which kind the resource is whose right it takes, apart from a key in its path.
+    /// The scope in which the route is authorized, unless its path names a key.
     pub(crate) fn place(&self) -> Place {
         if self.path.starts_with("/v1/namespaces/") || self.namespaced().is_some() {
             Place::Namespace

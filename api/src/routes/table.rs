@@ -1,4 +1,4 @@
-//! Routes with their handlers, and the router that is made of them.
+//! Registers routes with their handlers, and builds the axum router.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -19,9 +19,9 @@ use crate::parse::request::RestRequest;
 use crate::problem::{ApiError, Problem};
 use crate::response::json::HandlerResult;
 use crate::response::reply::StreamedReply;
-use crate::routes::route::{FIXED_ENDS, Route};
+use crate::routes::route::{LITERAL_SEGMENTS, Route};
 
-/// Routes, and how they are served.
+/// The route descriptions, together with the router that serves them.
 pub(crate) struct RouteTable<N> {
     pub(crate) routes: Vec<Route>,
     router: Router<RestFrontend<N>>,
@@ -45,10 +45,13 @@ where
     where
         F: Future<Output = HandlerResult> + Send + 'static,
     {
-        self.answered(route, Arc::new(move |dispatcher, call| Box::pin(handler(dispatcher, call))))
+        self.add_handler(
+            route,
+            Arc::new(move |dispatcher, call| Box::pin(handler(dispatcher, call))),
+        )
     }
 
-    fn answered(self, route: Route, handler: Handler<N>) -> Self {
+    fn add_handler(self, route: Route, handler: Handler<N>) -> Self {
         let metered = Arc::new(MeteredRoute::from(route.clone()));
         self.add(route, move |State(frontend): State<RestFrontend<N>>, request: Request| {
             let (metered, handler) = (metered.clone(), handler.clone());
@@ -56,7 +59,7 @@ where
         })
     }
 
-    /// A route of kind `Here` whose answer is a stream.
+    /// Adds a route that the receiving node serves itself, with a streamed response.
     pub(crate) fn stream<F>(
         self,
         route: Route,
@@ -74,7 +77,7 @@ where
         })
     }
 
-    /// A page for people, the same on every node.
+    /// Adds a static HTML page.
     pub(crate) fn page(mut self, Page { path, pattern, html }: Page) -> Self {
         let metrics = Arc::new(RouteMetrics::new(pattern, &Method::GET, StatusCode::OK));
         let serve = move |State(frontend): State<RestFrontend<N>>, request: HeaderMap| {
@@ -85,7 +88,7 @@ where
         self
     }
 
-    /// At its path, and at that in a namespace where it has one.
+    /// Registers a handler at the route's path, and at its namespaced path if it has one.
     fn add<T: 'static>(
         mut self,
         route: Route,
@@ -95,9 +98,10 @@ where
             MethodFilter::try_from(route.method.clone()).expect("the table has no CONNECT");
         let serve = on(filter, serve);
         for path in route.namespaced().iter().map(String::as_str).chain([route.path]) {
-            // The path of a tile has slashes, which OpenAPI can not say.
+            // The path of an audit log tile contains slashes, which an OpenAPI path template cannot
+            // express.
             self.router = self.router.route(&path.replace("{tile}", "{*tile}"), serve.clone());
-            for (name, end) in FIXED_ENDS {
+            for (name, end) in LITERAL_SEGMENTS {
                 if let Some(rest) = path.strip_suffix(&format!("{{{name}}}")) {
                     self.router = self.router.route(&format!("{rest}{end}"), serve.clone());
                 }
@@ -108,19 +112,19 @@ where
     }
 
     pub(crate) fn router(self, frontend: RestFrontend<N>) -> Router {
-        let refuse = |code: Code| {
+        let reject = |code: Code| {
             move |State(frontend): State<RestFrontend<N>>, method: Method, headers: HeaderMap| async move {
                 unmatched(&frontend, code, &method, &headers)
             }
         };
         self.router
-            .fallback(refuse(Code::NotFound))
-            .method_not_allowed_fallback(refuse(Code::MethodNotAllowed))
+            .fallback(reject(Code::NotFound))
+            .method_not_allowed_fallback(reject(Code::MethodNotAllowed))
             .with_state(frontend)
     }
 }
 
-/// A path that is not in the table, or a method that its path does not take.
+/// Responds to a request with an unknown path or an unsupported method.
 fn unmatched<N: Node>(
     frontend: &RestFrontend<N>,
     code: Code,

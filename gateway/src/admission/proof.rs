@@ -152,6 +152,10 @@ impl AdmittedRequest {
         Ok(())
     }
 
+    pub(crate) fn receipt(&self) -> Option<u64> {
+        self.receipt.get().copied()
+    }
+
     pub(crate) fn set_receipt(&self, leaf: Option<u64>) {
         if let Some(leaf) = leaf {
             self.receipt.get_or_init(|| leaf);

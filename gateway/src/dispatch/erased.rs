@@ -1,6 +1,4 @@
-//! An ask without its type: all that looking for a leader needs of it.
-//!
-//! There are half a hundred asks. What is the same for all of them is compiled once.
+//! Erases the type of a request, so that the retry and forwarding code is compiled only once.
 
 use bytes::Bytes;
 use pipeline::{Error, Invocation};
@@ -14,12 +12,12 @@ use crate::node::{RequestKind, ResponseFuture, TypedRequest};
 pub(crate) trait ErasedRequest: Send {
     fn kind(&self) -> RequestKind;
 
-    /// Asks the node that this edge stands on.
+    /// Serves the request on the local node and stores the response.
     fn serve<'a>(&'a mut self, context: &'a mut Invocation) -> ResponseFuture<'a, ()>;
 
     fn encode(&self, request: &RequestMetadata, attempt: u16, now: Instant) -> Bytes;
 
-    /// Reads what another node answered: see [`envelope::decode_answer`].
+    /// Decodes and stores the leader's response. See [`envelope::decode_response`].
     fn read(
         &mut self,
         response: &[u8],

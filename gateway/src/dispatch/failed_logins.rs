@@ -1,6 +1,6 @@
-//! Credentials that were refused, counted by the address that showed them.
+//! Limits failed logins with one token bucket per source address.
 //!
-//! Nothing is counted by principal, so there is no lockout that a stranger could provoke.
+//! Failures are not counted per principal, so an attacker cannot lock out a legitimate caller.
 
 use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
@@ -11,35 +11,40 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// What one failure costs.
+/// Each address earns one more failed login per interval.
 const REFILL_INTERVAL: Duration = Duration::from_secs(1);
-/// Addresses that are told apart. The rest count as one.
+/// The maximum number of tracked addresses. All further addresses share one bucket.
 const ADDRESSES_MAX: usize = 1 << 16;
 
 #[derive(Debug)]
 pub(crate) struct FailedLogins {
     burst: u32,
-    /// So that requests take no lock while nobody fails.
+    /// Whether any address has recent failures. If none has, requests skip the lock.
     has_any: AtomicBool,
     buckets: Mutex<Buckets>,
-    /// When the last catching up with the leader began. Those who came before it share it.
+    /// When this node last started to catch up with the leader. Requests that arrived earlier share
+    /// that round trip.
     pub(crate) caught_up: tokio::sync::Mutex<Option<Instant>>,
 }
 
 #[derive(Debug, Default)]
 struct Buckets {
-    /// When the failures of each are paid for.
+    /// The time at which each address's token bucket will be full again.
     full_at: HashMap<Option<IpAddr>, Instant>,
     swept_at: Option<Instant>,
 }
 
 impl FailedLogins {
     pub(crate) fn new(burst: u32) -> Self {
-        let (has_any, buckets, caught_up) = Default::default();
-        Self { burst, has_any, buckets, caught_up }
+        Self {
+            burst,
+            has_any: AtomicBool::new(false),
+            buckets: Mutex::default(),
+            caught_up: tokio::sync::Mutex::default(),
+        }
     }
 
-    /// Whether the next failure from there is one too many.
+    /// Whether `source` has used up its allowance of failed logins.
     pub(crate) fn is_throttled(
         &self,
         source: Option<IpAddr>,
@@ -57,7 +62,7 @@ impl FailedLogins {
             .is_some_and(|full_at| *full_at + REFILL_INTERVAL > now + REFILL_INTERVAL * self.burst)
     }
 
-    /// Counts one, unless it is one too many.
+    /// Counts a failed login. Returns `false`, without counting, if the allowance is used up.
     pub(crate) fn take(&self, source: Option<IpAddr>, now: Instant) -> bool {
         if self.burst == 0 {
             return true;
@@ -80,7 +85,8 @@ impl FailedLogins {
 }
 
 impl Buckets {
-    /// Whoever has one IPv6 address has a /64.
+    /// Maps an address to its bucket. IPv6 addresses are grouped by /64, because one client usually
+    /// controls the whole prefix.
     fn key(&self, source: Option<IpAddr>) -> Option<IpAddr> {
         let network = source.map(|source| match source.to_canonical() {
             IpAddr::V6(source) => Ipv6Addr::from_bits(source.to_bits() >> 64 << 64).into(),

@@ -17,7 +17,7 @@ use crate::node::Node;
 use crate::requests::recovery::RecoverAccess;
 use crate::services::Services;
 
-/// For what a node is asked on its admin socket.
+/// The timeout for requests that arrive on the node's admin socket.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Dispatcher<Services> {
@@ -25,27 +25,28 @@ impl Dispatcher<Services> {
         self.node().cluster.condition.health()
     }
 
-    /// Whether requests should be sent here.
+    /// Whether load balancers should send requests to this node.
     pub fn is_ready(&self) -> bool {
         self.node().cluster.condition.is_ready()
     }
 
-    /// Tells those who steer callers whether requests should be sent here.
+    /// Answers a readiness probe, and records what the load balancer was told.
     pub fn report_ready(&self) -> bool {
         let ready = self.is_ready();
         self.node().cluster.condition.steering().tell(ready);
         ready
     }
 
-    /// Tells those who replace nodes one after another whether they may go on past this one. They may
-    /// steer callers by the same answer.
+    /// Answers whether a rolling update may proceed past this node. The result is recorded like a
+    /// readiness probe, because it may also be used to route traffic.
     pub fn report_settled(&self) -> bool {
         let settled = self.node().cluster.condition.is_settled();
         self.node().cluster.condition.steering().tell(settled);
         settled
     }
 
-    /// The public keys that are for everybody. A node that is cut off may not know of a revocation.
+    /// The public keys in a namespace's JWKS. Fails on a partitioned node, which may have missed a
+    /// revocation.
     pub fn published(
         &self,
         namespace: &Namespace,
@@ -82,7 +83,8 @@ impl Dispatcher<Services> {
         .await
     }
 
-    /// The audit log on this node, once the leader has noted the read and this node has caught up with it.
+    /// Opens the local copy of the audit log, after the leader has audited the read and this node
+    /// has caught up.
     pub async fn audit(
         &self,
         request: &AdmittedRequest,
@@ -98,7 +100,7 @@ impl Dispatcher<Services> {
         Ok(self.node().audit.reader(context)?)
     }
 
-    /// The state of this node, once it has caught up with the leader, as a stream.
+    /// Streams a backup of the local state, after this node has caught up with the leader.
     pub async fn backup(
         &self,
         request: &AdmittedRequest,

@@ -1,4 +1,4 @@
-//! What to do after a failed attempt: a plain function of what is known.
+//! Decides, without I/O, what to do after an attempt to reach the leader has failed.
 
 use std::time::Duration;
 
@@ -8,39 +8,39 @@ use pipeline::Error;
 use crate::forwarding::legacy::AttemptError;
 use crate::node::RequestKind;
 
-/// Looks for a leader on behalf of one request.
+/// The retry state of one request that is trying to reach the leader.
 #[derive(Debug)]
 pub(crate) struct LeaderRetry {
     kind: RequestKind,
-    /// What may still be waited, in all.
+    /// The remaining time that the request may spend waiting for a leader.
     wait_budget: Duration,
-    /// An attempt may have been carried out.
+    /// An earlier attempt got no response and may have taken effect.
     is_outcome_unknown: bool,
-    /// How many times a node may still be believed about who leads before waiting.
+    /// How many more leader hints to follow immediately, before pausing.
     hints_left: u8,
 }
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum RetryStep {
     Try(NodeId),
-    /// At most so long, or until the leader is another.
+    /// Wait for this duration, or until the leader changes.
     Wait(Duration),
     GiveUp(Error),
 }
 
-/// Between attempts at a leader that is believed to lead and does not answer as one.
+/// The pause before retrying when the presumed leader is unreachable or denies being leader.
 pub(crate) const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// More than two nodes pointing at one another know nothing.
+/// Limits consecutive leader hints, so that nodes pointing at each other cannot cause a busy loop.
 const HINTS_MAX: u8 = 2;
 
 impl LeaderRetry {
     pub(crate) fn new(kind: RequestKind, dry_run: bool, wait_budget: Duration) -> Self {
-        // What does nothing may be repeated like a read.
+        // A dry run changes nothing, so it can be retried like a read.
         let kind = if dry_run { RequestKind::Read } else { kind };
         Self { kind, wait_budget, is_outcome_unknown: false, hints_left: HINTS_MAX }
     }
 
-    /// What to do after a failed attempt at `tried`.
+    /// Decides the next step after the attempt on node `tried` has failed.
     pub(crate) fn next(
         &mut self,
         tried: Option<NodeId>,
@@ -76,7 +76,7 @@ impl LeaderRetry {
         self.wait_budget = self.wait_budget.saturating_sub(time);
     }
 
-    /// Whether an attempt was lost that may have left something behind.
+    /// Whether an attempt that got no response may have changed the state.
     pub(crate) fn may_have_happened(&self) -> bool {
         match self.kind {
             RequestKind::Change | RequestKind::Once => self.is_outcome_unknown,

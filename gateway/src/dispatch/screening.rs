@@ -1,4 +1,4 @@
-//! Keeps those who guess credentials away from the leader, and nobody else.
+//! Stops credential guessing before it reaches the leader, without blocking valid callers.
 
 use std::net::IpAddr;
 
@@ -11,8 +11,8 @@ use crate::metadata::RequestMetadata;
 use crate::node::{CatchUp, Node};
 
 impl<N: Node> Dispatcher<N> {
-    /// Before a request is taken anywhere. From an address with too many failures it lets pass what this node's
-    /// own state knows, once that is current.
+    /// If `source` has too many failed logins, accepts only credentials that the local state knows.
+    /// Catches up with the leader before rejecting, because the credential may be new.
     pub(crate) async fn screen(
         &self,
         source: Option<IpAddr>,
@@ -22,11 +22,11 @@ impl<N: Node> Dispatcher<N> {
         if !self.failures.is_throttled(source, Instant::now) {
             return Ok(());
         }
-        let (came, credential) = (Instant::now(), credential());
+        let (arrived_at, credential) = (Instant::now(), credential());
         if self.node().knows_from(&credential, source) {
             return Ok(());
         }
-        Box::pin(self.catch_up(came, deadline)).await?;
+        Box::pin(self.catch_up(arrived_at, deadline)).await?;
         if self.node().knows_from(&credential, source) {
             Ok(())
         } else {
@@ -34,7 +34,7 @@ impl<N: Node> Dispatcher<N> {
         }
     }
 
-    /// After a credential was refused. An error takes the place of that answer.
+    /// Counts a rejected credential. If this fails, return its error instead of "unauthenticated".
     pub(crate) fn count_failed_login(&self, source: Option<IpAddr>) -> Result<(), GatewayError> {
         if self.failures.take(source, Instant::now()) {
             Ok(())
@@ -43,7 +43,8 @@ impl<N: Node> Dispatcher<N> {
         }
     }
 
-    /// One at a time, however many wait: that is all that a flood costs the leader.
+    /// Brings the local state up to date as of `since`. Concurrent callers share one round trip,
+    /// which bounds the load that a flood puts on the leader.
     pub(crate) async fn catch_up(
         &self,
         since: Instant,
@@ -59,7 +60,8 @@ impl<N: Node> Dispatcher<N> {
             );
             match self.send(&request, &CatchUp {}).await {
                 Ok(index) => self.node().applied(index, deadline).await?,
-                // Without a leader nothing new is acknowledged, and one of an older release has no such question.
+                // Fall back to the local state. Either there is no leader, so no new credentials
+                // are being issued, or the leader is too old to support this request.
                 Err(error) => tracing::debug!(?error, "this node could not catch up"),
             }
             *last = Some(began);

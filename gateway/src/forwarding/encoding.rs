@@ -1,8 +1,8 @@
-//! How requests and answers are encoded between members: `MessagePack`, with the names of fields.
+//! Encodes messages between nodes as `MessagePack` with named fields.
 //!
-//! Members of different releases talk while a cluster is upgraded. A field that is new is left out where it
-//! says nothing, ignored in an answer, and refused in a request, before anything is done: a leader must not
-//! do half of what was asked.
+//! Nodes of different releases communicate during an upgrade. A new field is omitted when it has
+//! its default. An unknown field is ignored in a response but rejected in a request, so that a
+//! leader never executes only part of a request.
 
 #[cfg(test)]
 mod decoder_tests;
@@ -21,19 +21,19 @@ pub(crate) type DecodeError = rmp_serde::decode::Error;
 /// The deepest nesting of arrays and maps that is decoded. Without a limit the stack could overflow.
 const DEPTH_MAX: usize = 64;
 
-/// Bytes that may hold a plaintext or a credential: wiped when they have been sent.
+/// An encoded message. It may contain a plaintext or a credential, so it is zeroized on drop.
 pub type Encoded = Zeroizing<Vec<u8>>;
 
 pub(crate) fn encode(value: &impl Serialize) -> Encoded {
     let mut size = Counter(0);
     write(value, &mut size);
-    // Reserved at once: a buffer that grows leaves a copy behind.
+    // Allocate the exact size, because a growing buffer would leave copies of secrets in memory.
     let mut bytes = Zeroizing::new(Vec::with_capacity(size.0));
     write(value, &mut *bytes);
     bytes
 }
 
-/// The same with a head before it, which is read first.
+/// Encodes two values, one after the other, into one buffer.
 pub(crate) fn encode_pair(head: &impl Serialize, value: &impl Serialize) -> Encoded {
     let mut size = Counter(0);
     write(head, &mut size);
@@ -76,7 +76,7 @@ fn write(value: &impl Serialize, to: &mut impl Write) {
     value.serialize(&mut serializer).expect("it is plain data, written to memory");
 }
 
-/// Counts what is written to it.
+/// A writer that only counts bytes.
 struct Counter(usize);
 
 impl Write for Counter {

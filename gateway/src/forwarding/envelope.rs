@@ -1,4 +1,4 @@
-//! A typed request on its way to the leader, and its answer on the way back.
+//! The message format of requests that are forwarded to the leader, and of their responses.
 
 #[cfg(test)]
 pub(crate) mod golden_tests;
@@ -17,18 +17,18 @@ use crate::forwarding::encoding::{DecodeError, Decoder, Encoded, encode, encode_
 use crate::metadata::{Credential, RequestMetadata, Routing};
 use crate::node::{Node, ResponseFuture, TypedRequest};
 
-/// The first byte of a request on the forward lane that is one of these.
+/// The first byte of a typed request on the forwarding channel between nodes.
 pub const REQUEST_PREFIX: u8 = 4;
 
-/// What an answer may take on its way back.
+/// The time reserved for the leader's response to travel back before the deadline.
 const RETURN_TRIP_MARGIN: Duration = Duration::from_millis(100);
-/// No node asks another to wait longer.
+/// The longest timeout that is accepted in a forwarded request.
 const REMAINING_MAX: Duration = Duration::from_mins(1);
 
-/// No door takes a longer request id, and it goes into the audit log.
+/// The maximum length of a request id. It is bounded because the audit log stores it.
 pub(crate) const REQUEST_ID_MAX: usize = 128;
 
-/// What goes before the ask itself.
+/// The metadata that precedes the body of a forwarded request.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 struct RequestHead {
@@ -43,11 +43,12 @@ struct RequestHead {
     signed: Option<Vec<u8>>,
     id: String,
     operation: OperationId,
-    /// Attempts before this one whose outcome is unknown.
+    /// The number of earlier attempts whose outcome is unknown.
     #[serde(default)]
     repeats: u16,
     namespace: Namespace,
-    /// Of the time the caller is willing to wait. A length and not an instant, as clocks differ.
+    /// The time left until the request's deadline. It is a duration because the nodes' clocks
+    /// differ.
     remaining_ms: u64,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     dry_run: bool,
@@ -57,18 +58,18 @@ struct RequestHead {
     idempotency: Option<IdempotencyKey>,
 }
 
-/// What the leader says.
+/// The leader's response to a forwarded request.
 #[derive(Deserialize, Serialize)]
 enum ResponseEnvelope<T> {
     Answered(Result<T, Error>),
-    /// It does not know the request: nothing was done.
+    /// The leader does not support the request and did not execute it.
     NotServed,
-    /// With the leaf of the audit log that records it.
+    /// A result, with the index of the audit leaf that records it.
     Recorded(Result<T, Error>, u64),
 }
 
-/// The time that the other node is given: a little less, so that its own word on a late request is back
-/// in time.
+/// The timeout to give the leader. It ends slightly before `deadline`, so that the leader's own
+/// timeout error arrives in time.
 pub(crate) fn remaining(deadline: Instant, now: Instant) -> Duration {
     let remaining = deadline.saturating_duration_since(now);
     remaining.saturating_sub((remaining / 10).min(RETURN_TRIP_MARGIN))
@@ -107,8 +108,8 @@ fn request_head(
     }
 }
 
-/// The ask as it came, and the invocation around it. `None` where this program does not know
-/// all of it.
+/// Splits a forwarded request into its undecoded body and its context. Returns `None` if the head
+/// is invalid or has unknown fields.
 pub(crate) fn decode_request(
     from: NodeId,
     payload: &[u8],
@@ -215,7 +216,7 @@ fn restore_details(errors: Vec<&mut Error>, trailer: &mut Decoder<'_>) {
     }
 }
 
-/// A panic is one request's failure, and no reason to ask another node for the same.
+/// Turns a panic into an internal error, so that the request is not retried on another node.
 pub(crate) async fn catch_panic<T>(future: ResponseFuture<'_, T>) -> Result<T, Error> {
     let response = panics::contain_future(pin!(future)).await;
     response.unwrap_or_else(|panicked| Err(Error::Internal(panicked.to_string())))
@@ -225,8 +226,8 @@ pub(crate) fn not_served() -> Encoded {
     encode(&ResponseEnvelope::<()>::NotServed)
 }
 
-/// The answer: `Ok(None)` where the other program does not know the request. One that can not be read says
-/// nothing of what happened.
+/// Decodes the leader's response and stores its audit receipt in `leaf`. `Ok(None)` means that the
+/// leader does not support the request. After a decoding error the outcome is unknown.
 pub(crate) fn decode_response<T: serde::de::DeserializeOwned>(
     response: &[u8],
     leaf: &mut Option<u64>,

@@ -1,4 +1,4 @@
-//! Carries requests to other nodes. Implemented over the peers' wire.
+//! The interface to the transport that carries forwarded requests between nodes.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -8,17 +8,18 @@ use model_types::NodeId;
 use thiserror::Error;
 use tokio::time::Instant;
 
-/// How a request is encoded: members tell the two apart by the first byte.
+/// The encoding of a forwarded request. The first byte of the message identifies it.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum ForwardFormat {
-    /// As [`Dispatcher::answer`](crate::Edge::answer) reads it.
+    /// A typed request in `MessagePack`, as [`serve_forwarded`](crate::serve_forwarded) expects it.
     Typed,
-    /// For a program that is older than format 4.
+    /// A wrapped HTTP request, for nodes that run release 0.1.
     Legacy,
 }
 
+/// Sends encoded requests to other nodes.
 pub trait Forwarder: Send + Sync + 'static {
-    /// Ends by the deadline, with what the other node answered.
+    /// Sends `request` to node `to` and returns its response. Completes by `deadline`.
     fn forward(
         &self,
         to: NodeId,
@@ -28,16 +29,16 @@ pub trait Forwarder: Send + Sync + 'static {
     ) -> Pin<Box<dyn Future<Output = Result<Bytes, ForwardError>> + Send + '_>>;
 }
 
-/// Why no answer came back.
+/// Why a forwarded request got no response.
 #[derive(Clone, Copy, Debug, Eq, Error, PartialEq)]
 pub enum ForwardError {
-    /// The request never left: nothing happened.
+    /// The request was not sent, so it had no effect.
     #[error("the request was not sent")]
     NotSent,
-    /// The other node does not read this form: nothing happened.
-    #[error("the other node does not know this form of request")]
+    /// The other node does not accept this encoding and did not execute the request.
+    #[error("the other node does not support this request format")]
     UnknownFormat,
-    /// The request may have arrived.
+    /// The other node may have received and executed the request.
     #[error("the outcome is unknown")]
     Unknown,
 }

@@ -1,25 +1,25 @@
-//! What becomes of an attempt at another node, one that runs a program older than format 4 among them.
+//! The results of forwarding that a protocol's legacy encoder reports to the dispatcher.
 
 use bytes::Bytes;
 use model_types::NodeId;
 
-/// An answer that only its door can read further.
+/// A response from a leader that runs release 0.1. Only the REST API can decode it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LegacyResponse {
-    /// It says that nothing was done.
+    /// The response is an error that implies that the request had no effect.
     pub is_rejection: bool,
     pub response: Bytes,
 }
 
-/// Why an attempt brought no answer.
+/// Why an attempt to reach the leader failed.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum AttemptError {
-    /// No node is known to lead.
+    /// This node knows of no leader.
     NoLeader,
-    /// The asked node does not lead; nothing happened.
+    /// The contacted node is not the leader and did not execute the request.
     NotLeader { leader: Option<NodeId> },
-    /// The asked node was not reached; nothing happened.
+    /// The node was unreachable, so the request had no effect.
     NotSent,
-    /// It may have happened.
+    /// The request may have been executed.
     Unknown,
 }

@@ -1,7 +1,7 @@
-//! `X-Forwarded-For`: each proxy appends the address from which it was called.
+//! Finds the client address in `X-Forwarded-For`, to which each proxy appends its peer's address.
 //!
-//! Only what trusted proxies appended is true, so the list is read from its end. All before the first
-//! address that is not trusted is that caller's own word, and is not looked at.
+//! Only the entries of trusted proxies are reliable, so the list is read from the end. Everything
+//! before the first untrusted address may be forged and is ignored.
 
 use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 
@@ -29,8 +29,8 @@ pub(super) fn request_client(
     ClientInfo::forwarded(client(lines, |hop| proxies.trusts(hop)))
 }
 
-/// The last hop that is not trusted, or the first where all are. `None` if a hop on the way there can not
-/// be read: the one after it is a proxy, and the one before it may be forged.
+/// Returns the last untrusted address, or the first address if all are trusted. Returns `None` at
+/// an unparsable entry, because the entry after it is a proxy and the one before it may be forged.
 fn client<'a>(
     lines: impl DoubleEndedIterator<Item = &'a [u8]>,
     is_trusted: impl Fn(IpAddr) -> bool,

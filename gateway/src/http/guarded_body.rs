@@ -5,7 +5,7 @@ use std::task::{Context, Poll};
 
 use hyper::body::{Body, Frame, SizeHint};
 
-/// The body of an answer, with what its request holds.
+/// A response body that holds `guard` until the body is dropped.
 pub(super) struct GuardedBody<B, H> {
     pub(super) body: B,
     #[expect(dead_code, reason = "it is dropped with the answer")]

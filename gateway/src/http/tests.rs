@@ -1,4 +1,4 @@
-//! Real connections over TLS, without a client library between the test and the bytes.
+//! Tests the listener and the HTTP server over real TLS connections on the loopback interface.
 
 use std::io;
 use std::net::SocketAddr;
@@ -100,7 +100,7 @@ impl TestServer {
 
 type Http2 = hyper::client::conn::http2::SendRequest<Body>;
 
-/// For what has to come by itself.
+/// Awaits a future, and fails the test if that takes more than ten seconds.
 async fn with_timeout<T>(awaited: impl Future<Output = T>) -> T {
     timeout(Duration::from_secs(10), awaited).await.expect("it comes")
 }
@@ -125,10 +125,10 @@ async fn send_get(stream: &mut TlsStream<TcpStream>, path: &str) {
     stream.write_all(request.as_bytes()).await.unwrap();
 }
 
-/// Until the connection is closed.
+/// Reads from the stream until the server closes the connection.
 async fn read_to_close(stream: &mut TlsStream<TcpStream>) -> String {
     let mut bytes = Vec::new();
-    // The end may come without a TLS goodbye.
+    // Ignore the error: the server may close without a TLS `close_notify`.
     let _ = stream.read_to_end(&mut bytes).await;
     String::from_utf8(bytes).unwrap()
 }
@@ -175,16 +175,16 @@ async fn connections_that_never_speak_are_closed() {
     read_to_close(&mut slow).await;
 }
 
-/// `/known` answers as the door does after it authenticated a caller.
+/// A router whose `/known` route marks the caller as authenticated, while `/` does not.
 fn test_router() -> Router {
     let known = || async { (axum::Extension(AuthenticatedMarker), "ok") };
     Router::new().route("/", get(|| async { "ok" })).route("/known", get(known))
 }
 
-/// A request has begun by then, and a test does not wait for long.
+/// Long enough for a client to start a request, and short enough to keep the tests fast.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// In a hurry with strangers.
+/// Listener options that close idle unauthenticated connections quickly.
 fn short_timeouts() -> ServeOptions {
     ServeOptions {
         header_read_timeout: SHORT_TIMEOUT,
@@ -193,7 +193,8 @@ fn short_timeouts() -> ServeOptions {
     }
 }
 
-/// A balancer keeps connections for up to ten minutes, and answers 502 when one is closed as it is used.
+/// Load balancers keep idle connections for up to ten minutes, and return 502 if the server closes
+/// one just as they reuse it.
 #[tokio::test]
 async fn a_connection_of_a_known_caller_may_idle() {
     let server = start(test_router(), short_timeouts()).await;
@@ -203,7 +204,7 @@ async fn a_connection_of_a_known_caller_may_idle() {
     get_http1(&mut unknown, "/").await;
     with_timeout(read_to_close(&mut unknown)).await;
     get_http1(&mut known, "/").await;
-    // The head of a request that has begun has no more time than any other.
+    // An incomplete request head times out even on an authenticated connection.
     known.write_all(b"GET / HTTP/1.1\r\nhost").await.unwrap();
     with_timeout(read_to_close(&mut known)).await;
 }
@@ -220,7 +221,7 @@ async fn over_http_2_strangers_do_not_stay_either() {
     assert!(!open.is_finished());
 }
 
-/// It may take minutes, and nothing else is asked meanwhile.
+/// A streamed response can take minutes, during which the client sends nothing.
 #[tokio::test]
 async fn a_connection_is_not_idle_while_an_answer_goes_on() {
     let (pieces, taken) = tokio::sync::mpsc::unbounded_channel::<&str>();
@@ -274,7 +275,7 @@ async fn a_connection_over_the_limit_takes_the_place_of_the_oldest() {
     assert_eq!(with_timeout(read_to_close(&mut first)).await, "");
 }
 
-/// One address may stand for many nodes: who is told that another must be asked gets a connection to it.
+/// Behind a load balancer, a client needs a new connection to reach another node.
 #[tokio::test]
 async fn an_answer_that_sends_callers_elsewhere_is_the_last_of_its_connection() {
     let elsewhere = || async { ([("connection", "close")], "elsewhere") };
@@ -305,7 +306,7 @@ async fn an_answer_that_sends_callers_elsewhere_is_the_last_of_its_connection() 
     }
 }
 
-/// A request that is on its way when the node ends is served, and told that it was the last.
+/// A request that is in transit when draining starts is served, with `Connection: close`.
 #[tokio::test]
 async fn who_asks_at_the_end_is_answered() {
     let router = Router::new().route("/", get(|| async { "ok" }));
@@ -341,20 +342,20 @@ async fn whoever_writes_all_before_reading_gets_the_answer() {
             format!("POST / HTTP/1.1\r\nhost: a\r\ncontent-length: {}\r\n\r\n", body.len());
         stream.write_all(request.as_bytes()).await.unwrap();
         stream.write_all(&body).await.unwrap();
-        // TLS keeps back what a full socket did not take.
+        // Flush, because the TLS layer buffers data while the socket is full.
         stream.flush().await.unwrap();
         let response = head(&mut stream).await;
         assert!(response.starts_with("HTTP/1.1 413"), "{response}");
     }
 
-    // Who asks first is answered at once, and sends nothing.
+    // With `Expect: 100-continue`, the client gets the error at once, without sending the body.
     let request = "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 5\r\nexpect: 100-continue\r\n\r\n";
     stream.write_all(request.as_bytes()).await.unwrap();
     let response = timeout(Duration::from_secs(2), head(&mut stream)).await.unwrap();
     assert!(response.starts_with("HTTP/1.1 413"), "{response}");
 }
 
-/// A stream that is reset loses its answer in many a client.
+/// Many HTTP/2 clients lose the response if the server resets the request stream.
 #[tokio::test]
 async fn over_http_2_the_rest_of_a_refused_body_is_taken_too() {
     const PIECES: usize = 96;

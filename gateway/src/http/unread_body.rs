@@ -1,7 +1,8 @@
-//! What is left of a request's body when its answer is ready.
+//! Discards the part of a request body that the handler did not read.
 //!
-//! Many clients write a whole request before they read a byte of the answer. Where the connection is closed
-//! meanwhile, they see that and never the answer: so the rest is read and thrown away, within bounds.
+//! Many clients write the whole request before they read the response. If the server closed the
+//! connection early, they would never see its error. The rest is therefore read, up to a size and
+//! time limit.
 
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -19,16 +20,16 @@ use tokio::time::timeout;
 const BYTES_MAX: usize = 8 << 20;
 const TIME_MAX: Duration = Duration::from_secs(5);
 
-/// Gets a body back that was dropped before its end.
+/// Receives the request body if the handler drops it before reading all of it.
 pub(super) struct UnreadBody(Option<Arc<Mutex<Option<Incoming>>>>);
 
-/// The body for whoever answers, and what is left of it afterwards.
+/// Returns the body for the handler, and a handle to any part that the handler leaves unread.
 pub(super) fn track(body: Incoming, headers: &HeaderMap) -> (Body, UnreadBody) {
     if body.is_end_stream() {
         return (Body::empty(), UnreadBody(None));
     }
     let left = Arc::new(Mutex::new(None));
-    // Who waits for a word before the body sends none without it, and reading would say the word.
+    // A client that sent `Expect` withholds the body. Reading it would send `100 Continue`.
     let is_coming = !headers.contains_key(EXPECT);
     let tracked = TrackedBody { body: Some(body), is_coming, left: Arc::clone(&left) };
     (Body::new(tracked), UnreadBody(Some(left)))
@@ -53,9 +54,9 @@ impl UnreadBody {
 }
 
 struct TrackedBody {
-    /// Until it ends.
+    /// The request body, or `None` once it has ended.
     body: Option<Incoming>,
-    /// Its sender sends it without being asked.
+    /// The client is sending the body, and is not waiting for `100 Continue`.
     is_coming: bool,
     left: Arc<Mutex<Option<Incoming>>>,
 }

@@ -1,4 +1,4 @@
-//! Who is at the other end of a connection, and which proxies may say that it is somebody else.
+//! Identifies the client of a connection, directly or through a trusted proxy.
 
 use std::io;
 use std::net::IpAddr;
@@ -12,17 +12,18 @@ use tokio::net::TcpStream;
 
 use super::proxy_header::{self, ProxyOrigin};
 
-/// Leaves time for the last requests to reach the leader.
+/// A connection is closed this long before its client certificate expires, so that its last
+/// requests reach the leader in time.
 const EXPIRY_MARGIN: Duration = Duration::from_secs(2);
 
-/// In the extensions of each request.
+/// What the listener knows about the client that sent a request.
 #[derive(Clone, Debug, Default)]
 pub struct ClientInfo {
-    /// `None` where a trusted proxy relays for somebody whose address it does not tell.
+    /// The client's IP address, or `None` if a trusted proxy did not report a usable one.
     pub source: Option<IpAddr>,
-    /// The certificate that the client showed, in DER, and those that followed it.
+    /// The client's certificate chain in DER, leaf first.
     pub certificates: Arc<[Vec<u8>]>,
-    /// The source is the word of a trusted proxy.
+    /// The source address was reported by a trusted proxy.
     pub is_forwarded: bool,
     /// The caller is not authenticated and the listener is under pressure, so stricter limits apply.
     pub is_throttled: bool,
@@ -33,7 +34,8 @@ impl ClientInfo {
         Self { source, is_forwarded: true, ..Self::default() }
     }
 
-    /// A chain beyond the limits counts as none: its client may have a token.
+    /// Attaches the client's certificate chain. An oversized chain is ignored rather than rejected,
+    /// because the client may authenticate with a token.
     pub(crate) fn with_certificates(self, chain: &[CertificateDer<'_>]) -> Self {
         let bytes: usize = chain.iter().map(|certificate| certificate.len()).sum();
         if chain.len() > CLIENT_CHAIN_MAX || bytes > CLIENT_CHAIN_BYTES_MAX {
@@ -53,7 +55,7 @@ impl ClientInfo {
             remaining.checked_sub(EXPIRY_MARGIN)
         };
         match self.certificates.iter().filter_map(remaining).min() {
-            // A new connection must be able to send its first request.
+            // Wait at least long enough for a new connection to send its first request.
             Some(remaining) => tokio::time::sleep(remaining.max(EXPIRY_MARGIN / 2)).await,
             None => std::future::pending().await,
         }
@@ -63,12 +65,13 @@ impl ClientInfo {
 #[derive(Debug)]
 pub(crate) struct ProxyTrust {
     pub(crate) trusted: Vec<Network>,
-    /// They relay TLS, so every HTTP header is their client's own word.
+    /// The proxies pass TLS through and use the PROXY protocol. HTTP headers then come from the
+    /// client and are not trusted.
     pub(crate) proxy_protocol: bool,
 }
 
 impl ProxyTrust {
-    /// Takes the PROXY header off the stream, if one may come and does.
+    /// Determines the client address. Consumes the PROXY header if a trusted proxy sends one.
     pub(crate) async fn accept(
         &self,
         stream: &mut TcpStream,

@@ -1,9 +1,9 @@
-//! How long a connection may wait for its next request.
+//! Idle timeouts for client connections.
 //!
-//! Balancers keep idle connections for up to ten minutes, and answer 502 when a node closes one that they are
-//! about to use. So a connection may idle for long once a caller was authenticated on it. Strangers get less,
-//! and the head of a request that has begun does too. hyper has one timer for all of this over HTTP/1.1, and
-//! none over HTTP/2.
+//! Load balancers keep idle connections for up to ten minutes, and return 502 if a node closes one
+//! that they are about to use. Authenticated connections therefore get a long timeout, while
+//! unauthenticated ones and incomplete request heads get a short one. hyper cannot do this: it has
+//! one timer for HTTP/1.1 and none for HTTP/2.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -12,15 +12,15 @@ use tokio::time::{Instant, sleep};
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct IdleTimeouts {
-    /// On connections of known callers.
+    /// The idle timeout for connections that have had an authenticated request.
     pub(super) known: Duration,
-    /// On those of strangers, and for every head.
+    /// The timeout for unauthenticated connections, and for any incomplete request head.
     pub(super) others: Duration,
-    /// In place of `others` while there is little room for more connections.
+    /// The timeout for unauthenticated connections while the listener is nearly full.
     pub(super) throttled: Duration,
 }
 
-/// For more connections.
+/// How much capacity the listener has left for new connections.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum Headroom {
     Enough,
@@ -38,11 +38,11 @@ impl Headroom {
     }
 }
 
-/// What a connection is waiting for.
+/// What an idle connection is waiting to receive.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum IdlePhase {
     Request,
-    /// The rest of a head, over HTTP/1.1.
+    /// The rest of a request head whose first bytes have arrived. Not used for HTTP/2.
     Head,
 }
 
@@ -58,13 +58,13 @@ impl IdleTimeouts {
 
 #[derive(Debug)]
 struct ActivityState {
-    /// Requests whose answers are not complete.
+    /// The number of requests whose responses are not completely written.
     active_requests: usize,
     phase: IdlePhase,
     since: Instant,
 }
 
-/// What happens on one connection.
+/// Tracks whether a connection is idle, and since when.
 #[derive(Clone, Debug)]
 pub(super) struct Activity(Arc<Mutex<ActivityState>>);
 
@@ -74,7 +74,7 @@ impl Activity {
         Self(Arc::new(Mutex::new(ActivityState { active_requests: 0, phase, since })))
     }
 
-    /// Bytes arrived over HTTP/1.1.
+    /// Starts the request head timeout if bytes arrive on an idle connection.
     pub(super) fn record_bytes(&self) {
         let mut state = self.state();
         if state.active_requests == 0 && state.phase == IdlePhase::Request {
@@ -91,8 +91,8 @@ impl Activity {
         ActiveRequest(self.clone())
     }
 
-    /// Waits until nothing has happened for too long, and says what did not come. It looks now and then, so
-    /// that no request has to wake it.
+    /// Completes when the connection has timed out, and returns what it was waiting for. It polls
+    /// periodically, so that requests need not wake it.
     pub(super) async fn timed_out(
         &self,
         limits: IdleTimeouts,
@@ -106,7 +106,8 @@ impl Activity {
                 let left = limit.saturating_sub(state.since.elapsed());
                 match state.active_requests {
                     0 if left.is_zero() => return state.phase,
-                    // A stranger who does not take an answer keeps a place in their lane.
+                    // Under pressure, also close an unauthenticated client that does not read its
+                    // response, because it uses up shared capacity.
                     _ if left.is_zero() && !is_known() && headroom() != Headroom::Enough => {
                         return IdlePhase::Request;
                     }
@@ -123,7 +124,7 @@ impl Activity {
     }
 }
 
-/// A request, until its answer is complete.
+/// A guard that keeps the connection from counting as idle until the response is complete.
 #[derive(Debug)]
 pub(super) struct ActiveRequest(Activity);
 

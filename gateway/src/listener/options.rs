@@ -7,23 +7,26 @@ use model_types::Network;
 /// The timeouts and limits of a listener, and the proxies that it trusts.
 #[derive(Clone, Debug)]
 pub struct ServeOptions {
-    /// For the whole TLS handshake, with a PROXY header before it.
+    /// The timeout for the PROXY header and the TLS handshake together.
     pub handshake_timeout: Duration,
-    /// For the head of a request over HTTP/1.1, and for the next request of a caller whom nobody knows.
+    /// The timeout for an HTTP/1.1 request head, and the idle timeout of unauthenticated
+    /// connections.
     pub header_read_timeout: Duration,
-    /// For the next request on a connection on which a caller was authenticated.
+    /// The idle timeout of connections that have had an authenticated request.
     pub idle_timeout: Duration,
-    /// In place of `header_read_timeout` for callers whom nobody knows, while few more connections fit.
+    /// Replaces `header_read_timeout` for unauthenticated clients while the listener is nearly
+    /// full.
     pub throttled_timeout: Duration,
-    /// For one connection more, an old one is closed: a stranger's first.
+    /// The connection limit. Beyond it, a new connection evicts an old one, preferably
+    /// unauthenticated.
     pub connections_max: usize,
-    /// Requests at once on one HTTP/2 connection.
+    /// The maximum number of concurrent requests on one HTTP/2 connection.
     pub streams_max: u32,
-    /// How long requests under way may take after `stop`.
+    /// How long active requests may take to finish at shutdown.
     pub drain_timeout: Duration,
-    /// Peers that are believed when they say for whom they relay.
+    /// The proxies that are trusted to report the client's address.
     pub trusted_proxies: Vec<Network>,
-    /// They say it in a PROXY header, and not in `X-Forwarded-For`.
+    /// Trusted proxies report the client's address in a PROXY header instead of `X-Forwarded-For`.
     pub proxy_protocol: bool,
 }
 

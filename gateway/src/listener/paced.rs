@@ -1,7 +1,7 @@
-//! Reads a connection as fast as its [`ConnectionState`] may be read.
+//! Applies backpressure to unauthenticated clients by reading their connections slowly.
 //!
-//! HTTP/2 decodes all that has arrived before it shows the first request, and a compressed request has
-//! some twenty bytes. What is not read stays with the kernel, and soon with the sender.
+//! HTTP/2 decodes all received data before it yields the first request, and a compressed request
+//! takes only about twenty bytes. Unread data stays in the kernel, and soon blocks the sender.
 
 use std::io::{self, IoSlice};
 use std::pin::Pin;
@@ -44,7 +44,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for PacedStream<S> {
             ReadPace::SmallChunks => {}
         }
         if std::mem::take(&mut self.must_yield) {
-            // The requests of one sip are judged before the next.
+            // Yield, so that the requests in one chunk are checked before the next chunk is read.
             context.waker().wake_by_ref();
             return Poll::Pending;
         }

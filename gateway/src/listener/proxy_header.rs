@@ -1,7 +1,7 @@
-//! The header of the PROXY protocol, version 2 (section 2.2 of `proxy-protocol.txt` by `HAProxy`): a balancer
-//! that relays TCP says before the first byte of TLS for whom it does.
+//! Parses version 2 of the PROXY protocol (section 2.2 of HAProxy's `proxy-protocol.txt`), with
+//! which a TCP load balancer reports the client's address before the TLS handshake.
 //!
-//! Extensions are skipped, the checksum among them. The text form of version 1 is not read.
+//! Extensions, including the checksum, are skipped. The text format of version 1 is not supported.
 
 use std::io;
 use std::net::IpAddr;
@@ -11,19 +11,20 @@ use tokio::net::TcpStream;
 
 const SIGNATURE: &[u8; 12] = b"\r\n\r\n\0\r\nQUIT\n";
 const HEAD_BYTES: usize = 16;
-/// Addresses and extensions. A sender keeps the whole header within one TCP segment.
+/// The size limit for the addresses and extensions. Senders fit the whole header in one TCP
+/// segment.
 const BLOCK_BYTES_MAX: usize = 4_096;
 
-/// Version 2 with each of its commands.
+/// The version and command byte: version 2 with the LOCAL or the PROXY command.
 const LOCAL: u8 = 0x20;
 const PROXY: u8 = 0x21;
 
-/// Whose connection it is.
+/// Where a connection originates, according to its PROXY header.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub(super) enum ProxyOrigin {
-    /// Of whoever opened it: a probe, for example.
+    /// The TCP peer itself opened the connection, for example for a health check.
     Peer,
-    /// Of somebody behind the proxy, who may have no IP address.
+    /// The proxy relays a client, which may have no IP address.
     Relayed(Option<IpAddr>),
 }
 
@@ -47,8 +48,8 @@ impl From<ProxyHeaderError> for io::Error {
     }
 }
 
-/// Reads the header and no byte more. It may be absent, since probes send none: TLS begins with
-/// another byte. The caller bounds the time.
+/// Reads exactly the PROXY header, if the first byte shows that there is one: health checks send
+/// none. The caller must apply a timeout.
 pub(super) async fn read(stream: &mut TcpStream) -> io::Result<ProxyOrigin> {
     let mut first = [0];
     if stream.peek(&mut first).await? == 0 || first[0] != SIGNATURE[0] {
@@ -65,7 +66,7 @@ pub(super) async fn read(stream: &mut TcpStream) -> io::Result<ProxyOrigin> {
 #[derive(Clone, Copy, Debug)]
 struct Head {
     is_local: bool,
-    /// The address family in the high half, the transport in the low one.
+    /// The address family in the high four bits, and the transport protocol in the low four.
     family: u8,
     block_bytes: usize,
 }
@@ -89,7 +90,8 @@ impl Head {
         if self.is_local {
             return Ok(ProxyOrigin::Peer);
         }
-        // The source comes first, then the destination and both ports.
+        // The block holds the source address, the destination address and both ports, in that
+        // order.
         let source = match (self.family >> 4, self.family & 0x0f) {
             (1, 1) => {
                 block.get(..12).and_then(<[u8]>::first_chunk::<4>).map(|it| IpAddr::from(*it))
@@ -97,7 +99,8 @@ impl Head {
             (2, 1) => {
                 block.get(..36).and_then(<[u8]>::first_chunk::<16>).map(|it| IpAddr::from(*it))
             }
-            // No TCP. The proxy's own address would give its rights to whomever it relays.
+            // The client is not on TCP. Report no address, because the proxy's address might grant
+            // the client extra permissions.
             (0..=3, 0..=2) => return Ok(ProxyOrigin::Relayed(None)),
             _ => return Err(ProxyHeaderError::Family(self.family)),
         };

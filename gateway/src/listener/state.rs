@@ -1,4 +1,4 @@
-//! One connection: whether its callers are known, and what it may take while they are not.
+//! Tracks whether a connection is authenticated, and throttles it while it is not.
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -10,10 +10,10 @@ use tokio::time::Instant;
 
 use super::unauthenticated::{Overload, RequestLoad, UnauthenticatedLimiter};
 
-/// While room is short: after so many refusals a connection is read slowly. A balancer's new
-/// connection may begin with a few.
+/// Under pressure, reading from a connection is paused after this many rejected requests. A few are
+/// free, because a load balancer's new connection may start with some.
 const REJECTIONS_BEFORE_PAUSE: usize = 4;
-/// After so many it is closed, with the answers that it may never have read.
+/// A connection is closed after this many rejected requests, which also frees its unread responses.
 const REJECTIONS_MAX: usize = 256;
 
 /// How a request ended, as far as the limits of its connection are concerned.
@@ -31,15 +31,16 @@ pub enum RequestOutcome {
 
 #[derive(Debug)]
 pub(super) struct ConnectionState {
-    /// Requests may outlive their connection, and must not keep its place.
+    /// The connection's slot in the connection limiter. It is weak, because requests can outlive
+    /// their connection.
     slot: Weak<Place>,
-    /// The connection is to take no more requests.
+    /// Notified when the connection must stop accepting requests.
     pub(super) close_requested: Notify,
     /// The client certificate is about to expire, so the next response is the last.
     pub(super) is_expiring: AtomicBool,
     limiter: Arc<UnauthenticatedLimiter>,
     is_known: AtomicBool,
-    /// A keyed hash of the credential that was known last, so that the state is not asked each time.
+    /// A keyed hash of the last recognized credential, which saves a state lookup on every request.
     credential: AtomicU64,
     hasher: RandomState,
     unauthenticated_requests: AtomicUsize,
@@ -47,7 +48,7 @@ pub(super) struct ConnectionState {
     paused_until: Mutex<Option<Instant>>,
 }
 
-/// The place of a stranger's request in their lane.
+/// One request's share of the capacity that all unauthenticated clients have together.
 #[derive(Debug)]
 pub(super) struct UnauthenticatedPermit {
     pub(super) is_throttled: bool,
@@ -55,7 +56,7 @@ pub(super) struct UnauthenticatedPermit {
     permit: Option<OwnedSemaphorePermit>,
 }
 
-/// How a connection is read.
+/// How fast the listener reads from a connection.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum ReadPace {
     Unlimited,
@@ -79,7 +80,8 @@ impl ConnectionState {
         }
     }
 
-    /// `None` for a known caller. Each request is judged by itself: a balancer mixes them.
+    /// Takes a permit for an unauthenticated request, or returns `None` for a known caller. Each
+    /// request is checked, because a load balancer mixes callers on one connection.
     pub(super) fn admit(
         self: &Arc<Self>,
         token: Option<&[u8]>,
@@ -98,7 +100,8 @@ impl ConnectionState {
             rejections: self.rejections.load(Relaxed),
         })?;
         self.unauthenticated_requests.fetch_add(1, Relaxed);
-        // Not only when it is refused: until then the next ones would be read.
+        // Pause now. Waiting until this request is rejected would let more requests be read
+        // meanwhile.
         self.pause_if_due();
         Ok(Some(UnauthenticatedPermit {
             is_throttled: self.limiter.is_under_pressure(),
@@ -108,7 +111,8 @@ impl ConnectionState {
     }
 
     fn recognises(&self, token: Option<&[u8]>, is_known: impl FnOnce() -> bool) -> bool {
-        // No header stands for the certificates, which do not change on a connection.
+        // Without a token the client certificate applies. It needs no hashing, because it cannot
+        // change on a connection.
         let hash = self.hasher.hash_one(token);
         if self.credential.load(Relaxed) == hash {
             return true;
@@ -174,8 +178,8 @@ impl ConnectionState {
 }
 
 impl UnauthenticatedPermit {
-    /// Answers that nobody takes can make room short, and can not fill the lane: from then on they count
-    /// for their connection only.
+    /// Returns a throttled request's permit as soon as its response is ready, so that clients that
+    /// never read responses cannot hold all permits. The request still counts for its connection.
     pub(super) fn release_if_throttled(&mut self) {
         self.permit.take_if(|_| self.is_throttled);
     }

@@ -1,8 +1,9 @@
-//! One bound on the requests under way of all callers whom this node does not know.
+//! Limits the concurrent requests of all unauthenticated clients together.
 //!
-//! They can not just be refused: probes have no credential, and a node that lags does not know a
-//! fresh token. Once half of the lane is taken, room is *short*: heads are narrow, a connection has
-//! few requests at a time, and refusals are paced. It stays short for as long as they queue up.
+//! Such requests cannot simply be rejected: health probes have no credential, and a lagging node
+//! does not know a new token. Once half of the permits are taken, the listener is *under pressure*:
+//! request heads must be small, each connection gets few concurrent requests, and rejections delay
+//! further reads. The pressure lasts while those delays accumulate.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,30 +12,31 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 
 pub(crate) const UNAUTHENTICATED_MAX: usize = 512;
-/// The last places are for connections with one request and no refusal so far.
+/// Permits reserved for connections that have a single active request and no rejections so far.
 const RESERVED_PERMITS: usize = UNAUTHENTICATED_MAX / 4;
 const HEAD_BYTES_MAX: usize = 8 << 10;
 const STREAMS_MAX: usize = 4;
-/// What one refusal adds to the wait of connections that collect them.
+/// The read delay that each rejection adds for connections with many rejected requests.
 const REJECTION_DELAY: Duration = Duration::from_millis(1);
 const PAUSE_MAX: Duration = Duration::from_secs(10);
-/// Room is short for so long after the last sign of it.
+/// How long the stricter limits stay in force after the last sign of overload.
 const PRESSURE_COOLDOWN: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub(super) struct UnauthenticatedLimiter {
     permits: Arc<Semaphore>,
-    /// When all refusals so far are paid for; `None` if room never was short.
+    /// When the delays from all rejections so far have passed, or `None` if there was never an
+    /// overload.
     busy_until: Mutex<Option<Instant>>,
 }
 
-/// A stranger's request, and what its connection did before.
+/// The properties of an unauthenticated request and its connection that the limiter checks.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RequestLoad {
-    /// Without one it is answered at once, by this node.
+    /// A request without a credential is cheap, because this node answers it without the leader.
     pub(super) has_credential: bool,
     pub(super) head_bytes: usize,
-    /// Other requests of strangers that are under way on it.
+    /// The number of other unauthenticated requests in progress on the same connection.
     pub(super) concurrent_requests: usize,
     pub(super) rejections: usize,
 }
@@ -65,7 +67,8 @@ impl UnauthenticatedLimiter {
         if self.is_under_pressure() {
             load.fits(free)?;
         }
-        // A probe that fails ends the node, so it needs no place. Connections are bounded too.
+        // A single request without a credential needs no permit: it may be a liveness probe, whose
+        // failure would restart the node. The connection limit bounds these requests.
         let needed = u32::from(load.has_credential || load.concurrent_requests > 0);
         Arc::clone(&self.permits)
             .try_acquire_many_owned(needed)
@@ -77,7 +80,7 @@ impl UnauthenticatedLimiter {
             || self.busy_until().is_some_and(|until| until.elapsed() < PRESSURE_COOLDOWN)
     }
 
-    /// Counts a refusal. Returns when its connection is read again.
+    /// Counts a rejected request, and returns the time at which its connection may be read again.
     pub(super) fn pace(&self) -> Instant {
         let (mut until, now) = (self.busy_until(), Instant::now());
         let next = (until.unwrap_or(now) + REJECTION_DELAY).min(now + PAUSE_MAX);

@@ -1,4 +1,4 @@
-//! What policies learn about requests that create keys or give roles.
+//! The attributes that access policies see for requests that create keys or grant roles.
 
 use access_service::messages::CreateToken;
 use key_service::NewKey;
@@ -16,7 +16,8 @@ pub(super) fn grant_attributes(place: Place, roles: &[TokenRole]) -> About {
     About { giving: roles.iter().copied().collect(), ..place.into() }
 }
 
-/// A token with roles of the cluster alone is no business of `default`, which may be frozen.
+/// The scope in which creating a token is authorized. A token with only cluster roles uses the
+/// cluster scope, so that freezing the `default` namespace does not block it.
 pub(super) fn token_scope(new: &CreateToken, is_confined: bool) -> Place {
     let is_wide = |role: &TokenRole| model::usual_scope(*role) == model_types::Scope::Cluster;
     let is_of_cluster = !is_confined && !new.roles.is_empty() && new.roles.iter().all(is_wide);

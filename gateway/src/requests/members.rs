@@ -215,7 +215,7 @@ impl ServiceRequest for ListExposedVersions {
     }
 }
 
-/// Cordons a node for maintenance, so that it avoids leadership.
+/// Cordons a node so that it does not become leader.
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct CordonNode {

@@ -8,7 +8,8 @@ use zeroize::Zeroizing;
 use crate::node::{RequestKind, ResponseFuture, TypedRequest};
 use crate::services::Services;
 
-/// The signatures of the operators stand in the place of a credential. No door asks it.
+/// Creates an admin token, authorized by the operators' signatures instead of a credential. It is
+/// available only on the admin socket.
 #[derive(Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct RecoverAccess {

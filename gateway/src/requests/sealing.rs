@@ -1,5 +1,5 @@
-//! What a use answers. Its secret leaves in the clear, or sealed to the recipient that the caller named. It is
-//! sealed on the leader, so that no other node sees it.
+//! Builds the responses to cryptographic operations. If the caller names a recipient's public key,
+//! the leader encrypts (seals) secrets to that key, so that no other node sees them.
 
 use crypto::SecretBytes;
 use crypto::seal::{recipient_algorithm, seal};
@@ -9,7 +9,7 @@ use pipeline::{About, Changed, Error, Invocation};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
-/// Whom a secret is for: a raw public key, and the digest of the additional data that it came with.
+/// The raw public key to which a secret is sealed, and the hash of the request's AAD.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct Recipient {
@@ -17,13 +17,15 @@ pub struct Recipient {
     pub aad_digest: [u8; 32],
 }
 
+/// A secret in a response, in plaintext or sealed to a recipient.
 #[derive(Debug, Deserialize, Serialize)]
 pub enum Secret {
     Plain(#[serde(with = "crypto::between_members")] SecretBytes),
     Sealed(Vec<u8>),
 }
 
-/// The answer to one item. Which fields say something depends on the use: see [`Output`].
+/// The result of one cryptographic operation. [`Output`] describes which fields each operation
+/// sets.
 #[derive(Debug, Deserialize, Serialize)]
 pub struct Used {
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -38,7 +40,7 @@ pub struct Used {
     pub is_invalid: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_compromised: bool,
-    /// The key's name.
+    /// The name of the key that was used.
     pub key: String,
     pub version: Version,
 }
@@ -55,14 +57,14 @@ impl Recipient {
     }
 }
 
-/// Before anything is used or counted.
+/// Validates the recipient's public key, before the operation runs and counts against usage limits.
 pub(crate) fn check_recipient(keys: &Keys, recipient: Option<&Recipient>) -> Result<(), Error> {
     check_drafts(keys, recipient)?;
     recipient.map_or(Ok(()), |it| seal(&it.public, &[], &[]).map(drop).map_err(|_| invalid()))
 }
 
 fn invalid() -> Error {
-    Error::Invalid("`recipient` is no valid public key".into())
+    Error::Invalid("`recipient` is not a valid public key".into())
 }
 
 fn check_drafts<'r>(
@@ -86,7 +88,7 @@ pub(crate) fn seal_secret(
     sealed.map(Secret::Sealed).map_err(|_| invalid())
 }
 
-/// A token or the secret of a machine.
+/// Seals a newly issued token or machine secret, if there is a recipient.
 pub(crate) fn seal_credential<T>(
     made: Changed<(T, Zeroizing<String>)>,
     recipient: Option<&Recipient>,
@@ -117,7 +119,7 @@ pub(crate) fn to_result(
     Ok(Used { secret, bytes, public_key, scheme, is_invalid, is_compromised, key, version })
 }
 
-/// `recipients` are those of the items, in order.
+/// Converts the results of a batch, sealing each secret to the recipient at the same position.
 pub(crate) fn to_batch_results(
     results: Vec<Result<Performed, Error>>,
     recipients: &[Option<Recipient>],
@@ -134,7 +136,7 @@ pub(crate) fn jobs<J: Job>(items: &[J]) -> Vec<&dyn Job> {
     items.iter().map(|item| item as &dyn Job).collect()
 }
 
-/// For items whose answers have no secret.
+/// Performs a batch of operations whose results contain no secrets.
 pub(crate) async fn perform_batch(
     keys: &Keys,
     context: &mut Invocation,
@@ -162,12 +164,13 @@ pub(crate) async fn decrypt(
     items: &[key_service::DecryptItem],
     recipients: &[Option<Recipient>],
 ) -> Result<BatchResults, Error> {
-    // A bad recipient fails its item alone, and no limit counts a decryption.
+    // An invalid recipient key fails only its own item. It needs no check up front, because
+    // decryption does not count against usage limits.
     check_drafts(keys, recipients.iter().flatten())?;
     to_batch_results(keys.decrypt(context, name, items).await?, recipients, context)
 }
 
-/// For a caller who may want the ciphertext alone.
+/// Builds a data key response. With `wrapped_only`, the plaintext key is left out.
 pub(crate) fn data_key(
     mut made: Performed,
     recipient: Option<&Recipient>,
@@ -178,7 +181,8 @@ pub(crate) fn data_key(
     to_result(made, recipient, context)
 }
 
-/// The failure of one item stands in its place. Whether to go elsewhere is decided for all of them.
+/// Fails the whole batch if an item reports a dry run, lost leadership or an unknown outcome. Other
+/// errors stay with their items.
 fn hoist_request_errors<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Error>>, Error> {
     let elsewhere = results.iter().find_map(|result| match result {
         Err(error @ (Error::DryRun | Error::NotLeader { .. } | Error::OutcomeUnknown)) => {

@@ -13,7 +13,8 @@ use serde_json::{Value, json};
 use super::*;
 use crate::{Recipient, TypedRequest};
 
-/// A leader of an older release would do what it understands of a request, and say that all of it was done.
+/// Asserts that an unknown field is rejected at any depth. Otherwise an older leader would execute
+/// part of a request and report success.
 fn assert_rejects_unknown_fields<A: DeserializeOwned + Serialize + Debug>(typed: &A) {
     let response = serde_json::to_value(typed).unwrap();
     let read: A = serde_json::from_value(response.clone()).unwrap();
@@ -30,7 +31,7 @@ fn assert_rejects_unknown_fields<A: DeserializeOwned + Serialize + Debug>(typed:
     }
 }
 
-/// Where a field could be added. In labels any name is one of the caller's.
+/// Collects the JSON pointers of all objects, except `labels`, whose keys the caller chooses.
 fn objects(value: &Value, place: String, found: &mut Vec<String>) {
     if let Value::Object(fields) = value {
         for (name, value) in fields.iter().filter(|(name, _)| *name != "labels") {
@@ -149,7 +150,7 @@ fn a_field_of_a_later_release_is_refused_in_what_gives_access() {
     assert_rejects_unknown_fields(&UpdateNamespace { patch: read(json!({"quotas": {"keys": 1}})) });
 }
 
-/// Bodies are made for JSON, and travel in another encoding.
+/// Values that are parsed from JSON must survive a round trip through `MessagePack`.
 #[test]
 fn a_body_reaches_the_leader_as_it_came() {
     fn travels<T: DeserializeOwned + Serialize + Debug + PartialEq>(body: Value) {

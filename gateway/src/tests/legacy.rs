@@ -1,4 +1,4 @@
-//! A leader whose program is older than format 4 is asked in the form that it knows.
+//! Tests forwarding to a leader that runs release 0.1 and needs the legacy format.
 
 use super::*;
 use crate::LegacyEncoder;
@@ -36,7 +36,7 @@ async fn an_older_leader_is_asked_in_its_own_words_until_it_is_upgraded() {
     }
     assert_eq!(send(&cluster, 3, &Change {}).await, Err(GatewayError::NotServed), "no older words");
 
-    // Upgraded, with the last member, it refuses the older form.
+    // Once all nodes are upgraded, the leader rejects the legacy format.
     cluster.heal();
     assert_eq!(cluster.dispatcher(1).send(&request, &Change {}).await, Ok(NodeId(2)));
     assert_eq!(cluster.done().len(), 1);

@@ -1,4 +1,4 @@
-//! Leaders that change, die, and lose what they say.
+//! Tests retries when the leader changes, is unreachable or loses responses.
 
 use super::*;
 
@@ -56,7 +56,7 @@ async fn a_refusal_after_a_lost_answer_does_not_say_that_nothing_happened() {
         (first, cluster.dispatcher(1).send(&request, &typed).await)
     }
     let unauthenticated: SendResult = Err(Error::Unauthenticated.into());
-    // Without a loss it is what it is.
+    // The second request lost no response, so it gets the original error.
     assert_eq!(result(request(), RevokeOwnToken {}).await, (UNKNOWN, unauthenticated.clone()));
     assert_eq!(result(dry(), RevokeOwnToken {}).await.0, unauthenticated);
     let done: SendResult = Err(Error::AlreadyDone { id: "7f".into() }.into());
@@ -140,7 +140,7 @@ async fn a_forwarded_request_goes_no_further() {
     assert!(cluster.done().is_empty());
 }
 
-/// Damaged payloads are refused, and never panic.
+/// A truncated forwarded request is rejected without a panic.
 #[tokio::test]
 async fn what_can_not_be_read_is_not_done() {
     let cluster = MockCluster::new(Some(2));
@@ -161,7 +161,7 @@ async fn what_can_not_be_read_is_not_done() {
     assert_eq!(cluster.done().len(), 1);
 }
 
-/// What was revoked meanwhile is not in its state.
+/// Stale reads have an age limit, because a partitioned node misses revocations.
 #[tokio::test]
 async fn a_node_that_is_cut_off_answers_stale_reads_for_a_while_only() {
     let cluster = MockCluster::new(Some(2));

@@ -1,4 +1,4 @@
-//! Numbers for tests that a seed repeats: `SplitMix64`.
+//! A seeded random number generator (`SplitMix64`) for reproducible tests.
 
 pub(crate) struct SeededRng(pub(crate) u64);
 

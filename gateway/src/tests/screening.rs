@@ -1,4 +1,4 @@
-//! An address from which too many credentials were refused.
+//! Tests requests from an address that has too many failed logins.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -8,7 +8,7 @@ use super::*;
 
 const THROTTLED: Option<IpAddr> = Some(IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1)));
 
-/// Node 2 leads, and node 1 takes no more failures from [`THROTTLED`].
+/// Creates a cluster in which node 2 is the leader and node 1 throttles [`THROTTLED`].
 fn throttled_cluster() -> Arc<MockCluster> {
     let cluster = MockCluster::new(Some(2));
     let taken = (0..100)
@@ -41,7 +41,7 @@ async fn its_guesses_are_stopped_and_nobody_else_is() {
 #[tokio::test(start_paused = true)]
 async fn a_token_passes_that_only_the_leader_knows_yet() {
     let cluster = throttled_cluster();
-    // The second time, the node has caught up a moment before the token is made.
+    // In the second round, the token is created just after the node last caught up.
     for barriers in 1..=2 {
         cluster.lag(1);
         assert_eq!(screen(&cluster, THROTTLED, TOKEN).await, Ok(()));

@@ -1,4 +1,4 @@
-//! Which credential counts, and what becomes of an address that shows wrong ones.
+//! Tests which credential a request uses, and the throttling of failed logins.
 
 use std::net::Ipv4Addr;
 
@@ -21,7 +21,7 @@ fn from(source: IpAddr, token: Option<&str>, call: &str) -> Request {
 
 #[tokio::test(start_paused = true)]
 async fn an_address_that_guesses_is_slowed_down_and_locks_nobody_out() {
-    // A request that can not be read tells a guess from a token too.
+    // A malformed request also reveals whether a token is valid, so it must be throttled too.
     for call in [CHANGE, "POST /v1/use?dryrun=true", LOGIN] {
         let nodes = nodes(2);
         let guess = async |source| nodes.send(1, from(source, Some("guess"), call)).await;
@@ -59,7 +59,7 @@ async fn only_a_credential_that_was_refused_counts_against_its_address() {
 async fn the_guesses_of_a_spent_address_do_not_reach_the_leader() {
     let nodes = nodes(2);
     nodes.cluster.throttle(1, SOURCE);
-    // Taken there, it would be `no_leader`.
+    // With the leader down, a request that was forwarded would fail with `no_leader`.
     nodes.cluster.inject_fault(2, Fault::Dead);
     let response = nodes.send(1, from(SOURCE, Some("guess"), CHANGE)).await;
     assert!(response.is(429, "rate_limited"), "{response:?}");

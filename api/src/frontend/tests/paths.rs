@@ -1,4 +1,4 @@
-//! The namespace and the scope that a path names.
+//! Tests how the namespace and the authorization scope are derived from the URL path.
 
 use super::*;
 

@@ -1,4 +1,4 @@
-//! `/v1/auth`: sessions. And the revocation of what others have issued.
+//! `/v1/auth`: login, logout, and revocation of externally issued credentials.
 
 use gateway::requests::{Login, Logout, RefuseCredential, RevokePrincipal, ShowSelf};
 use gateway::{Credential, Dispatcher, Recipient, Services, Shown};
@@ -26,7 +26,7 @@ pub(crate) async fn log_in(dispatcher: Dispatcher<Services>, call: RestRequest) 
     };
     let (shown, request) = (Shown { method, text, of, ttl: ttl.map(render::span) }, &call.request);
     if method == LoginMethod::Certificate && request.credential == Credential::None {
-        // Nothing was shown, so nothing counts against its address.
+        // No credential was presented, so this does not count as a failed login for throttling.
         let detail = "the connection has no client certificate";
         return Err(Problem::because(Code::Unauthenticated, detail).into());
     }
@@ -56,28 +56,14 @@ pub(crate) async fn revoke_principal(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    Reply::changed(
-        dispatcher
-            .dispatch(
-                &call.request,
-                &RevokePrincipal { asked: call.json::<wire::RevokePrincipal>()?.convert() },
-            )
-            .await?,
-        |()| Ok(Reply::done()),
-    )
+    let change = RevokePrincipal { asked: call.json::<wire::RevokePrincipal>()?.convert() };
+    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, |()| Ok(Reply::done()))
 }
 
 pub(crate) async fn refuse_credential(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    Reply::changed(
-        dispatcher
-            .dispatch(
-                &call.request,
-                &RefuseCredential { asked: call.json::<wire::RefuseCredential>()?.convert() },
-            )
-            .await?,
-        |()| Ok(Reply::done()),
-    )
+    let change = RefuseCredential { asked: call.json::<wire::RefuseCredential>()?.convert() };
+    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, |()| Ok(Reply::done()))
 }

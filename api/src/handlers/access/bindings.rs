@@ -1,4 +1,4 @@
-//! `/v1/bindings` and `/v1/cluster/bindings`: who holds which role.
+//! `/v1/bindings` and `/v1/cluster/bindings`: role bindings.
 
 use axum::http::StatusCode;
 use gateway::requests::{CreateBinding, DeleteBinding, ListBindings};
@@ -16,23 +16,16 @@ use crate::routes::route::Parameter;
 pub(crate) const LIST: &[Parameter] = &[
     pagination::SIZE,
     pagination::TOKEN,
-    Parameter { name: "subject", words: &[], describe: "Only those of this principal or group" },
-    Parameter { name: "role", words: &merkle_log::ROLES, describe: "Only those of this role" },
+    Parameter { name: "subject", words: &[], describe: "Only bindings of this principal or group" },
+    Parameter { name: "role", words: &merkle_log::ROLES, describe: "Only bindings of this role" },
 ];
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::changed(
-        dispatcher
-            .dispatch(
-                &call.request,
-                &CreateBinding {
-                    place: call.place()?,
-                    new: call.json::<wire::CreateBinding>()?.convert(),
-                },
-            )
-            .await?,
-        |made| Ok(Reply::json(&made.convert())?.status(StatusCode::CREATED)),
-    )
+    let change =
+        CreateBinding { place: call.place()?, new: call.json::<wire::CreateBinding>()?.convert() };
+    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, |made| {
+        Ok(Reply::json(&made.convert())?.status(StatusCode::CREATED))
+    })
 }
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {

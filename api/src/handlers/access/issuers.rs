@@ -1,4 +1,4 @@
-//! `/v1/issuers`: those who vouch for callers.
+//! `/v1/issuers`: the identity providers and CAs that the cluster trusts.
 
 use gateway::requests::{
     CheckIssuer, DeleteIssuer, ListIssuers, PutIssuer, RefreshIssuer, ShowIssuer,

@@ -16,15 +16,10 @@ use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::changed(
-        dispatcher
-            .dispatch(
-                &call.request,
-                &CreateMachine { new: call.json::<wire::CreateMachine>()?.convert() },
-            )
-            .await?,
-        |made| Ok(Reply::json(&made.convert())?.status(StatusCode::CREATED)),
-    )
+    let change = CreateMachine { new: call.json::<wire::CreateMachine>()?.convert() };
+    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, |made| {
+        Ok(Reply::json(&made.convert())?.status(StatusCode::CREATED))
+    })
 }
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {

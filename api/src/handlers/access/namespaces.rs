@@ -1,4 +1,4 @@
-//! `/v1/namespaces`: tenants.
+//! `/v1/namespaces`: namespaces, which isolate tenants from each other.
 
 use axum::http::StatusCode;
 use gateway::requests::{
@@ -14,15 +14,10 @@ use crate::response::json::HandlerResult;
 use crate::response::reply::Reply;
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::changed(
-        dispatcher
-            .dispatch(
-                &call.request,
-                &CreateNamespace { new: call.json::<wire::CreateNamespace>()?.convert() },
-            )
-            .await?,
-        |made| Ok(Reply::json(&made.convert())?.status(StatusCode::CREATED)),
-    )
+    let change = CreateNamespace { new: call.json::<wire::CreateNamespace>()?.convert() };
+    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, |made| {
+        Ok(Reply::json(&made.convert())?.status(StatusCode::CREATED))
+    })
 }
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -42,15 +37,8 @@ pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 }
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
-    Reply::changed(
-        dispatcher
-            .dispatch(
-                &call.request,
-                &UpdateNamespace { patch: call.json::<wire::UpdateNamespace>()?.convert() },
-            )
-            .await?,
-        reply_with_revision,
-    )
+    let change = UpdateNamespace { patch: call.json::<wire::UpdateNamespace>()?.convert() };
+    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, reply_with_revision)
 }
 
 pub(crate) async fn freeze(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {

@@ -1,4 +1,4 @@
-//! Policies, and the questions that are asked about them.
+//! Handlers for managing and testing policies, and for explaining access decisions.
 
 use gateway::requests::{
     DeletePolicy, Explain, ListPolicies, PutPolicy, ShowPolicy, ShowPolicySchema, TestPolicy,

@@ -16,7 +16,7 @@ use crate::routes::route::Parameter;
 pub(crate) const LIST: &[Parameter] = &[
     pagination::SIZE,
     pagination::TOKEN,
-    Parameter { name: "kind", words: &["token", "session"], describe: "`token` when absent" },
+    Parameter { name: "kind", words: &["token", "session"], describe: "Defaults to `token`" },
 ];
 
 pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -27,7 +27,7 @@ pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) 
     })
 }
 
-/// A child needs no name.
+/// Parses a token creation request. The `name` of a child token defaults to `child`.
 fn new_token(call: &RestRequest) -> Result<wire::CreateToken, ApiError> {
     call.json().or_else(|error| {
         let fields = call.json::<serde_json::Map<String, serde_json::Value>>().ok();
@@ -76,14 +76,14 @@ pub(crate) async fn revoke(dispatcher: Dispatcher<Services>, call: RestRequest) 
     )
 }
 
-/// An id and the secret that goes with it: the one time that it is seen.
+/// Builds the response for a new token. This is the only time that its secret is returned.
 pub(crate) fn created_reply(id: &str, secret: &str) -> HandlerResult {
     #[derive(serde::Serialize)]
     struct Created<'a> {
         id: &'a str,
         token: &'a str,
     }
-    // Borrowed rather than put into the wire's type, whose string would not be wiped.
+    // Borrow the secret, because a copy in `wire::CreatedToken` would not be zeroized.
     let size = id.len() + secret.len() + 32;
     Ok(Reply::secret(&Created { id, token: secret }, size)?.status(StatusCode::CREATED))
 }

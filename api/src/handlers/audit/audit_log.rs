@@ -1,4 +1,4 @@
-//! `/v1/audit`: every node serves its own copy of the audit log.
+//! Handlers for `/v1/audit`. Every node serves reads from its own copy of the audit log.
 
 use std::time::Duration;
 
@@ -32,31 +32,34 @@ const fn any(name: &'static str, describe: &'static str) -> Parameter {
 pub(crate) const AFTER: Parameter = any("after_leaf", "Only records with a higher index");
 pub(crate) const WAIT: Parameter = Parameter {
     words: &["true", "false"],
-    ..any("wait", "`true` waits some seconds for a checkpoint that is new enough")
+    ..any("wait", "If `true`, waits a few seconds for an up-to-date checkpoint")
 };
 pub(crate) const COSIGNED: Parameter = Parameter {
     words: &["true", "false"],
-    ..any("cosigned", "`true`: the newest that most members signed, with the lines of witnesses")
+    ..any(
+        "cosigned",
+        "If `true`, returns the newest majority-signed checkpoint, with witness cosignatures",
+    )
 };
 pub(crate) const SIZES: &[Parameter] = &[
-    any("from", "The older size; 0 when absent"),
-    any("to", "The newer size; the present one when absent"),
+    any("from", "The older tree size. Defaults to 0"),
+    any("to", "The newer tree size. Defaults to the current size"),
 ];
 pub(crate) const SEARCH: &[Parameter] = &[
     pagination::SIZE,
     pagination::TOKEN,
-    any("key", "The name or the id of a key"),
-    any("principal", "Such as `token:<id>`, `user:<issuer>/<subject>` or `cluster`"),
-    any("action", "The id of an operation of this document"),
-    Parameter { words: &Outcome::WORDS, ..any("outcome", "How it ended") },
-    any("operation", "All attempts of one request"),
-    any("request_id", "Its `X-Request-Id`"),
-    any("from", "Not before this time"),
-    any("to", "Not after this time"),
+    any("key", "Only records for the key with this name or id"),
+    any("principal", "A principal, such as `token:<id>`, `user:<issuer>/<subject>` or `cluster`"),
+    any("action", "Only records of this action (an OpenAPI operation id)"),
+    Parameter { words: &Outcome::WORDS, ..any("outcome", "Only records with this outcome") },
+    any("operation", "Only the attempts of the request with this operation id"),
+    any("request_id", "Only records with this `X-Request-Id`"),
+    any("from", "Only records at or after this time"),
+    any("to", "Only records at or before this time"),
     AFTER,
     Parameter {
         words: &["newest", "oldest"],
-        ..any("order", "Which come first; `newest` when absent")
+        ..any("order", "Which records come first. Defaults to `newest`")
     },
 ];
 
@@ -68,10 +71,12 @@ pub(crate) async fn search(dispatcher: Dispatcher<Services>, call: RestRequest) 
     let page = pagination::page(&call)?;
     let leaves = match &page.after {
         None => first_after(&call)?.unwrap_or(0)..u64::MAX,
-        Some(rest) => {
-            (rest.split_once('-').and_then(|(start, end)| Some(number(start)?..number(end)?)))
-                .ok_or_else(|| ApiError::malformed("`page_token` is not one that this list gave"))?
-        }
+        Some(rest) => (rest
+            .split_once('-')
+            .and_then(|(start, end)| Some(number(start)?..number(end)?)))
+        .ok_or_else(|| {
+            ApiError::malformed("`page_token` must be a `next_page_token` returned by this list")
+        })?,
     };
     let text = |name| call.parameter(name).map(str::to_owned);
     let time = |name, absent| match call.parameter(name).map(str::parse::<wire::Time>) {
@@ -136,7 +141,7 @@ pub(crate) async fn tile(
     let reader = read(&dispatcher, &call, Action::ShowTile).await?;
     Ok(body(
         wire::OCTETS,
-        reader.tile(tile.ok_or_else(|| Error::NotFound("such a tile".into()))?).await?,
+        reader.tile(tile.ok_or_else(|| Error::NotFound("the tile".into()))?).await?,
     ))
 }
 
@@ -180,7 +185,8 @@ pub(crate) async fn tail(
     let first = first_after(&call)?;
     let reader = read(&dispatcher, &call, Action::TailAudit).await?;
     let (mut next, until) = (first.unwrap_or(reader.size()?), Instant::now() + TAIL);
-    // A failure can be told only before the answer begins. Later it ends the answer, and the next one tells it.
+    // Read the first page now, because an error status can only be sent before streaming starts.
+    // A later error just ends the stream, and the client sees it when it reconnects.
     let begun = Some(lines(&reader, &mut next).await?).filter(|lines| !lines.is_empty());
     let rest = stream::unfold(
         (dispatcher, reader, next),
@@ -204,7 +210,8 @@ pub(crate) async fn tail(
     Ok(body(wire::JSON_LINES, Body::from_stream(all)))
 }
 
-/// Without a namespace in the path: the whole log for who may read that, else the entries of `default`.
+/// Opens the audit log for the caller. If the path has no namespace, searches cover the whole log
+/// for callers with cluster-wide permission, and the `default` namespace for other callers.
 #[expect(clippy::wildcard_enum_match_arm, reason = "all others are about the whole tree")]
 async fn read(
     dispatcher: &Dispatcher<Services>,
@@ -250,5 +257,5 @@ fn optional(call: &RestRequest, name: &str) -> Result<Option<u64>, ApiError> {
 fn index(name: &str, text: &str) -> Result<u64, ApiError> {
     number(text)
         .map(i64::unsigned_abs)
-        .ok_or_else(|| ApiError::malformed(format!("`{name}` is a number from 0 to 2^63 - 1")))
+        .ok_or_else(|| ApiError::malformed(format!("`{name}` must be a number from 0 to 2^63 - 1")))
 }

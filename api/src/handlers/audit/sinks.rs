@@ -1,4 +1,4 @@
-//! `/v1/audit/sinks`: where the audit log is sent.
+//! `/v1/audit/sinks`: the external systems that receive audit records.
 
 use axum::http::StatusCode;
 use gateway::requests::{CreateSink, DeleteSink, ListSinks, ShowSink, UpdateSink};

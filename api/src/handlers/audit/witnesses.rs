@@ -1,4 +1,4 @@
-//! `/v1/audit/witnesses`: who cosigns the audit log from outside.
+//! `/v1/audit/witnesses`: external services that cosign checkpoints of the audit log.
 
 use gateway::requests::{ListWitnesses, UpdateWitnesses};
 use gateway::{Dispatcher, Services};
@@ -14,12 +14,8 @@ pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let wire::UpdateWitnesses { witnesses } = call.json()?;
-    Reply::changed(
-        dispatcher
-            .dispatch(&call.request, &UpdateWitnesses { witnesses: witnesses.convert() })
-            .await?,
-        rendered,
-    )
+    let change = UpdateWitnesses { witnesses: witnesses.convert() };
+    Reply::changed(dispatcher.dispatch(&call.request, &change).await?, rendered)
 }
 
 fn rendered(witnesses: Vec<gateway::audit::Witness>) -> HandlerResult {

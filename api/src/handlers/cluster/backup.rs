@@ -1,4 +1,4 @@
-//! `/v1/cluster/backup` and `/v1/cluster/tombstones`.
+//! Handlers for `/v1/cluster/backup` and `/v1/cluster/tombstones`.
 
 use axum::body::Body;
 use futures_util::stream;
@@ -44,13 +44,13 @@ pub(crate) async fn tombstones(
             index,
             cluster_id: cluster.to_string(),
             lineage_id: lineage.to_string(),
-            tombstones: tombstones.iter().map(rendered).collect(),
+            tombstones: tombstones.iter().map(to_response).collect(),
             next_page_token: pagination::token(last),
         })
     })
 }
 
-fn rendered(tombstone: &Tombstone) -> wire::Tombstone {
+fn to_response(tombstone: &Tombstone) -> wire::Tombstone {
     let (state, destroy_at) = match tombstone.forbidden {
         Forbidden::Disabled => (wire::TombstoneState::Disabled, None),
         Forbidden::DestructionScheduled { at } => {

@@ -1,4 +1,4 @@
-//! `/v1/cluster/recovery-kits`.
+//! Handlers for `/v1/cluster/recovery-kits`.
 
 use axum::http::StatusCode;
 use gateway::requests::{DropRecoveryKit, ListRecoveryKits, PinRecoveryKit};
@@ -12,7 +12,9 @@ use crate::response::reply::Reply;
 
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     Reply::seen(dispatcher.dispatch(&call.request, &ListRecoveryKits {}).await?, |kits| {
-        Reply::json(&wire::RecoveryKits { recovery_kits: kits.into_iter().map(rendered).collect() })
+        Reply::json(&wire::RecoveryKits {
+            recovery_kits: kits.into_iter().map(to_response).collect(),
+        })
     })
 }
 
@@ -35,7 +37,7 @@ pub(crate) fn summary(kit: KitSummary) -> wire::RecoveryKitStatus {
     wire::RecoveryKitStatus { id: id.to_string(), name, threshold, shares, escrowed }
 }
 
-fn rendered(view: KitView) -> wire::RecoveryKit {
+fn to_response(view: KitView) -> wire::RecoveryKit {
     wire::RecoveryKit {
         pinned_at: Some(render::time(view.pinned_at)),
         escrow: view.escrow.into_iter().map(escrow).collect(),

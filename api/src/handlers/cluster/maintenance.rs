@@ -1,4 +1,4 @@
-//! `/v1/cluster`: the KEK, the CA, the operators and snapshots.
+//! Handlers for KEK rotation, the cluster CA, operator keys and Raft snapshots.
 
 use gateway::requests::{
     DropFormerCa, MakeSnapshot, RotateCa, RotateKek, RotateOperators, ShowCa, ShowCluster,
@@ -17,7 +17,8 @@ pub(crate) async fn rotate_kek(
 ) -> HandlerResult {
     call.no_body()?;
     let changed = dispatcher.dispatch(&call.request, &RotateKek {}).await?;
-    // How much there is to re-wrap is only told, so a reader's failure is not the change's.
+    // The number of key versions to rewrap is only informational, so a failed read must not fail
+    // the rotation.
     let shown = dispatcher.dispatch(&call.request, &ShowCluster {}).await;
     let total = shown.map_or(0, |seen| seen.value.kek.total);
     Reply::changed(changed, |epoch| {

@@ -1,4 +1,4 @@
-//! `/v1/cluster`: members, joins and leadership.
+//! Handlers for cluster membership, join requests and leadership transfer.
 
 use gateway::requests::{
     ApproveJoin, CordonNode, CreateJoinToken, GrantJoins, ListExposedVersions, ListJoinTokens,
@@ -21,13 +21,13 @@ use crate::routes::route::Parameter;
 pub(crate) const FORCE: Parameter = Parameter {
     name: "force",
     words: &["true", "false"],
-    describe: "`true` removes the node even if the cluster then survives no further loss",
+    describe: "`true` removes the node even if the cluster then cannot tolerate another failure",
 };
 
 pub(crate) const HSM_LOST: Parameter = Parameter {
     name: "hsm_lost",
     words: &["true", "false"],
-    describe: "`true` when the HSM of the node is lost: every key that it could open is rotated",
+    describe: "`true` if the node's HSM is lost or stolen: every key that it can unwrap is rotated",
 };
 
 pub(crate) async fn create_join_token(
@@ -41,12 +41,12 @@ pub(crate) async fn create_join_token(
     Reply::changed(created, |()| tokens::created_reply(&token.id.to_string(), &secret))
 }
 
-/// Those that wait for an operator.
+/// Lists the join requests that are waiting for an operator's approval.
 pub(crate) async fn joins(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     Reply::seen(dispatcher.dispatch(&call.request, &ListJoins {}).await?, |joins| {
         let waits = |(join, _): &(Join, _)| join.status == JoinStatus::AwaitingApproval;
         let waiting = joins.into_iter().filter(waits);
-        Reply::json(&wire::Joins { joins: waiting.map(rendered_join).collect() })
+        Reply::json(&wire::Joins { joins: waiting.map(join_response).collect() })
     })
 }
 
@@ -55,7 +55,7 @@ pub(crate) async fn join_tokens(
     call: RestRequest,
 ) -> HandlerResult {
     Reply::seen(dispatcher.dispatch(&call.request, &ListJoinTokens {}).await?, |tokens| {
-        let join_tokens = tokens.into_iter().map(rendered_token).collect();
+        let join_tokens = tokens.into_iter().map(join_token_response).collect();
         Reply::json(&wire::JoinTokens { join_tokens })
     })
 }
@@ -99,7 +99,7 @@ pub(crate) async fn remove_node(
     Reply::changed(removed, |_| Ok(Reply::done()))
 }
 
-/// What a lost slot and a copy of the log open still.
+/// Lists the key versions that an attacker with a node's lost HSM and its Raft log can unwrap.
 pub(crate) async fn exposed(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let page = pagination::page(&call)?;
     let node = call.node_id()?;
@@ -142,8 +142,8 @@ pub(crate) async fn transfer_leader(
 fn new_join_token(body: wire::CreateJoinToken) -> Result<NewJoinToken, ApiError> {
     if body.auto_approve == Some(true) {
         return Err(ApiError::invalid(
-            "`auto_approve`: a token admits nobody before operators signed a grant for it: make it, then \
-             `POST /v1/cluster/join-tokens/{id}/grant`",
+            "`auto_approve` needs a grant that the operators signed: create the token without \
+             it, then call `POST /v1/cluster/join-tokens/{id}/grant`",
         ));
     }
     for (field, name) in [("name", &body.name), ("zone", &body.zone)] {
@@ -160,7 +160,7 @@ fn new_join_token(body: wire::CreateJoinToken) -> Result<NewJoinToken, ApiError>
     })
 }
 
-fn rendered_token((token, granted): (JoinToken, bool)) -> wire::JoinTokenStatus {
+fn join_token_response((token, granted): (JoinToken, bool)) -> wire::JoinTokenStatus {
     wire::JoinTokenStatus {
         id: token.id.to_string(),
         name: token.name,
@@ -173,7 +173,7 @@ fn rendered_token((token, granted): (JoinToken, bool)) -> wire::JoinTokenStatus 
     }
 }
 
-fn rendered_join((join, enrolment): (Join, Option<Enrolment>)) -> wire::Join {
+fn join_response((join, enrolment): (Join, Option<Enrolment>)) -> wire::Join {
     wire::Join {
         id: join.node.to_string(),
         name: join.statement.name.clone(),

@@ -1,4 +1,4 @@
-//! `/v1/cluster/settings`: the few settings that are state.
+//! Handlers for `/v1/cluster/settings`: the settings that are stored in the replicated state.
 
 use std::collections::BTreeSet;
 
@@ -19,17 +19,17 @@ use crate::response::reply::Reply;
 
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     Reply::seen(dispatcher.dispatch(&call.request, &ShowSettings {}).await?, |settings| {
-        rendered(&settings)
+        to_response(&settings)
     })
 }
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let patch = settings_patch(&call.json()?)?;
     let changed = dispatcher.dispatch(&call.request, &UpdateSettings { patch }).await?;
-    Reply::changed(changed, |settings| rendered(&settings))
+    Reply::changed(changed, |settings| to_response(&settings))
 }
 
-fn rendered(
+fn to_response(
     ClusterSettings { settings, kek, certificate_names, development, audit, keys, minting }: &ClusterSettings,
 ) -> HandlerResult {
     Reply::json(&wire::Settings {
@@ -94,7 +94,7 @@ pub(crate) fn consent(
     signatures: Option<Bytes64>,
 ) -> Result<Option<Consent>, ApiError> {
     if statement.iter().chain(&signatures).any(Bytes64::is_empty) {
-        return Err(ApiError::invalid("`statement` and `signatures` are absent or not empty"));
+        return Err(ApiError::invalid("`statement` and `signatures` must not be empty"));
     }
     Ok(statement
         .zip(signatures)
@@ -123,7 +123,7 @@ fn audit_patch(patch: &Patch<wire::AuditSettingsPatch>) -> Option<model::AuditSe
 fn hosts(names: &[String]) -> Result<BTreeSet<String>, ApiError> {
     if names.len() > LISTED_MAX {
         return Err(ApiError::invalid(format!(
-            "`certificate_names` has at most {LISTED_MAX} names"
+            "`certificate_names` must have at most {LISTED_MAX} names"
         )));
     }
     let host = |(at, name): (usize, &String)| {
@@ -137,7 +137,7 @@ fn span(patch: &Patch<wire::Span>, default: Span) -> Option<Span> {
     patched(patch, wire::Span(default.0)).map(render::span)
 }
 
-/// `null` sets back to the default.
+/// The new value of a setting in a JSON merge patch, where `null` restores the default.
 fn patched<T: Clone>(patch: &Patch<T>, default: T) -> Option<T> {
     match patch {
         Patch::Keep => None,

@@ -1,4 +1,4 @@
-//! `GET /v1/cluster`: the cluster, its nodes and what it survives.
+//! The handler for `GET /v1/cluster`: the status and fault tolerance of the cluster and its nodes.
 
 use gateway::requests::ShowCluster;
 use gateway::{
@@ -20,7 +20,7 @@ pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) ->
     let age = dispatcher.leader_contact_age().filter(|_| call.request.stale);
     let age = age.map(|age| wire::Span(age.as_secs() * 1000));
     Reply::seen(dispatcher.dispatch(&call.request, &ShowCluster {}).await?, |status| {
-        Reply::json(&wire::ClusterStatus { age, ..rendered(status) })
+        Reply::json(&wire::ClusterStatus { age, ..to_response(status) })
     })
 }
 
@@ -35,7 +35,7 @@ fn installation(status: InstallationStatus) -> wire::Installation {
     }
 }
 
-fn rendered(status: ClusterStatus) -> wire::ClusterStatus {
+fn to_response(status: ClusterStatus) -> wire::ClusterStatus {
     let (formats, mut recoveries, mut leaving, mut warnings) =
         (status.formats, status.recoveries, status.leaving, status.warnings);
     let nodes = status.nodes.into_iter().map(|view| {

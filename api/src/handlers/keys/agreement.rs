@@ -1,4 +1,4 @@
-//! Secrets that are agreed on, encapsulated or derived.
+//! Handlers for key agreement, key encapsulation and key derivation.
 
 use gateway::requests::{Agree, Decapsulate, Derive, Encapsulate};
 use gateway::{AgreeItem, DecapsulateItem, DeriveItem, Dispatcher, Services, Used};
@@ -15,7 +15,7 @@ pub(crate) async fn agree(dispatcher: Dispatcher<Services>, call: RestRequest) -
     let text = &body.public_key;
     let public_key = Bytes64::parse(text).map(|bytes| bytes.0).ok();
     let public_key = public_key.or_else(|| crypto::key::spki_of_pem(text)).ok_or_else(|| {
-        ApiError::malformed("`public_key` is standard base64, or a public key in PEM")
+        ApiError::malformed("`public_key` must be standard base64, or a public key in PEM")
     })?;
     let item = AgreeItem { public_key, version: body.version.map(Version) };
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
@@ -45,14 +45,14 @@ pub(crate) async fn decapsulate(
     shared(dispatcher.dispatch(&call.request, &Decapsulate { name, item, recipient }).await?)
 }
 
-fn shared(used: Used) -> HandlerResult {
-    with_secret(used, |used, shared_secret, sealed| wire::SharedSecret {
+fn shared(result: Used) -> HandlerResult {
+    with_secret(result, |result, shared_secret, sealed| wire::SharedSecret {
         shared_secret,
         sealed,
-        ciphertext: Some(Bytes64(used.bytes)).filter(|bytes| !bytes.is_empty()),
-        key: used.key,
-        version: used.version.0,
-        compromised: used.is_compromised,
+        ciphertext: Some(Bytes64(result.bytes)).filter(|bytes| !bytes.is_empty()),
+        key: result.key,
+        version: result.version.0,
+        compromised: result.is_compromised,
     })
 }
 
@@ -61,8 +61,8 @@ pub(crate) async fn derive(dispatcher: Dispatcher<Services>, call: RestRequest) 
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
     let item =
         DeriveItem { context: body.context.0, bits: body.bits, version: body.version.map(Version) };
-    let used = dispatcher.dispatch(&call.request, &Derive { name, item, recipient }).await?;
-    with_secret(used, |Used { key, version, .. }, derived, sealed| wire::Derived {
+    let result = dispatcher.dispatch(&call.request, &Derive { name, item, recipient }).await?;
+    with_secret(result, |Used { key, version, .. }, derived, sealed| wire::Derived {
         derived,
         sealed,
         key,

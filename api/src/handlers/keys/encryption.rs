@@ -1,4 +1,4 @@
-//! The uses of keys: encrypt, decrypt, reencrypt, data keys and random.
+//! Handlers for encryption, decryption, re-encryption, data keys and random bytes.
 
 use crypto::SecretBytes;
 use gateway::requests::{
@@ -15,7 +15,7 @@ use wire::recipient::{
 };
 use wire::{AAD_MAX, Bytes64, Ciphertext, PLAINTEXT_MAX, RANDOM_MAX, SecretBase64};
 
-use crate::parse::batch::{Form, Items};
+use crate::parse::batch::{BatchItems, ResponseForm};
 use crate::parse::request::RestRequest;
 use crate::problem::ApiError;
 use crate::response::json::HandlerResult;
@@ -23,7 +23,7 @@ use crate::response::reply::Reply;
 
 pub(crate) async fn encrypt(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let Items { items, form } = Items::read(&call, |item: wire::Encrypt, at| {
+    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::Encrypt, at| {
         limit(at, "plaintext", item.plaintext.len(), PLAINTEXT_MAX)?;
         limit(at, "aad", item.aad.0.len(), AAD_MAX)?;
         let plaintext = SecretBytes::from_zeroizing(item.plaintext.into_zeroizing());
@@ -43,7 +43,7 @@ pub(crate) async fn reencrypt(
     call: RestRequest,
 ) -> HandlerResult {
     let name = call.key_name()?;
-    let Items { items, form } = Items::read(&call, |item: wire::Reencrypt, at| {
+    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::Reencrypt, at| {
         limit(at, "aad", item.aad.0.len(), AAD_MAX)?;
         limit(at, "to_aad", item.to_aad.as_ref().map_or(0, |aad| aad.0.len()), AAD_MAX)?;
         Ok(ReencryptItem {
@@ -61,46 +61,51 @@ pub(crate) async fn reencrypt(
     form.json(results, encrypted, &call)
 }
 
-/// With a key's name in the path.
+/// Decrypts with the key that the URL path names.
 pub(crate) async fn decrypt(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let (items, recipients, form) = to_open(&call)?;
+    let (items, recipients, form) = parse_decrypt_items(&call)?;
     let results = dispatcher.dispatch(&call.request, &Decrypt { name, items, recipients }).await?;
-    opened(results, form, &call)
+    render_plaintexts(results, form, &call)
 }
 
-/// The key is found from the ciphertext.
+/// Decrypts with the key that each ciphertext's header identifies.
 pub(crate) async fn decrypt_any(
     dispatcher: Dispatcher<Services>,
     call: RestRequest,
 ) -> HandlerResult {
-    let (items, recipients, form) = to_open(&call)?;
+    let (items, recipients, form) = parse_decrypt_items(&call)?;
     let results = dispatcher.dispatch(&call.request, &DecryptAny { items, recipients }).await?;
-    opened(results, form, &call)
+    render_plaintexts(results, form, &call)
 }
 
-type ToOpen = (Vec<DecryptItem>, Vec<Option<Recipient>>, Form);
+type DecryptItems = (Vec<DecryptItem>, Vec<Option<Recipient>>, ResponseForm);
 
-fn to_open(call: &RestRequest) -> Result<ToOpen, ApiError> {
+fn parse_decrypt_items(call: &RestRequest) -> Result<DecryptItems, ApiError> {
     let mut recipients = Vec::new();
-    let Items { items, form } = Items::read(call, |item: wire::recipient::Decrypt, at| {
-        limit(at, "aad", item.aad.0.len(), AAD_MAX)?;
-        recipients.push(recipient(item.recipient.as_ref(), &item.aad.0, at)?);
-        Ok(DecryptItem {
-            ciphertext: item.ciphertext.0,
-            aad: item.aad.0,
-            scheme: item.scheme,
-            version: item.version.map(Version),
-            accept_compromised: item.accept_compromised,
-        })
-    })?;
+    let BatchItems { items, form } =
+        BatchItems::read(call, |item: wire::recipient::Decrypt, at| {
+            limit(at, "aad", item.aad.0.len(), AAD_MAX)?;
+            recipients.push(recipient(item.recipient.as_ref(), &item.aad.0, at)?);
+            Ok(DecryptItem {
+                ciphertext: item.ciphertext.0,
+                aad: item.aad.0,
+                scheme: item.scheme,
+                version: item.version.map(Version),
+                accept_compromised: item.accept_compromised,
+            })
+        })?;
     Ok((items, recipients, form))
 }
 
-fn opened(results: Vec<Result<Used, Error>>, form: Form, call: &RestRequest) -> HandlerResult {
+fn render_plaintexts(
+    results: Vec<Result<Used, Error>>,
+    form: ResponseForm,
+    call: &RestRequest,
+) -> HandlerResult {
     let size = results.iter().flatten().map(size_of).sum();
     let plaintext = |Used { secret, key, version, is_compromised, .. }: Used| Plaintext {
-        secret: told(&secret.expect("what is decrypted has a plaintext")),
+        secret: render_secret(&secret.expect("what is decrypted has a plaintext")),
         key,
         version: version.0,
         compromised: is_compromised,
@@ -115,14 +120,17 @@ pub(crate) async fn data_key(dispatcher: Dispatcher<Services>, call: RestRequest
     let recipient = recipient(body.recipient.as_ref(), &body.aad.0, "")?;
     let bits = u16::try_from(body.bits).map_err(|_| {
         let bits = body.bits;
-        ApiError::invalid(format!("`bits` is {bits}, allowed are 128, 192, 256 and 512"))
+        ApiError::invalid(format!("`bits` is {bits}, but must be 128, 192, 256 or 512"))
     })?;
     let (aad, wrapped_only) = (body.aad.0, body.wrapped_only);
     let request = MakeDataKey { name, bits, aad, recipient, wrapped_only };
-    let made = dispatcher.dispatch(&call.request, &request).await?;
-    let (size, secret) = (size_of(&made), made.secret.as_ref().map(told));
-    let ciphertext = made.bytes.into();
-    Reply::secret(&DataKey { secret, ciphertext, key: made.key, version: made.version.0 }, size)
+    let generated = dispatcher.dispatch(&call.request, &request).await?;
+    let (size, secret) = (size_of(&generated), generated.secret.as_ref().map(render_secret));
+    let ciphertext = generated.bytes.into();
+    Reply::secret(
+        &DataKey { secret, ciphertext, key: generated.key, version: generated.version.0 },
+        size,
+    )
 }
 
 pub(crate) async fn data_key_pair(
@@ -134,16 +142,17 @@ pub(crate) async fn data_key_pair(
     limit("", "aad", aad.0.len(), AAD_MAX)?;
     let recipient = recipient(to.as_ref(), b"", "")?;
     let request = MakeDataKeyPair { name, algorithm, aad: aad.0, recipient, wrapped_only };
-    with_secret(dispatcher.dispatch(&call.request, &request).await?, |made, private_key, sealed| {
-        wire::DataKeyPair {
-            public_key: made.public_key.into(),
+    with_secret(
+        dispatcher.dispatch(&call.request, &request).await?,
+        |generated, private_key, sealed| wire::DataKeyPair {
+            public_key: generated.public_key.into(),
             private_key,
             sealed,
-            wrapped_private_key: made.bytes.into(),
-            key: made.key,
-            version: made.version.0,
-        }
-    })
+            wrapped_private_key: generated.bytes.into(),
+            key: generated.key,
+            version: generated.version.0,
+        },
+    )
 }
 
 pub(crate) async fn random(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -151,13 +160,13 @@ pub(crate) async fn random(dispatcher: Dispatcher<Services>, call: RestRequest) 
     if !(1..=RANDOM_MAX).contains(&body.bytes) {
         let bytes = body.bytes;
         return Err(ApiError::invalid(format!(
-            "`bytes` is {bytes}, allowed are 1 to {RANDOM_MAX}"
+            "`bytes` is {bytes}, but must be 1 to {RANDOM_MAX}"
         )));
     }
     let recipient = recipient(body.recipient.as_ref(), b"", "")?;
     let request = DrawRandom { bytes: body.bytes as usize, recipient };
     let drawn = dispatcher.dispatch(&call.request, &request).await?;
-    let answer = match told(&drawn) {
+    let answer = match render_secret(&drawn) {
         PlaintextOrSealed::Plaintext(random) => Random::Random(random),
         PlaintextOrSealed::Sealed(sealed) => Random::Sealed(sealed),
     };
@@ -173,33 +182,35 @@ pub(crate) fn recipient(
     if crypto::seal::recipient_algorithm(key.len()).is_none() {
         let got = key.len();
         return Err(ApiError::invalid(format!(
-            "`{at}recipient` is an X25519 key of 32 bytes, or a raw key of ML-KEM or X-Wing, got {got}"
+            "`{at}recipient` must be an X25519 key of 32 bytes, or a raw ML-KEM or X-Wing key, \
+             but has {got} bytes"
         )));
     }
     Ok(Some(Recipient::new(key.clone(), aad)))
 }
 
-/// An answer of one item with a secret, which `render` gets in the clear or sealed.
+/// Renders a result that contains a secret. `render` gets the secret in plaintext or sealed to the
+/// recipient.
 pub(crate) fn with_secret<T: Serialize>(
-    mut used: Used,
+    mut result: Used,
     render: impl FnOnce(Used, Option<SecretBase64>, Option<Bytes64>) -> T,
 ) -> HandlerResult {
-    let (size, secret) = (size_of(&used), used.secret.take());
-    let (plain, sealed) = match secret.as_ref().map(told) {
+    let (size, secret) = (size_of(&result), result.secret.take());
+    let (plain, sealed) = match secret.as_ref().map(render_secret) {
         Some(PlaintextOrSealed::Plaintext(plain)) => (Some(plain), None),
         Some(PlaintextOrSealed::Sealed(sealed)) => (None, Some(sealed)),
         None => (None, None),
     };
-    Reply::secret(&render(used, plain, sealed), size)
+    Reply::secret(&render(result, plain, sealed), size)
 }
 
-fn size_of(used: &Used) -> usize {
-    let secret = used.secret.as_ref().map_or(0, length);
-    json_size(secret + used.bytes.len() + used.public_key.len(), used.key.len())
+fn size_of(result: &Used) -> usize {
+    let secret = result.secret.as_ref().map_or(0, length);
+    json_size(secret + result.bytes.len() + result.public_key.len(), result.key.len())
 }
 
-/// Into the form that is written into an answer, wiped as well.
-fn told(secret: &Secret) -> PlaintextOrSealed {
+/// Copies a secret into its JSON type, which is also zeroized on drop.
+fn render_secret(secret: &Secret) -> PlaintextOrSealed {
     match secret {
         Secret::Plain(secret) => {
             PlaintextOrSealed::Plaintext(secret.expose(|bytes| SecretBase64::from(bytes.to_vec())))
@@ -219,7 +230,8 @@ fn encrypted(Used { bytes, key, version, is_compromised, .. }: Used) -> Cipherte
     Ciphertext { ciphertext: bytes.into(), key, version: version.0, compromised: is_compromised }
 }
 
-/// At least the bytes of one answer in JSON: base64, sealing, names of fields and a problem's text.
+/// An upper bound for the JSON size of one result, including base64, sealing, field names and error
+/// text.
 fn json_size(bytes: usize, name: usize) -> usize {
     (bytes + 64).div_ceil(3) * 4 + name + 512
 }
@@ -234,10 +246,10 @@ pub(crate) fn limit(at: &str, field: &str, got: usize, max: usize) -> Result<(),
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::problem::told;
+    use crate::problem::status_and_detail;
 
     fn detail(error: ApiError) -> String {
-        let (status, detail) = told(error);
+        let (status, detail) = status_and_detail(error);
         assert_eq!(status, 422);
         detail
     }
@@ -245,8 +257,8 @@ mod tests {
     #[test]
     fn what_is_over_a_limit_is_named_with_both_numbers() {
         assert!(limit("", "aad", 4, 4).is_ok());
-        let refused = limit("batch[1].", "aad", 5, 4).unwrap_err();
-        assert_eq!(detail(refused), "`batch[1].aad` has 5 bytes, at most 4 are allowed");
+        let invalid = limit("batch[1].", "aad", 5, 4).unwrap_err();
+        assert_eq!(detail(invalid), "`batch[1].aad` has 5 bytes, at most 4 are allowed");
     }
 
     #[test]
@@ -254,6 +266,8 @@ mod tests {
         assert!(recipient(None, b"", "").unwrap().is_none());
         assert!(recipient(Some(&Bytes64(vec![1; 32])), b"", "").unwrap().is_some());
         let short = recipient(Some(&Bytes64(vec![1; 31])), b"", "batch[2].").err().unwrap();
-        assert!(detail(short).starts_with("`batch[2].recipient` is an X25519 key of 32 bytes"));
+        assert!(
+            detail(short).starts_with("`batch[2].recipient` must be an X25519 key of 32 bytes")
+        );
     }
 }

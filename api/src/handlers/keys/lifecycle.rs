@@ -8,20 +8,20 @@ use crate::problem::ApiError;
 use crate::response::json::HandlerResult;
 use crate::response::render;
 
-/// A handler for the key and one for a version, of each step that takes no body.
+/// Defines a key handler and a key version handler for each state transition that takes no body.
 macro_rules! steps {
-    ($($of_key:ident: $key_ask:ident, $of_version:ident: $version_ask:ident;)+) => {
+    ($($key_handler:ident: $key_request:ident, $version_handler:ident: $version_request:ident;)+) => {
         $(
-            pub(crate) async fn $of_key(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+            pub(crate) async fn $key_handler(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
                 call.no_body()?;
                 let name = call.key_name()?;
-                manage::changed(dispatcher.dispatch(&call.request, &requests::$key_ask { name }).await)
+                manage::changed(dispatcher.dispatch(&call.request, &requests::$key_request { name }).await)
             }
 
-            pub(crate) async fn $of_version(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
+            pub(crate) async fn $version_handler(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
                 call.no_body()?;
                 let (name, version) = (call.key_name()?, call.version()?);
-                versions::changed(dispatcher.dispatch(&call.request, &requests::$version_ask { name, version }).await)
+                versions::changed(dispatcher.dispatch(&call.request, &requests::$version_request { name, version }).await)
             }
         )+
     };

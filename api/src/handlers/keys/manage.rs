@@ -1,4 +1,4 @@
-//! `/v1/keys`: keys, and what changes them.
+//! Handlers that create, list, show, update and rotate keys.
 
 use std::collections::BTreeMap;
 use std::str::FromStr;
@@ -43,7 +43,8 @@ const OWNER: Parameter =
 const ORDER: Parameter = Parameter {
     name: "order_by",
     words: &["name", "created", "last_used", "next_rotation"],
-    describe: "`name` when absent; the oldest, the most recently used, or the next to rotate comes first",
+    describe: "The sort order; the default is `name`. The other orders start with the oldest key, the \
+         most recently used, or the next to rotate",
 };
 pub(crate) const LIST: &[Parameter] =
     &[pagination::SIZE, pagination::TOKEN, STATE, ALGORITHM, LABEL, OWNER, ORDER];
@@ -56,7 +57,7 @@ pub(crate) async fn create(dispatcher: Dispatcher<Services>, call: RestRequest) 
 
 fn new_key(body: wire::CreateKey) -> Result<NewKey, ApiError> {
     let (rotation, limits) = (body.rotation, body.limits.unwrap_or_default());
-    no_next_at(rotation.and_then(|rotation| rotation.next_at))?;
+    reject_next_at(rotation.and_then(|rotation| rotation.next_at))?;
     let export = match (body.export, body.exportable) {
         (Some(export), Some(exportable)) if exportable == (export == Export::None) => {
             return Err(ApiError::invalid("`exportable` contradicts `export`: leave it out"));
@@ -97,7 +98,7 @@ fn new_key(body: wire::CreateKey) -> Result<NewKey, ApiError> {
 pub(crate) async fn list(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let label = call.parameter(LABEL.name).map(|label| match label.split_once(':') {
         Some((name, value)) => Ok((name.to_owned(), value.to_owned())),
-        None => Err(ApiError::malformed("`label` is `name:value`")),
+        None => Err(ApiError::malformed("`label` must have the form `name:value`")),
     });
     let filter = KeyFilter {
         state: word(&call, &STATE)?,
@@ -124,7 +125,7 @@ fn word<T: FromStr<Err = UnknownWord>>(
 
 pub(crate) async fn show(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    Reply::seen(dispatcher.dispatch(&call.request, &ShowKey { name }).await?, rendered)
+    Reply::seen(dispatcher.dispatch(&call.request, &ShowKey { name }).await?, to_response)
 }
 
 pub(crate) async fn update(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
@@ -153,10 +154,10 @@ pub(crate) async fn set_primary(
 }
 
 pub(crate) fn changed(outcome: Result<Changed<SeenKey>, gateway::GatewayError>) -> HandlerResult {
-    Reply::changed(outcome?, rendered)
+    Reply::changed(outcome?, to_response)
 }
 
-fn rendered(seen: SeenKey) -> HandlerResult {
+fn to_response(seen: SeenKey) -> HandlerResult {
     let revision = seen.key.revision.0;
     Ok(Reply::json(&render::key(seen))?.at(revision))
 }
@@ -189,10 +190,10 @@ fn key_patch(body: wire::UpdateKey) -> Result<KeyPatch, ApiError> {
         Patch::Keep => None,
         Patch::Clear => Some(None),
         Patch::Set(RotationPatch { period, next_at, .. }) => {
-            no_next_at(next_at)?;
+            reject_next_at(next_at)?;
             match period {
                 Patch::Keep => None,
-                // Without a period there is no rotation.
+                // Clearing the period turns automatic rotation off.
                 Patch::Clear => Some(None),
                 Patch::Set(period) => Some(Some(span(period))),
             }
@@ -222,7 +223,7 @@ fn key_patch(body: wire::UpdateKey) -> Result<KeyPatch, ApiError> {
 
 fn labels(labels: BTreeMap<String, String>) -> Result<BTreeMap<Label, Label>, ApiError> {
     let label = |(name, value)| Ok((Label::name(name)?, Label::value(value)?));
-    labels.into_iter().map(label).collect::<Result<_, LabelError>>().map_err(refused)
+    labels.into_iter().map(label).collect::<Result<_, LabelError>>().map_err(invalid)
 }
 
 fn label_patch(
@@ -231,18 +232,18 @@ fn label_patch(
     let label = |(name, value): (String, Option<String>)| {
         Ok((Label::name(name)?, value.map(Label::value).transpose()?))
     };
-    labels.into_iter().map(label).collect::<Result<_, LabelError>>().map_err(refused)
+    labels.into_iter().map(label).collect::<Result<_, LabelError>>().map_err(invalid)
 }
 
-fn refused(error: LabelError) -> ApiError {
+fn invalid(error: LabelError) -> ApiError {
     ApiError::invalid(error.to_string())
 }
 
-fn no_next_at(next_at: Option<wire::Time>) -> Result<(), ApiError> {
+fn reject_next_at(next_at: Option<wire::Time>) -> Result<(), ApiError> {
     match next_at {
         None => Ok(()),
         Some(_) => {
-            Err(ApiError::invalid("`rotation.next_at` follows from `period` and can not be set"))
+            Err(ApiError::invalid("`rotation.next_at` cannot be set: it is computed from `period`"))
         }
     }
 }

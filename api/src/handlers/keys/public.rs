@@ -1,4 +1,4 @@
-//! Public keys, the JWKS, and X.509.
+//! Handlers for public keys, the JWKS and X.509 certificates.
 
 use crypto::key::PublicKey;
 use crypto::x509::Chain;
@@ -17,10 +17,13 @@ use crate::response::reply::Reply;
 use crate::response::{jwk, render};
 use crate::routes::route::Parameter;
 
-pub(crate) const VERSION: Parameter =
-    Parameter { name: "version", words: &[], describe: "the primary version when absent" };
+pub(crate) const VERSION: Parameter = Parameter {
+    name: "version",
+    words: &[],
+    describe: "The key version; the default is the primary version",
+};
 
-/// How long others may keep the JWKS.
+/// How long clients may cache the JWKS.
 const JWKS_SECONDS: u32 = 300;
 
 pub(crate) async fn public_key(
@@ -30,7 +33,7 @@ pub(crate) async fn public_key(
     let version = call.parameter(VERSION.name).map(|text| {
         number(text)
             .filter(|it| *it > 0)
-            .ok_or_else(|| ApiError::malformed("`version` is a number from 1"))
+            .ok_or_else(|| ApiError::malformed("`version` must be a positive integer"))
     });
     let (name, version) = (call.key_name()?, version.transpose()?.map(Version));
     Reply::seen(dispatcher.dispatch(&call.request, &ShowPublicKey { name, version }).await?, |it| {
@@ -52,11 +55,11 @@ pub(crate) async fn jwks(dispatcher: Dispatcher<Services>, call: RestRequest) ->
 
 pub(crate) async fn csr(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let (name, wire::CsrRequest { subject, san }) = (call.key_name()?, call.json()?);
-    let used = dispatcher
+    let result = dispatcher
         .dispatch(&call.request, &MakeCsr { name, item: CsrItem { subject, san } })
         .await?;
-    let csr = String::from_utf8_lossy(&used.bytes).into_owned();
-    Reply::json(&wire::Csr { csr, key: used.key, version: used.version.0 })
+    let csr = String::from_utf8_lossy(&result.bytes).into_owned();
+    Reply::json(&wire::Csr { csr, key: result.key, version: result.version.0 })
 }
 
 pub(crate) async fn certificate(
@@ -68,7 +71,7 @@ pub(crate) async fn certificate(
         (None, Some(pem)) => {
             let stored =
                 dispatcher.dispatch(&call.request, &StoreCertificate { name, pem }).await?;
-            Reply::changed(stored, |chain| Reply::json(&rendered(chain)))
+            Reply::changed(stored, |chain| Reply::json(&to_response(chain)))
         }
         (Some(wire::SelfSigned { subject, san, ttl, ca }), None) => {
             let item = CertificateItem {
@@ -76,11 +79,11 @@ pub(crate) async fn certificate(
                 ttl: render::span(ttl),
                 is_ca: ca,
             };
-            let used = dispatcher.dispatch(&call.request, &SignCertificate { name, item }).await;
-            let used = used.map_err(|it| ApiError::from(it).of(Action::SignCertificate))?;
-            let chain = Chain::parse_pem(&String::from_utf8_lossy(&used.bytes));
+            let result = dispatcher.dispatch(&call.request, &SignCertificate { name, item }).await;
+            let result = result.map_err(|it| ApiError::from(it).of(Action::SignCertificate))?;
+            let chain = Chain::parse_pem(&String::from_utf8_lossy(&result.bytes));
             let chain = chain.map_err(|error| ApiError::internal(error.to_string()))?;
-            Reply::json(&rendered(StoredChain::of(used.version, &chain)))
+            Reply::json(&to_response(StoredChain::of(result.version, &chain)))
         }
         (None, None) | (Some(_), Some(_)) => {
             Err(ApiError::malformed("expected one of `self_signed` and `pem`"))
@@ -96,7 +99,7 @@ pub(crate) async fn certificates(
     Reply::seen(
         dispatcher.dispatch(&call.request, &ListCertificates { name, page }).await?,
         |(chains, last)| {
-            let certificates = chains.into_iter().map(rendered).collect();
+            let certificates = chains.into_iter().map(to_response).collect();
             Reply::json(&wire::Certificates {
                 certificates,
                 next_page_token: pagination::token(last),
@@ -105,7 +108,7 @@ pub(crate) async fn certificates(
     )
 }
 
-fn rendered(StoredChain { version, pem, subject, not_after }: StoredChain) -> wire::Certificate {
+fn to_response(StoredChain { version, pem, subject, not_after }: StoredChain) -> wire::Certificate {
     wire::Certificate {
         certificate: pem,
         version: version.0,

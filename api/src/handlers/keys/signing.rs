@@ -1,4 +1,4 @@
-//! Signatures, MACs and hashes.
+//! Handlers for signatures, MACs and hashes.
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -8,7 +8,7 @@ use model_types::{Encoding, HashAlgorithm, Version};
 use wire::PLAINTEXT_MAX;
 
 use crate::handlers::keys::encryption::limit;
-use crate::parse::batch::Items;
+use crate::parse::batch::BatchItems;
 use crate::parse::request::RestRequest;
 use crate::problem::ApiError;
 use crate::response::json::HandlerResult;
@@ -16,27 +16,27 @@ use crate::response::reply::Reply;
 
 pub(crate) async fn sign(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let Items { items, form } = Items::read(&call, signed)?;
+    let BatchItems { items, form } = BatchItems::read(&call, signed)?;
     let request = Sign { name, items };
     let results = dispatcher.dispatch(&call.request, &request).await?;
     let results =
-        results.into_iter().zip(&request.items).map(|(used, item)| Ok((used?, item.encoding)));
-    let signature = |(used, encoding): (Used, _)| wire::Signature {
-        signature: alphabet(encoding).encode(used.bytes),
-        key: used.key,
-        version: used.version.0,
-        scheme: used.scheme.expect("a signature has a scheme").into(),
+        results.into_iter().zip(&request.items).map(|(result, item)| Ok((result?, item.encoding)));
+    let signature = |(result, encoding): (Used, _)| wire::Signature {
+        signature: alphabet(encoding).encode(result.bytes),
+        key: result.key,
+        version: result.version.0,
+        scheme: result.scheme.expect("a signature has a scheme").into(),
     };
     form.json(results.collect(), signature, &call)
 }
 
 pub(crate) async fn verify(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let Items { items, form } = Items::read(&call, |item: wire::Verify, at| {
+    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::Verify, at| {
         let wire::Verify { message, digest, scheme, encoding, context, .. } = item;
         let signature = alphabet(encoding).decode(&item.signature).map_err(|_| {
             ApiError::malformed(format!(
-                "`{at}signature` is standard base64; for `jws`, base64url without padding"
+                "`{at}signature` must be standard base64 or, for `jws`, base64url without padding"
             ))
         })?;
         Ok(VerifyItem {
@@ -85,7 +85,7 @@ fn verified(Used { is_invalid, is_compromised, key, version, .. }: Used) -> wire
 
 pub(crate) async fn mac(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
-    let Items { items, form } = Items::read(&call, |item: wire::MakeMac, at| {
+    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::MakeMac, at| {
         limit(at, "message", item.message.0.len(), PLAINTEXT_MAX)?;
         Ok(MacItem { message: item.message.0, version: item.version.map(Version) })
     })?;
@@ -99,7 +99,7 @@ pub(crate) async fn verify_mac(
     call: RestRequest,
 ) -> HandlerResult {
     let name = call.key_name()?;
-    let Items { items, form } = Items::read(&call, |item: wire::VerifyMac, at| {
+    let BatchItems { items, form } = BatchItems::read(&call, |item: wire::VerifyMac, at| {
         let wire::VerifyMac { message, mac, version, accept_compromised } = item;
         limit(at, "message", message.0.len(), PLAINTEXT_MAX)?;
         Ok(VerifyMacItem {

@@ -1,4 +1,4 @@
-//! Key material on its way in and out: wrap, import, export, and the backup of one key.
+//! Handlers that wrap, import, export, back up and restore key material.
 
 use crypto::SecretBytes;
 use gateway::requests::{
@@ -20,7 +20,7 @@ use crate::response::reply::Reply;
 pub(crate) async fn wrap(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let name = call.key_name()?;
     let wire::Wrap { key_material, key, format, scheme } = call.json()?;
-    let used = match (key_material, key) {
+    let result = match (key_material, key) {
         (Some(material), None) => {
             let item = WrapItem {
                 material: SecretBytes::from_zeroizing(material.into_zeroizing()),
@@ -46,9 +46,9 @@ pub(crate) async fn wrap(dispatcher: Dispatcher<Services>, call: RestRequest) ->
         }
     };
     Reply::json(&wire::Wrapped {
-        wrapped: used.bytes.into(),
-        key: used.key,
-        version: used.version.0,
+        wrapped: result.bytes.into(),
+        key: result.key,
+        version: result.version.0,
     })
 }
 
@@ -79,13 +79,13 @@ pub(crate) async fn export(dispatcher: Dispatcher<Services>, call: RestRequest) 
     )
 }
 
-fn material(used: Used) -> HandlerResult {
-    with_secret(used, |used, key_material, sealed| wire::KeyMaterial {
+fn material(result: Used) -> HandlerResult {
+    with_secret(result, |result, key_material, sealed| wire::KeyMaterial {
         key_material,
         sealed,
-        key: used.key,
-        version: used.version.0,
-        compromised: used.is_compromised,
+        key: result.key,
+        version: result.version.0,
+        compromised: result.is_compromised,
     })
 }
 
@@ -109,7 +109,7 @@ pub(crate) async fn import_parameters(
 pub(crate) async fn import(dispatcher: Dispatcher<Services>, call: RestRequest) -> HandlerResult {
     let (name, body) = (call.key_name()?, call.json::<wire::Import>()?);
     let item = ImportItem {
-        // What is no id is answered as one that was never given out.
+        // A malformed import id gets the same error as an unknown one.
         id: KeyId::parse(&body.import_id).unwrap_or(KeyId([0; 16])),
         sealed: body.sealed.0,
         expires_at: body.material_expires_at.map(render::date),

@@ -1,4 +1,4 @@
-//! Beside the library's own reader, which says what the format is.
+//! Tests the `MessagePack` decoder with valid, corrupt and oversized input.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ struct Sample {
     later: Option<Box<Sample>>,
 }
 
-/// An older program's view of it.
+/// `Sample` as an older release would define it, with fewer fields.
 #[derive(Debug, serde::Deserialize, PartialEq)]
 struct PartialSample {
     text: String,
@@ -74,14 +74,14 @@ fn sample() -> impl Strategy<Value = Sample> {
 
 proptest! {
     #[test]
-    fn what_is_written_is_read(sample in sample()) {
+    fn values_round_trip(sample in sample()) {
         let bytes = encode(&sample);
         prop_assert_eq!(&decode::<Sample>(&bytes).unwrap(), &sample);
         prop_assert_eq!(decode::<PartialSample>(&bytes).unwrap(), PartialSample { text: sample.text });
         prop_assert!(decode::<Sample>(&bytes[..bytes.len() - 1]).is_err());
     }
 
-    /// Members' bytes are authenticated, and may still be those of a faulty program.
+    /// Messages between nodes are authenticated, but a faulty node can still send corrupt bytes.
     #[test]
     fn damaged_bytes_are_refused_or_read_as_the_library_reads_them(
         sample in sample(),
@@ -113,7 +113,7 @@ fn nesting_is_limited() {
 
 #[test]
 fn hostile_lengths_cost_nothing() {
-    // A list of 4 billion parts, and lists in lists.
+    // An array that claims 4 billion elements, and 100,000 nested arrays.
     let (long, deep) = ([0xdd, 0xff, 0xff, 0xff, 0xff], vec![0x91; 100_000]);
     for bytes in [&long[..], &deep] {
         assert!(decode::<serde_json::Value>(bytes).is_err());

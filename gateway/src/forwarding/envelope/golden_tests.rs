@@ -32,7 +32,7 @@ impl Codec for MessagePack {
     }
 }
 
-/// The suite, and the actions whose requests it contains.
+/// The golden test suite, and the actions that it covers so far.
 #[derive(Debug, Default)]
 pub(crate) struct Requests {
     suite: Suite<MessagePack>,
@@ -48,7 +48,7 @@ impl Requests {
     }
 }
 
-/// A `Word` accepts any string, so only its enum can show that a variant was renamed.
+/// Pins the variant names of `T`. `Word<T>` accepts any string, so it would not reveal a rename.
 fn add_word<T: Serialize + DeserializeOwned>(suite: &mut Suite<MessagePack>, name: &str) {
     suite.untagged::<values::Word<T>>();
     suite.message::<T>(&format!("word.{name}"));
@@ -56,7 +56,7 @@ fn add_word<T: Serialize + DeserializeOwned>(suite: &mut Suite<MessagePack>, nam
     suite.bytes(&format!("word.{name}.known"), &MessagePack::encode(&word));
 }
 
-/// Issuers' keys are arbitrary JSON.
+/// Pins the encoding of arbitrary JSON, which is how the JWKs of issuers are forwarded.
 fn add_json(suite: &mut Suite<MessagePack>) {
     let value = serde_json::json!({"all": [null, true, 1, -1, 0.5, "text", [], {}]});
     let bytes = MessagePack::encode(&value);
@@ -65,7 +65,7 @@ fn add_json(suite: &mut Suite<MessagePack>) {
     suite.bytes("json", &bytes);
 }
 
-/// Pins how the parts are put together, with the functions that send and receive them.
+/// Pins the prefix and the layout of complete messages, using the production encoder and decoder.
 fn add_framing(suite: &mut Suite<MessagePack>) {
     suite.bytes("prefix", &[REQUEST_PREFIX]);
 

@@ -1,10 +1,10 @@
-//! Connections that come through a proxy.
+//! Tests how the client address is determined behind a proxy.
 
 use axum::Extension;
 
 use super::*;
 
-/// From 192.0.2.1, with an extension of three bytes.
+/// A PROXY v2 header with source address 192.0.2.1 and a three-byte extension.
 const HEADER: &[u8] =
     b"\r\n\r\n\0\r\nQUIT\n\x21\x11\0\x0f\xc0\0\x02\x01\x7f\0\0\x01\xc3\x50\x20\xfb\x04\0\0";
 
@@ -20,7 +20,8 @@ async fn start_behind_proxy(trusted: &str, proxy_protocol: bool) -> TestServer {
     start(Router::new().route("/", get(report)), options).await
 }
 
-/// What the router sees of a request that names 192.0.2.9; `None` if the handshake fails.
+/// Sends a request with `X-Forwarded-For: 192.0.2.9` and returns the client that the router sees,
+/// or `None` if the handshake fails.
 async fn observed_client(server: &TestServer, before_tls: &[u8]) -> Option<String> {
     let mut stream = TcpStream::connect(server.address).await.unwrap();
     stream.set_nodelay(true).unwrap();
