@@ -1,87 +1,97 @@
-//! Why something was not done, for whoever answers the caller.
+//! The error type that all services return and that each protocol maps to its own error codes.
+
+pub(crate) mod detail;
 
 use model::{KeyState, Reject};
-use model_types::{NodeId, Time};
+use model_types::{NodeId, State, Time, Version};
 use raft_store::{BarrierError, ProposeError};
 use serde::{Deserialize, Serialize};
 use thiserror::Error;
 
+use self::detail::{EntityKind, ErrorDetail, ErrorMessage};
 use crate::NoEntropy;
 
-/// Each variant is one answer. Unless it says otherwise, nothing happened.
+/// Why a request failed. Unless a variant says otherwise, the request had no effect.
 #[derive(Clone, Debug, Deserialize, Error, PartialEq, Serialize)]
 pub enum Error {
     #[error("no valid credential")]
     Unauthenticated,
-    #[error("the credential does not allow that")]
+    #[error("the credential does not allow this request")]
     Forbidden,
     #[error("{0} does not exist")]
-    NotFound(String),
-    #[error("{0} exists already")]
-    AlreadyExists(String),
+    NotFound(ErrorMessage),
+    #[error("{0} already exists")]
+    AlreadyExists(ErrorMessage),
     #[error("{0}")]
-    WrongState(String),
-    /// It was done by an earlier request whose answer bore a secret that is not kept.
-    #[error("that was done already, as {id}")]
+    WrongState(ErrorMessage),
+    /// An earlier request already did this. Its response cannot be repeated, because it contained a
+    /// secret that is not stored.
+    #[error("an earlier request already did this and created {id}")]
     AlreadyDone { id: String },
-    #[error("the revision is another one by now")]
+    #[error("the revision has changed: read the resource again and retry")]
     RevisionMismatch,
     #[error("{0}")]
-    Invalid(String),
+    Invalid(ErrorMessage),
     #[error("{0}")]
     UnsupportedForKey(String),
     #[error("the idempotency key was used for another request")]
     IdempotencyKeyReused,
-    /// One answer for every ciphertext that does not open, parse or belong.
-    #[error("the ciphertext does not open")]
+    /// A ciphertext is malformed, fails authentication or belongs to another key. The cases are
+    /// deliberately indistinguishable.
+    #[error("the ciphertext cannot be decrypted")]
     Cryptographic,
     #[error("{0}")]
-    RateLimited(String),
-    /// Another node leads, or none: the edge goes there.
-    #[error("this node does not lead")]
+    RateLimited(ErrorMessage),
+    /// This node is not the leader. The gateway retries at `leader`, or waits for an election.
+    #[error("this node is not the leader")]
     NotLeader { leader: Option<NodeId> },
-    #[error("no healthy HSM slot can serve this")]
+    #[error("no healthy HSM slot can serve this request")]
     HsmUnavailable,
     #[error("the disk is nearly full: changes are refused")]
     StorageFull,
     #[error("this node is shutting down")]
     ShuttingDown,
-    /// It may have happened, or may yet.
+    /// The request may have taken effect, or may still do so.
     #[error("the outcome is unknown")]
     OutcomeUnknown,
     #[error("{0}")]
     Internal(String),
-    /// Not a failure: everything was checked and nothing was tried, as `dry_run` asks.
+    /// Not a failure: a dry run passed all checks and changed nothing.
     #[error("dry run")]
     DryRun,
-    #[error("{found} of the operators signed the statement, {expected} must")]
+    #[error("{found} of the operators signed the statement, but {expected} must sign it")]
     TooFewSigners { expected: u16, found: usize },
-    /// No role allows it without the operators.
+    /// The request needs operator signatures, whatever roles the caller has.
     #[error("{0}")]
     NeedsSignatures(String),
-    /// No result leaves without its record.
+    /// The audit record cannot be written, so the result is withheld.
     #[error("{0}")]
     AuditDegraded(String),
     #[error("this version of the key has encrypted as many messages as is safe: rotate the key")]
     BoundReached,
-    #[error("that needs more than the key's `limits_left`: an officer can raise `limits`")]
+    #[error("the request exceeds the key's `limits_left`: an officer can raise `limits`")]
     LimitReached,
-    #[error("it was used within its `destruction_unused_for`: wait, or destroy it with `force`")]
+    #[error(
+        "the key or version was used within `destruction_unused_for`: wait, or destroy it with \
+         `force`"
+    )]
     InUse { last_used_at: Time },
-    /// The caller has the right, but would give what he does not hold.
+    /// Privilege escalation: the request would grant a permission that the caller does not have.
     #[error("{0}")]
     AboveCeiling(String),
     #[error("the namespace is frozen: an admin can thaw it")]
     Frozen,
-    /// Each with its offset in the text.
+    /// The problems found in a policy, each with its offset in the policy text.
     #[error("the policy is not valid")]
     InvalidPolicy(Vec<(u32, String)>),
     #[error("{0}")]
-    QuotaExceeded(String),
-    /// No answer: the request is served again. See [`crate::Turn`].
-    #[error("what the decision rested on has changed")]
+    QuotaExceeded(ErrorMessage),
+    /// A concurrent change invalidated the request's read set. [`crate::ConflictRetry`] retries the
+    /// request.
+    #[error("the request conflicted with a concurrent change")]
     Superseded,
-    /// The credential may be valid. Nodes that are older than format 5 cannot decode this.
+    /// The credential could not be checked and may be valid. Nodes without state format 5 cannot
+    /// decode this variant.
     #[error("Kubernetes could not review the token; `strongroom issuer show` tells an admin why")]
     IssuerUnavailable,
 }
@@ -96,7 +106,7 @@ impl From<BarrierError> for Error {
     fn from(error: BarrierError) -> Self {
         match error {
             BarrierError::NotLeader { leader } => Self::NotLeader { leader },
-            // A leader that reaches no quorum does not lead in any way that matters.
+            // A leader that cannot reach a quorum is treated as no longer being the leader.
             BarrierError::Timeout => Self::NotLeader { leader: None },
             BarrierError::Stopped => Self::ShuttingDown,
         }
@@ -123,24 +133,24 @@ impl From<NoEntropy> for Error {
 impl From<Reject> for Error {
     fn from(reject: Reject) -> Self {
         match reject {
-            Reject::AlreadyExists(what) => Self::AlreadyExists(what),
-            Reject::NotFound(what) => Self::NotFound(what),
+            Reject::AlreadyExists(what) => Self::AlreadyExists(ErrorMessage::parse_entity(what)),
+            Reject::NotFound(what) => Self::NotFound(ErrorMessage::parse_entity(what)),
             Reject::RevisionMismatch { .. } => Self::RevisionMismatch,
             Reject::WrongKeyState { state } => Self::of_key_state(state),
-            Reject::WrongState(why) => Self::WrongState(why),
-            Reject::Invalid(why) => Self::Invalid(why),
+            Reject::WrongState(why) => Self::WrongState(ErrorMessage::parse_version_state(why)),
+            Reject::Invalid(why) => Self::Invalid(why.into()),
             Reject::IdempotencyKeyReused => Self::IdempotencyKeyReused,
             Reject::AlreadyDone { id } => Self::AlreadyDone { id: id.to_string() },
-            Reject::TooManyIdempotencyKeys => Self::RateLimited(reject.to_string()),
+            Reject::TooManyIdempotencyKeys => Self::RateLimited(reject.to_string().into()),
             Reject::OtherMaterial => Self::Cryptographic,
             Reject::UnsupportedForKey(why) => Self::UnsupportedForKey(why),
             Reject::Superseded(_) => Self::Superseded,
-            Reject::QuotaExceeded(why) => Self::QuotaExceeded(why),
+            Reject::QuotaExceeded(why) => Self::QuotaExceeded(ErrorMessage::parse_quota(why)),
             Reject::JoinRefused => Self::Forbidden,
             Reject::Revoked => Self::Unauthenticated,
-            Reject::NeedsFormat { .. } => Self::WrongState(reject.to_string()),
-            Reject::Initialised => Self::WrongState("the cluster exists already".into()),
-            // Repeated where they arise; what is left over is a race that was lost too often.
+            Reject::NeedsFormat { .. } => Self::WrongState(reject.to_string().into()),
+            Reject::Initialised => Self::WrongState("the cluster already exists".into()),
+            // These conflicts are retried, so a caller sees this error only after the last attempt.
             Reject::StaleVersion { .. } | Reject::StaleEpoch { .. } => {
                 Self::WrongState("the key changed at the same time, try again".into())
             }
@@ -153,7 +163,8 @@ impl From<Reject> for Error {
 }
 
 impl Error {
-    /// Its reason in the audit log. `None` where it is no answer to a known caller, or not the last one.
+    /// The reason code that the audit log records for this error. `None` if the caller is not
+    /// authenticated or the error is not the request's final outcome.
     pub fn reason(&self) -> Option<&'static str> {
         Some(match self {
             Self::Unauthenticated
@@ -185,13 +196,66 @@ impl Error {
         })
     }
 
-    /// Whether its leaf says `denied`.
+    /// Whether the audit log records this error with the outcome `denied`.
     pub fn denies(&self) -> bool {
         matches!(self.reason(), Some("forbidden" | "frozen"))
     }
 
-    /// For what a key in this state does not allow, and what would change that.
+    /// The error for an operation that a key's lifecycle state does not allow. The message says how
+    /// to proceed.
     pub fn of_key_state(state: KeyState) -> Self {
-        Self::WrongState(state.word().refusal("the key"))
+        let state = state.word();
+        Self::WrongState(state.refusal("the key").into())
+            .with_detail(ErrorDetail::KeyState { state, version: None })
+    }
+
+    /// The error for an operation that the lifecycle state of a key version does not allow.
+    pub fn wrong_version_state(version: Version, state: State) -> Self {
+        Self::WrongState(state.refusal(&format!("version {version}")).into())
+            .with_detail(ErrorDetail::KeyState { state, version: Some(version) })
+    }
+
+    /// The error for a missing entity. `description` is a noun phrase such as "the key orders".
+    pub fn not_found(kind: EntityKind, description: impl Into<ErrorMessage>) -> Self {
+        Self::NotFound(description.into()).with_detail(ErrorDetail::Entity(kind))
+    }
+
+    /// The error for an invalid value in the request field `name`. `message` is the complete text.
+    pub fn invalid_field(name: &str, message: impl Into<ErrorMessage>) -> Self {
+        Self::Invalid(message.into()).with_detail(ErrorDetail::Field { name: name.into() })
+    }
+
+    /// Structured data that lets a protocol choose its own error code without parsing the message.
+    pub fn detail(&self) -> Option<&ErrorDetail> {
+        let (Self::NotFound(message)
+        | Self::AlreadyExists(message)
+        | Self::WrongState(message)
+        | Self::Invalid(message)
+        | Self::RateLimited(message)
+        | Self::QuotaExceeded(message)) = self
+        else {
+            return None;
+        };
+        message.detail.as_deref()
+    }
+
+    /// Attaches structured data to this error. Does nothing if the variant has no [`ErrorMessage`].
+    pub fn set_detail(&mut self, detail: ErrorDetail) {
+        if let Self::NotFound(message)
+        | Self::AlreadyExists(message)
+        | Self::WrongState(message)
+        | Self::Invalid(message)
+        | Self::RateLimited(message)
+        | Self::QuotaExceeded(message) = self
+        {
+            message.detail = Some(Box::new(detail));
+        }
+    }
+
+    /// The builder form of [`Self::set_detail`].
+    #[must_use]
+    pub fn with_detail(mut self, detail: ErrorDetail) -> Self {
+        self.set_detail(detail);
+        self
     }
 }

@@ -1,81 +1,66 @@
-//! How a request is decided: who asks, whether they may, on which view, and what is committed.
+//! The request pipeline: authenticate the caller, authorize the request, commit the outcome.
 //!
-//! Every verb of the service is the same straight line. It begins with an [`Invocation`]. The
-//! [`Lane`] proves that this node leads, opens one view of the state, authenticates and authorizes the
-//! caller on it, and lets the verb read its facts from the same view. What comes back is a [`Permit`],
-//! which can be spent once, on what it permits.
+//! Every request starts as an [`Invocation`]. The pipeline opens one consistent view of the
+//! replicated state, authenticates and authorizes the caller on it, and lets the service read what
+//! it needs from the same view. The result is a [`Permit`], which is consumed by what it permits.
 //!
-//! A use of a key needs no such proof beforehand. Its result is [`Held`] until its record is committed, and
-//! `apply` has found that all the decision rested on still holds ([`Lane::release`]).
+//! Reads wait for a Raft read barrier. Changes and cryptographic operations use optimistic
+//! concurrency control: their log entry carries the decision's read set, the state machine
+//! validates it, and [`ConflictRetry`] has the request served again if it is out of date. The
+//! result of a cryptographic operation stays inside a [`Held`] until its audit record is committed.
 //!
-//! Deliberately absent: slots, key bytes and every protocol. This crate can not name `hsm` or
-//! `crypto`, and nothing else makes a `Permit` or proposes a change for a caller.
+//! [`Pipeline`] lists the capability handles. A service receives only those that it needs.
+//!
+//! This crate does not depend on `hsm`, `crypto` or any protocol, so it cannot touch key material.
+//! No other crate can create a `Permit`.
 #![forbid(unsafe_code)]
 
-mod authenticate;
-mod batch;
-mod caller;
-mod consent;
-mod counts;
-mod credential;
-mod derived;
+mod audit;
+mod authn;
+mod authz;
+mod cache;
+mod environment;
 mod error;
-mod first_token;
-mod held;
-mod invocation;
-mod lane;
-#[cfg(test)]
-mod laws;
+mod handles;
 mod log_time;
-mod memo;
 mod metrics;
-mod mint;
 mod node;
-mod noting;
-mod own;
-mod permit;
-mod precondition;
-mod propose;
-mod rates;
-mod recent;
-mod record;
-mod release;
-mod rights;
-mod seams;
-mod sight;
-mod sightings;
-mod site;
-mod tagger;
-mod trace;
-mod turn;
-mod uses;
+mod request;
+mod retry;
 
-pub use authenticate::verify_jwt;
-pub use caller::{Caller, MACHINES, Verified, principal_of};
-pub use consent::Consent;
-pub use counts::Counts;
-pub use credential::{Credential, digests};
+pub use audit::counts::Counts;
+pub use audit::pending_result::Held;
+pub use audit::plan::Nature;
+pub use audit::tagger::Tagger;
+pub use authn::authenticator::verify_jwt;
+pub use authn::caller::{Caller, MACHINES, Verified, principal_of};
+pub use authn::credential::{Credential, digests};
+pub use authn::mint::{Minted, mint};
+pub use authn::observed_groups::Sightings;
+pub use authz::consent::Consent;
+pub use authz::context::Sight;
+pub use authz::permit::Permit;
+pub use authz::permit_kinds::*;
+pub use authz::resource::Site;
+#[cfg(feature = "testing")]
+pub use authz::system_change::UncheckedChange;
+pub use authz::system_change::{CreateSystemKey, ScheduledRotation, SystemChange};
+pub use environment::{Clock, Entropy, NoEntropy, Seams};
 pub use error::Error;
-pub use held::Held;
-pub use invocation::{About, Changed, IdempotencyKey, Invocation, Origin, Page, Place, Seen};
-pub use lane::{Lane, active_epoch};
+pub use error::detail::{EntityKind, ErrorDetail, ErrorMessage};
+pub use handles::Pipeline;
+pub use handles::local::{LocalState, active_epoch, state_format};
+pub use handles::operations::{CryptoOperations, OperationInput};
+pub use handles::recorder::{AuditRecorder, Ending};
+pub use handles::requests::CallerRequests;
+pub use handles::requests::commit::SelfServiceChange;
+pub use handles::system::SystemChanges;
 pub use log_time::{Kept, LogTime};
 pub use metrics::METRICS;
-pub use mint::{Minted, mint};
 pub use node::{AuditShape, NodeInfo};
-pub use own::Own;
-pub use permit::Permit;
 pub use policy::Context;
-pub use precondition::Precondition;
-pub use propose::TRIES;
 pub use raft_store::Subscriber;
-pub use record::{Ending, Nature};
-pub use rights::*;
-pub use seams::{Clock, Entropy, NoEntropy, Seams};
-pub use sight::Sight;
-pub use sightings::Sightings;
-pub use site::Site;
-pub use tagger::Tagger;
-pub use trace::Trace;
-pub use turn::Turn;
-pub use uses::Asking;
+pub use request::precondition::Precondition;
+pub use request::progress::RequestProgress;
+pub use request::{About, Changed, IdempotencyKey, Invocation, Origin, Page, Place, Seen};
+pub use retry::{ConflictRetry, RulesLease};

@@ -1,22 +1,23 @@
-//! The log's time is kept by the cluster, and needed by whoever proposes.
+//! Lets a proposer ask the cluster service to advance the replicated clock.
 //!
-//! A command that is far ahead of the log's time is refused. Whoever proposed it asks here for the
-//! time to be brought up, waits, and proposes it again.
+//! The state machine rejects a command whose timestamp is far ahead of the replicated clock. The
+//! proposer then requests a clock update here, waits for it, and proposes the command again.
 
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::Error;
 
-/// How the log's time stands after an attempt to bring it up.
+/// The state of the replicated clock after an attempt to advance it.
 #[derive(Clone, Copy, Debug, Eq, PartialEq)]
 pub enum Kept {
     Up,
-    /// Too few clocks answer to move it. What is proposed at the log's own time is taken in: a revocation must
-    /// not wait for clocks.
+    /// Too few members reported their clocks. Commands stamped with the old replicated time are
+    /// still accepted, because a revocation must not wait for clocks.
     Behind,
 }
 
+/// Connects proposers with the leader's task that advances the replicated clock.
 #[derive(Debug)]
 pub struct LogTime {
     behind: Notify,
@@ -30,23 +31,24 @@ impl Default for LogTime {
 }
 
 impl LogTime {
-    /// Returns once somebody tried to bring the time up.
+    /// Asks for the replicated clock to be advanced, and waits for the next attempt to finish.
     pub async fn bring_up(&self, until: Instant) -> Result<Kept, Error> {
         let mut kept = self.kept.subscribe();
         self.behind.notify_one();
         match timeout_at(until, kept.changed()).await {
             Ok(Ok(())) => kept.borrow().clone(),
-            // Nobody keeps the time here: this node is ending, or does not lead any more.
+            // No task is advancing the clock: this node is shutting down or is no longer the
+            // leader.
             Ok(Err(_)) | Err(_) => Err(Error::NotLeader { leader: None }),
         }
     }
 
-    /// For whoever keeps the time: returns when somebody needs it.
+    /// Waits until a proposer needs the replicated clock to be advanced.
     pub async fn is_needed(&self) {
         self.behind.notified().await;
     }
 
-    /// For whoever keeps the time: how the last attempt went.
+    /// Reports the outcome of a clock update to all waiting proposers.
     pub fn tell(&self, outcome: Result<Kept, Error>) {
         drop(self.kept.send_replace(outcome));
     }

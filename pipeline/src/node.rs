@@ -1,8 +1,8 @@
-//! The node that decides.
+//! Static information about the local node.
 
 use model_types::NodeId;
 
-/// What this node is called and where it is.
+/// This node's identity, addresses and supported versions.
 #[derive(Clone, Debug)]
 pub struct NodeInfo {
     pub id: NodeId,
@@ -10,20 +10,21 @@ pub struct NodeInfo {
     pub api_address: String,
     pub peer_address: String,
     pub zone: Option<String>,
-    /// The version of the program.
+    /// The Strongroom version that this node runs.
     pub version: String,
-    /// The newest format of the state that this node reads.
+    /// The newest state format that this node supports.
     pub format_max: u16,
-    /// `None` only in the build that measures what the audit log costs.
+    /// The settings for a new audit log. `None` only in the benchmark build that runs without
+    /// auditing.
     pub audit: Option<AuditShape>,
 }
 
-/// What the audit log is like, if this node is the one to begin it.
+/// The settings with which this node creates the audit log, if the cluster has none yet.
 #[derive(Clone, Debug, Eq, PartialEq)]
 pub struct AuditShape {
-    /// The first part of its origin.
+    /// The first part of the origin line that identifies the audit log in its signed checkpoints.
     pub name: String,
-    /// A segment has 2^this leaves.
+    /// The base-2 logarithm of the number of leaves in an audit log segment.
     pub segment_level: u32,
 }
 

@@ -1,12 +1,13 @@
 //! Answers the other members: each message goes to the service that it is for.
 
 use model_types::NodeId;
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use transport::{Caller, Refusal};
 
 use crate::backup::ScheduledBackups;
 use crate::ca::Certificates;
 use crate::condition::Condition;
+use crate::handles::Handles;
 use crate::installation::{Takeover, Unattended};
 use crate::joining::{Admissions, Reception};
 use crate::leaving::Leaving;
@@ -18,7 +19,7 @@ use crate::whereabouts::Whereabouts;
 
 #[derive(Clone, Debug)]
 pub struct Answering {
-    pub(crate) lane: Lane,
+    pub(crate) handles: Handles,
     pub(crate) condition: Condition,
     pub(crate) reporter: Reporter,
     pub(crate) certificates: Certificates,
@@ -56,8 +57,8 @@ impl Answering {
         let done = |()| Reply::Done;
         match message {
             Message::Status => Ok(Reply::Status(Box::new(self.condition.status()))),
-            Message::Clock => Ok(Reply::Clock(self.lane.now())),
-            Message::Format => Ok(Reply::Format { most: self.lane.node().format_max }),
+            Message::Clock => Ok(Reply::Clock(self.handles.local.now())),
+            Message::Format => Ok(Reply::Format { most: self.handles.local.node().format_max }),
             Message::AcknowledgeEpoch { epoch } => {
                 self.reporter.write_down(from, Report::Acknowledged(epoch)).await.map(done)
             }
@@ -73,12 +74,12 @@ impl Answering {
                 self.certificates.sign(from, &spki, &names).await.map(Reply::Certificate)
             }
             Message::JoinRelay { spki, request } => {
-                let request =
-                    trust::decode(&request).map_err(|error| Error::Invalid(error.to_string()))?;
+                let request = trust::decode(&request)
+                    .map_err(|error| Error::Invalid(error.to_string().into()))?;
                 let answer = self.admissions.answer(&spki, request).await;
                 Ok(Reply::Join(trust::encode(&answer)))
             }
-            Message::Barrier => Ok(Reply::Barrier(self.lane.barrier().await?)),
+            Message::Barrier => Ok(Reply::Barrier(self.handles.local.barrier().await?)),
             Message::BackupStatus => Ok(Reply::BackupStatus(self.backups.status())),
             Message::Recovery => Ok(Reply::Recovery(self.condition.recovery())),
             Message::Keeps => Ok(Reply::Keeps { from: self.condition.keeps_from() }),

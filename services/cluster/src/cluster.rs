@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use pipeline::Lane;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use transport::Peers;
@@ -17,6 +16,7 @@ use crate::expired::Expired;
 use crate::exposures::Exposures;
 use crate::follow_ups::FollowUps;
 use crate::formats::Formats;
+use crate::handles::{ClusterHandles, Handles};
 use crate::installation::{Outcasts, Scaling, Takeover, Unattended};
 use crate::introduction::Introducer;
 use crate::joining::{Admissions, Approvals, Challenges, JoinTokens, Places, Reception};
@@ -87,7 +87,7 @@ pub struct ClusterServices {
 /// What only the loops need.
 #[derive(Clone, Debug)]
 struct Loops {
-    lane: Lane,
+    handles: Handles,
     unwrapper: Unwrapper,
     peers: Peers,
     roster: Arc<Roster>,
@@ -106,30 +106,31 @@ struct Loops {
 
 impl ClusterServices {
     pub fn new(
-        lane: Lane,
+        handles: ClusterHandles,
         unwrapper: Unwrapper,
         peers: Peers,
         roster: Arc<Roster>,
         warnings: Warnings,
         naming: Naming,
     ) -> Self {
+        let handles = Arc::new(handles);
         let wake = Wake::default();
-        lane.subscribe(Arc::new(wake.clone()));
+        handles.local.subscribe(Arc::new(wake.clone()));
         let damaged = Damaged::default();
-        let condition = Condition::new(lane.clone(), unwrapper.clone(), warnings);
-        let messenger = Messenger::new(lane.clone(), peers.clone(), roster.clone());
-        let reporter = Reporter::new(lane.clone(), messenger.clone());
-        let surveyor = Surveyor::new(lane.clone(), messenger.clone(), condition.clone());
-        let leadership = Leadership::new(lane.clone(), surveyor.clone());
-        let unattended = Unattended::new(lane.clone(), peers.clone(), roster.clone());
+        let condition = Condition::new(handles.clone(), unwrapper.clone(), warnings);
+        let messenger = Messenger::new(handles.clone(), peers.clone(), roster.clone());
+        let reporter = Reporter::new(handles.clone(), messenger.clone());
+        let surveyor = Surveyor::new(handles.clone(), messenger.clone(), condition.clone());
+        let leadership = Leadership::new(handles.clone(), surveyor.clone());
+        let unattended = Unattended::new(handles.clone(), peers.clone(), roster.clone());
         let scaling = Scaling {
-            lane: lane.clone(),
+            handles: handles.clone(),
             messenger: messenger.clone(),
             surveyor: surveyor.clone(),
             unattended: unattended.clone(),
         };
         let leaving = Leaving::new(
-            lane.clone(),
+            handles.clone(),
             messenger.clone(),
             condition.clone(),
             surveyor.clone(),
@@ -137,21 +138,21 @@ impl ClusterServices {
             scaling.clone(),
         );
 
-        let formats = Formats::new(lane.clone(), messenger.clone(), wake.clone());
-        let maker = Maker::new(lane.clone(), unwrapper.clone());
+        let formats = Formats::new(handles.clone(), messenger.clone(), wake.clone());
+        let maker = Maker::new(handles.clone(), unwrapper.clone());
         let observer = Observer::new(
-            lane.clone(),
+            handles.clone(),
             unwrapper.clone(),
             roster.clone(),
             formats.clone(),
             damaged.clone(),
         );
-        let kek = Kek::new(lane.clone(), unwrapper.clone(), observer.clone(), maker.clone());
+        let kek = Kek::new(handles.clone(), unwrapper.clone(), observer.clone(), maker.clone());
 
         let takeover =
-            Takeover::new(lane.clone(), roster.clone(), messenger.clone(), unattended.clone());
+            Takeover::new(handles.clone(), roster.clone(), messenger.clone(), unattended.clone());
         let outcasts = Outcasts::new(
-            lane.clone(),
+            handles.clone(),
             unwrapper.clone(),
             peers.clone(),
             roster.clone(),
@@ -160,24 +161,27 @@ impl ClusterServices {
         );
 
         let whereabouts = Whereabouts::new(
-            lane.clone(),
+            handles.clone(),
             peers.clone(),
             roster.clone(),
             messenger.clone(),
             condition.clone(),
         );
-        let places =
-            Places { lane: lane.clone(), messenger: messenger.clone(), surveyor: surveyor.clone() };
-        let challenges = Challenges::new(lane.clone(), unwrapper.slot().clone(), roster.clone());
+        let places = Places {
+            handles: handles.clone(),
+            messenger: messenger.clone(),
+            surveyor: surveyor.clone(),
+        };
+        let challenges = Challenges::new(handles.clone(), unwrapper.slot().clone(), roster.clone());
         let admissions = Admissions {
-            lane: lane.clone(),
+            handles: handles.clone(),
             roster: roster.clone(),
             unattended: unattended.clone(),
             challenges,
             places: places.clone(),
         };
         let reception = Reception {
-            lane: lane.clone(),
+            handles: handles.clone(),
             roster: roster.clone(),
             messenger: messenger.clone(),
             admissions: admissions.clone(),
@@ -186,36 +190,36 @@ impl ClusterServices {
             verifier: Arc::default(),
         };
         let members = Members {
-            lane: lane.clone(),
+            handles: handles.clone(),
             surveyor: surveyor.clone(),
             leadership: leadership.clone(),
             unattended: unattended.clone(),
         };
 
         let vetting = Vetting {
-            lane: lane.clone(),
+            handles: handles.clone(),
             roster: roster.clone(),
             unattended: unattended.clone(),
             whereabouts: whereabouts.clone(),
             naming,
         };
         let certificates = Certificates::new(
-            lane.clone(),
+            handles.clone(),
             unwrapper.clone(),
             messenger.clone(),
             condition.clone(),
             vetting.clone(),
         );
-        let backups = Backups::new(lane.clone(), messenger.clone(), condition.clone());
+        let backups = Backups::new(handles.clone(), messenger.clone(), condition.clone());
         let scheduled = ScheduledBackups::new(
-            lane.clone(),
+            handles.clone(),
             messenger.clone(),
             condition.clone(),
             backups.clone(),
         );
         let overview = Overview {
-            follow_ups: FollowUps::new(lane.clone()),
-            lane: lane.clone(),
+            follow_ups: FollowUps::new(handles.clone()),
+            handles: handles.clone(),
             roster: roster.clone(),
             surveyor: surveyor.clone(),
             formats: formats.clone(),
@@ -225,7 +229,7 @@ impl ClusterServices {
             unattended: unattended.clone(),
         };
         let answering = Answering {
-            lane: lane.clone(),
+            handles: handles.clone(),
             condition: condition.clone(),
             reporter: reporter.clone(),
             certificates: certificates.clone(),
@@ -241,25 +245,25 @@ impl ClusterServices {
             condition,
             overview,
             members,
-            join_tokens: JoinTokens::new(lane.clone(), roster.clone()),
-            approvals: Approvals::new(lane.clone(), roster.clone(), places),
+            join_tokens: JoinTokens::new(handles.clone(), roster.clone()),
+            approvals: Approvals::new(handles.clone(), roster.clone(), places),
             leadership,
             leaving,
             kek,
-            exposures: Exposures::new(lane.clone()),
-            kits: Kits::new(lane.clone(), roster.clone()),
-            operators: OperatorRotation::new(lane.clone(), roster.clone()),
-            authorities: Authorities::new(lane.clone(), unwrapper.clone()),
+            exposures: Exposures::new(handles.clone()),
+            kits: Kits::new(handles.clone(), roster.clone()),
+            operators: OperatorRotation::new(handles.clone(), roster.clone()),
+            authorities: Authorities::new(handles.clone(), unwrapper.clone()),
             certificates,
             backups,
-            settings: Settings::new(lane.clone(), roster.clone(), vetting.clone()),
-            state: WholeState::new(lane.clone()),
+            settings: Settings::new(handles.clone(), roster.clone(), vetting.clone()),
+            state: WholeState::new(handles.clone()),
             unattended,
             takeover,
             outcasts,
             answering,
             loops: Loops {
-                lane,
+                handles,
                 unwrapper,
                 peers,
                 roster,
@@ -281,15 +285,15 @@ impl ClusterServices {
     /// Starts the loops. They end when `stop` says so, at any of their waits: what they do is done by
     /// commands, and none remembers anything that the state does not say again.
     pub fn run(&self, options: &Options, stop: &watch::Receiver<bool>) -> Vec<JoinHandle<()>> {
-        let Loops { lane, unwrapper, peers, roster, messenger, surveyor, wake, .. } =
+        let Loops { handles, unwrapper, peers, roster, messenger, surveyor, wake, .. } =
             self.loops.clone();
-        roster.attach(lane.replica().state());
+        roster.attach(handles.replica.state());
         if let Some(schedule) = &options.schedule {
             self.loops.scheduled.configure(schedule.clone());
         }
-        let pace = Pace::new(lane.clone());
+        let pace = Pace::new(handles.clone());
         let reconciler = Reconciler {
-            lane: lane.clone(),
+            handles: handles.clone(),
             unwrapper: unwrapper.clone(),
             peers: peers.clone(),
             reporter: self.loops.reporter.clone(),
@@ -297,23 +301,23 @@ impl ClusterServices {
             observer: self.loops.observer.clone(),
             maker: self.loops.maker.clone(),
             rewrapper: Rewrapper::new(
-                lane.clone(),
+                handles.clone(),
                 unwrapper.clone(),
                 pace.clone(),
                 self.loops.damaged.clone(),
             ),
-            renewal: Renewal::new(lane.clone(), unwrapper.clone(), pace),
+            renewal: Renewal::new(handles.clone(), unwrapper.clone(), pace),
             wake: wake.clone(),
         };
         let introducer = Introducer::new(
-            lane.clone(),
+            handles.clone(),
             peers.clone(),
             roster,
             unwrapper.clone(),
             self.answering.whereabouts.clone(),
         );
         let fitness = Fitness::new(
-            lane.clone(),
+            handles.clone(),
             unwrapper,
             self.condition.clone(),
             self.leadership.clone(),
@@ -325,15 +329,15 @@ impl ClusterServices {
         let warnings = self.condition.warnings().clone();
         let round_trips = RoundTrips::new(messenger.clone(), warnings.clone(), fitting);
         let leadership = self.leadership.clone();
-        let log_clock = LogClock::new(lane.clone(), messenger.clone(), leadership, warnings);
-        let monitor = Monitor { lane: lane.clone(), surveyor: surveyor.clone(), round_trips };
+        let log_clock = LogClock::new(handles.clone(), messenger.clone(), leadership, warnings);
+        let monitor = Monitor { handles: handles.clone(), surveyor: surveyor.clone(), round_trips };
         let outages = OutageReporter {
-            lane: lane.clone(),
+            handles: handles.clone(),
             roster: self.loops.roster.clone(),
             surveyor,
             condition: self.condition.clone(),
         };
-        let expired = Expired::new(lane);
+        let expired = Expired::new(handles);
         let mut tasks = vec![
             tokio::spawn(until(stop, reconciler.keep())),
             tokio::spawn(until(stop, self.overview.follow_ups.clone().publish_metric())),

@@ -15,12 +15,12 @@ use std::time::Duration;
 
 use model::{Broken, Standing, view};
 use model_types::{MemberRole, NodeId};
-use pipeline::Lane;
 use raft_store::{Storage, StorageState};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use wrapping::Unwrapper;
 
+use crate::handles::Handles;
 use crate::lag::is_caught_up;
 use crate::protocol::{NodeRecovery, NodeStatus, Phase, Role};
 
@@ -37,7 +37,7 @@ pub struct Condition(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    lane: Lane,
+    handles: Handles,
     unwrapper: Unwrapper,
     draining: AtomicBool,
     /// Callers who trust the cluster's CA can tell that this is a node of it.
@@ -68,11 +68,11 @@ pub struct Health {
 }
 
 impl Condition {
-    pub(crate) fn new(lane: Lane, unwrapper: Unwrapper, warnings: Warnings) -> Self {
+    pub(crate) fn new(handles: Handles, unwrapper: Unwrapper, warnings: Warnings) -> Self {
         let (draining, certified) = (AtomicBool::new(false), AtomicBool::new(true));
-        let (notice, steering) = (Notice::new(lane.now()), Steering::default());
+        let (notice, steering) = (Notice::new(handles.local.now()), Steering::default());
         Self(Arc::new(Inner {
-            lane,
+            handles,
             unwrapper,
             draining,
             certified,
@@ -109,7 +109,7 @@ impl Condition {
     /// elect two leaders, so this one takes part in nothing until a person has looked.
     pub(crate) fn stand_aside(&self, by: NodeId) {
         if !self.0.is_copy.swap(true, Ordering::Relaxed) {
-            self.0.lane.replica().withdraw();
+            self.0.handles.replica.withdraw();
             tracing::error!(told_by = by.0, "{COPY}");
         }
     }
@@ -142,12 +142,12 @@ impl Condition {
 
     /// Why this node neither votes nor acknowledges for now, and what helps.
     pub fn doubt(&self) -> Option<String> {
-        self.0.lane.replica().watch_doubt().borrow().as_ref().map(ToString::to_string)
+        self.0.handles.replica.watch_doubt().borrow().as_ref().map(ToString::to_string)
     }
 
     /// Has `status` and the metrics show a doubt while it lasts.
     pub(crate) async fn warn_of_doubts(self) {
-        let mut doubts = self.0.lane.replica().watch_doubt();
+        let mut doubts = self.0.handles.replica.watch_doubt();
         doubts.mark_changed();
         while doubts.changed().await.is_ok() {
             self.0.warnings.tell(Setting::Doubt, self.doubt().map_or(Ok(()), Err));
@@ -168,7 +168,7 @@ impl Condition {
 
     /// What this node lacks to be ready, unless it is only draining.
     pub fn why_not_ready(&self) -> Option<String> {
-        let replica = self.0.lane.replica();
+        let replica = &self.0.handles.replica;
         if !replica.was_led_within(ELECTION) {
             let outage = self.0.outage.borrow().clone();
             Some(outage.unwrap_or_else(|| "it is waiting for a leader".into()))
@@ -191,8 +191,8 @@ impl Condition {
     }
 
     pub fn health(&self) -> Health {
-        let Inner { lane, unwrapper, .. } = &*self.0;
-        let status = lane.replica().status();
+        let Inner { handles, unwrapper, .. } = &*self.0;
+        let status = handles.replica.status();
         let phase = if self.is_draining() || self.0.notice.is_told() {
             Phase::Draining
         } else if status.role == raft_store::Role::Learner && !self.is_permanent_learner() {
@@ -211,15 +211,15 @@ impl Condition {
             | raft_store::Role::Stopped => Role::Follower,
         };
         Health {
-            node_id: lane.node_id(),
+            node_id: handles.local.node_id(),
             phase,
             role,
             // The last one that was heard of may be dead.
-            leader: lane.leader().filter(|_| lane.replica().was_led_within(ELECTION)),
+            leader: handles.local.leader().filter(|_| handles.replica.was_led_within(ELECTION)),
             hsm_kind: unwrapper.slot().info().kind,
             hsm_healthy: unwrapper.is_healthy(),
             storage: status.storage,
-            version: lane.node().version.clone(),
+            version: handles.local.node().version.clone(),
             removed: self.removed().is_some(),
         }
     }
@@ -227,7 +227,7 @@ impl Condition {
     /// Whether requests are served, by this node or by forwarding. One that has not applied yet what it
     /// had before it was started would answer with what was long ago.
     pub fn can_serve(&self) -> bool {
-        let replica = self.0.lane.replica();
+        let replica = &self.0.handles.replica;
         !self.is_draining()
             && !self.stands_aside()
             && replica.was_led_within(ELECTION)
@@ -241,8 +241,8 @@ impl Condition {
 
     /// Whether a rollout may go on past this node: it has caught up, can serve, and votes if it is meant to.
     pub fn is_settled(&self) -> bool {
-        let status = self.0.lane.replica().status();
-        let me = self.0.lane.node_id();
+        let status = self.0.handles.replica.status();
+        let me = self.0.handles.local.node_id();
         self.is_ready()
             && self.doubt().is_none()
             && !status.voters.is_empty()
@@ -252,8 +252,9 @@ impl Condition {
 
     /// Whether this node was admitted as a learner, and so is not waiting to become a voter.
     fn is_permanent_learner(&self) -> bool {
-        let lane = &self.0.lane;
-        let member = lane.replica().read(|view| view::member(view, lane.node_id())).ok().flatten();
+        let handles = &self.0.handles;
+        let member =
+            handles.local.read(|view| view::member(view, handles.local.node_id())).ok().flatten();
         member.is_some_and(|member| {
             member.role == MemberRole::Learner && member.standing != Standing::Removed
         })
@@ -266,17 +267,17 @@ impl Condition {
 
     /// Whether this node should lead, if it gets to.
     pub(crate) fn is_fit(&self) -> bool {
-        let Inner { lane, unwrapper, .. } = &*self.0;
+        let Inner { handles, unwrapper, .. } = &*self.0;
         // Who is about to stop is nobody to hand the leadership to.
         let healthy = unwrapper.is_healthy()
-            && lane.knows_recent_uses()
+            && handles.local.knows_recent_uses()
             && self.doubt().is_none()
             && !self.is_draining()
             && !self.0.notice.is_told()
-            && lane.replica().storage().state == StorageState::Ok;
-        let found = lane.replica().read(|view| {
+            && handles.replica.storage().state == StorageState::Ok;
+        let found = handles.local.read(|view| {
             let cluster = view::cluster(view)?;
-            Ok::<_, Broken>((cluster.is_some(), view::member(view, lane.node_id())?))
+            Ok::<_, Broken>((cluster.is_some(), view::member(view, handles.local.node_id())?))
         });
         match found {
             // Before there is a cluster there is no KEK to hold.
@@ -291,9 +292,9 @@ impl Condition {
 
     /// What the other members are told.
     pub(crate) fn status(&self) -> NodeStatus {
-        let Inner { lane, unwrapper, .. } = &*self.0;
+        let Inner { handles, unwrapper, .. } = &*self.0;
         let health = self.health();
-        let status = lane.replica().status();
+        let status = handles.replica.status();
         let reason = match &*unwrapper.slot().health().borrow() {
             hsm::Health::Healthy => None,
             hsm::Health::Unhealthy(reason) => Some(reason.clone()),
@@ -316,7 +317,7 @@ impl Condition {
 
     /// How the last start found the state.
     pub(crate) fn recovery(&self) -> NodeRecovery {
-        let replica = self.0.lane.replica();
+        let replica = &self.0.handles.replica;
         let report = replica.status().recovery;
         NodeRecovery {
             path: report.path,
@@ -327,6 +328,6 @@ impl Condition {
 
     /// From which index on this node keeps the log; its snapshots are no older.
     pub(crate) fn keeps_from(&self) -> u64 {
-        self.0.lane.replica().status().purged_index
+        self.0.handles.replica.status().purged_index
     }
 }

@@ -2,10 +2,12 @@
 
 use std::time::Duration;
 
-use model::{Asks, Broken, Change, ReceiptOf, Records, Reject, RevokeJoinToken, RevokeToken, view};
+use model::{Broken, Records, Reject, RevokeJoinToken, RevokeToken, view};
 use model_types::{Span, Time, TokenId};
-use pipeline::{Error, Lane};
+use pipeline::{Error, SystemChange};
 use tokio::time::Instant;
+
+use crate::handles::Handles;
 
 /// So long people see in the lists that a token has expired.
 const SHOWN: Span = Span(7 * 24 * 60 * 60 * 1000);
@@ -17,18 +19,18 @@ const MOST: usize = 1_000;
 
 #[derive(Debug)]
 pub(crate) struct Expired {
-    lane: Lane,
+    handles: Handles,
 }
 
 impl Expired {
-    pub(crate) fn new(lane: Lane) -> Self {
-        Self { lane }
+    pub(crate) fn new(handles: Handles) -> Self {
+        Self { handles }
     }
 
     pub(crate) async fn keep(self) {
         loop {
             tokio::time::sleep(LOOK).await;
-            if self.lane.is_leader()
+            if self.handles.local.is_leader()
                 && let Err(error) = self.sweep().await
             {
                 tracing::debug!(%error, "expired tokens stay for now");
@@ -37,7 +39,7 @@ impl Expired {
     }
 
     pub(crate) async fn sweep(&self) -> Result<(), Error> {
-        let (tokens, join_tokens) = self.lane.replica().read(|view| over(view))?;
+        let (tokens, join_tokens) = self.handles.local.read(|view| over(view))?;
         for id in tokens {
             self.forget(RevokeToken { id }).await?;
         }
@@ -47,11 +49,8 @@ impl Expired {
         Ok(())
     }
 
-    async fn forget<C>(&self, revoke: C) -> Result<(), Error>
-    where
-        C: Asks<Receipt: ReceiptOf> + Into<Change> + Clone,
-    {
-        match self.lane.tell_cluster(revoke, Instant::now() + LIMIT).await? {
+    async fn forget<C: SystemChange>(&self, revoke: C) -> Result<(), Error> {
+        match self.handles.system.propose(revoke, Instant::now() + LIMIT).await? {
             // Somebody revoked it meanwhile.
             Ok(_) | Err(Reject::NotFound(_)) => Ok(()),
             Err(reject) => Err(reject.into()),
@@ -62,7 +61,7 @@ impl Expired {
 /// The tokens and the join tokens that expired long ago.
 fn over(records: &impl Records) -> Result<(Vec<TokenId>, Vec<TokenId>), Broken> {
     // Until then the way back to an earlier program is open, and leads to all that it had.
-    if view::cluster(records)?.is_none_or(|cluster| cluster.format < SWEEP_FORMAT) {
+    if pipeline::state_format(records)? < SWEEP_FORMAT {
         return Ok(Default::default());
     }
     let now = view::now(records)?;

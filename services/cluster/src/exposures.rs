@@ -2,12 +2,14 @@
 
 use model::{Exposure, Key, KeyState, view};
 use model_types::{KeyId, NodeId, Version};
-use pipeline::{Error, Invocation, Lane, Page, ReadCluster, Seen};
+use pipeline::{Error, Invocation, Page, ReadCluster, Seen};
 use serde::{Deserialize, Serialize};
+
+use crate::handles::Handles;
 
 #[derive(Clone, Debug)]
 pub struct Exposures {
-    lane: Lane,
+    handles: Handles,
 }
 
 /// A lost slot, and how much it and the log open still.
@@ -26,25 +28,27 @@ pub struct ExposedVersion {
 }
 
 impl Exposures {
-    pub(crate) fn new(lane: Lane) -> Self {
-        Self { lane }
+    pub(crate) fn new(handles: Handles) -> Self {
+        Self { handles }
     }
 
     /// What the lost slot of a node and the log open still, page by page. A version that is re-wrapped
     /// while the pages are read may stand on two of them; none is left out.
     pub async fn versions(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         node: NodeId,
         page: Page,
     ) -> Result<Seen<(Vec<ExposedVersion>, Option<String>)>, Error> {
         let after = page.after.as_deref().map(place).transpose()?;
-        self.lane
-            .look::<ReadCluster, _>(invocation, |view| {
+        self.handles
+            .requests
+            .read::<ReadCluster, _>(invocation, |view| {
                 let exposures = view::exposures(view)?;
                 let exposure = exposures.iter().find(|exposure| exposure.node == node);
-                let exposure = exposure
-                    .ok_or_else(|| Error::NotFound(format!("the exposure of node {node}")))?;
+                let exposure = exposure.ok_or_else(|| {
+                    Error::NotFound(format!("the exposure of node {node}").into())
+                })?;
                 let mut found = view::exposed(view, exposure, after, page.size + 1)?;
                 let more = found.len() > page.size;
                 found.truncate(page.size);

@@ -7,8 +7,9 @@ use std::sync::{Arc, Mutex};
 
 use model::{FollowUp, view};
 use model_types::{Epoch, KeyId, LongWait, Namespace};
-use pipeline::{Error, Lane};
+use pipeline::Error;
 
+use crate::handles::Handles;
 use crate::lock::lock;
 use crate::metrics::EXPOSED_KEYS;
 
@@ -19,7 +20,7 @@ const METRIC_INTERVAL: LongWait = LongWait::from_secs(5);
 /// Clones share the candidates.
 #[derive(Clone, Debug)]
 pub(crate) struct FollowUps {
-    lane: Lane,
+    handles: Handles,
     candidates: Arc<Mutex<Candidates>>,
 }
 
@@ -38,8 +39,8 @@ struct Candidates {
 }
 
 impl FollowUps {
-    pub(crate) fn new(lane: Lane) -> Self {
-        Self { lane, candidates: Arc::default() }
+    pub(crate) fn new(handles: Handles) -> Self {
+        Self { handles, candidates: Arc::default() }
     }
 
     pub(crate) async fn publish_metric(self) {
@@ -53,7 +54,7 @@ impl FollowUps {
     }
 
     pub(crate) async fn list(&self) -> Result<KeyLists, Error> {
-        let now @ (incidents, _) = self.lane.replica().read(|view| {
+        let now @ (incidents, _) = self.handles.local.read(|view| {
             let incidents = view::exposures(view)?.len() + view::successions(view)?.len();
             Ok::<_, Error>((incidents, view::cluster(view)?.map(|it| it.active_epoch)))
         })?;
@@ -77,7 +78,7 @@ impl FollowUps {
         let (mut found, mut after) = (Vec::new(), None);
         loop {
             let mut page =
-                self.lane.replica().read(|view| view::all_keys(view, after.as_ref(), SCAN_PAGE))?;
+                self.handles.local.read(|view| view::all_keys(view, after.as_ref(), SCAN_PAGE))?;
             found.extend(
                 page.iter().filter(|key| key.is_left_to_owner()).map(|key| (key.id, unchecked)),
             );
@@ -90,7 +91,7 @@ impl FollowUps {
 
     /// Reads as many candidates as it takes to fill the lists, and drops those that are resolved.
     fn recheck(&self, candidates: &mut Vec<(KeyId, FollowUp)>) -> Result<KeyLists, Error> {
-        let (replica, mut lists) = (self.lane.replica(), KeyLists::default());
+        let (replica, mut lists) = (&self.handles.replica, KeyLists::default());
         for (id, last) in &mut *candidates {
             let may_be_listed = (last.needs_rotation && lists.to_rotate.len() < LISTED_MAX)
                 || (last.is_exposed && lists.exposed.len() < LISTED_MAX);

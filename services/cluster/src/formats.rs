@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use model::{FORMAT_OLDEST, view};
 use model_types::NodeId;
-use pipeline::Lane;
 use serde::{Deserialize, Serialize};
 use transport::{CallError, Refusal};
 
+use crate::handles::Handles;
 use crate::lock::lock;
 use crate::messenger::Messenger;
 use crate::protocol::{Message, Reply};
@@ -26,7 +26,7 @@ const CALL: Duration = Duration::from_secs(1);
 /// Clones remember the same.
 #[derive(Clone, Debug)]
 pub(crate) struct Formats {
-    lane: Lane,
+    handles: Handles,
     messenger: Messenger,
     wake: Wake,
     /// The newest format that each member reads, while there is one to switch to.
@@ -64,8 +64,8 @@ pub(crate) fn held_up(
 }
 
 impl Formats {
-    pub(crate) fn new(lane: Lane, messenger: Messenger, wake: Wake) -> Self {
-        Self { lane, messenger, wake, heard: Arc::default() }
+    pub(crate) fn new(handles: Handles, messenger: Messenger, wake: Wake) -> Self {
+        Self { handles, messenger, wake, heard: Arc::default() }
     }
 
     pub(crate) fn heard(&self) -> BTreeMap<NodeId, u16> {
@@ -75,10 +75,10 @@ impl Formats {
     /// Asks while there is something to switch to, on the node that leads.
     pub(crate) async fn watch(self) {
         loop {
-            let format = self.lane.replica().read(|view| view::cluster(view));
-            let behind = |format| format < self.lane.node().format_max;
+            let format = self.handles.local.read(|view| view::cluster(view));
+            let behind = |format| format < self.handles.local.node().format_max;
             let heard = match format {
-                Ok(Some(cluster)) if self.lane.is_leader() && behind(cluster.format) => {
+                Ok(Some(cluster)) if self.handles.local.is_leader() && behind(cluster.format) => {
                     self.ask(CALL).await
                 }
                 Ok(_) | Err(_) => BTreeMap::new(),
@@ -92,7 +92,8 @@ impl Formats {
     }
 
     pub(crate) async fn ask(&self, limit: Duration) -> BTreeMap<NodeId, u16> {
-        let mut formats = BTreeMap::from([(self.lane.node_id(), self.lane.node().format_max)]);
+        let mut formats =
+            BTreeMap::from([(self.handles.local.node_id(), self.handles.local.node().format_max)]);
         for (node, answer) in self.messenger.ask_others(|| Message::Format, limit).await {
             let most = match answer {
                 Ok(Reply::Format { most }) => most,

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use model::{Member, Standing, view};
 use model_types::{NodeId, Time};
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use transport::{Bytes, CallError, NotSent, Peers};
@@ -19,6 +19,7 @@ use trust::Statement;
 use wrapping::{Unwrapper, unserved};
 
 use crate::delegates::VALID;
+use crate::handles::Handles;
 use crate::protocol::{Delegation, JoinAnswer, JoinRequest, SignedDelegation};
 use crate::roster::{Peer, Roster};
 use crate::whereabouts::Whereabouts;
@@ -32,7 +33,7 @@ const SIGN: Duration = Duration::from_hours(1);
 
 #[derive(Debug)]
 pub(crate) struct Introducer {
-    lane: Lane,
+    handles: Handles,
     peers: Peers,
     roster: Arc<Roster>,
     unwrapper: Unwrapper,
@@ -41,13 +42,13 @@ pub(crate) struct Introducer {
 
 impl Introducer {
     pub(crate) fn new(
-        lane: Lane,
+        handles: Handles,
         peers: Peers,
         roster: Arc<Roster>,
         unwrapper: Unwrapper,
         whereabouts: Whereabouts,
     ) -> Self {
-        Self { lane, peers, roster, unwrapper, whereabouts }
+        Self { handles, peers, roster, unwrapper, whereabouts }
     }
 
     pub(crate) async fn keep(self) {
@@ -65,7 +66,7 @@ impl Introducer {
                 }
             }
             for (node, peer) in introducer.roster.peers() {
-                if node != introducer.lane.node_id() && met.insert(node) {
+                if node != introducer.handles.local.node_id() && met.insert(node) {
                     let introducer = Arc::clone(&introducer);
                     meetings.spawn(async move {
                         introducer.meet(node, &peer).await;
@@ -89,10 +90,11 @@ impl Introducer {
     async fn delegate(&self) -> Result<(), Error> {
         let delegates = self.roster.delegates();
         let key = delegates.own_key().map_err(|error| Error::Internal(error.to_string()))?;
-        let until = Time(self.lane.now().0 + u64::try_from(VALID.as_millis()).unwrap_or(u64::MAX));
+        let until =
+            Time(self.handles.local.now().0 + u64::try_from(VALID.as_millis()).unwrap_or(u64::MAX));
         let delegation = Delegation {
             lineage: self.roster.lineage(),
-            node: self.lane.node_id(),
+            node: self.handles.local.node_id(),
             key: transport::Identity::spki(&key).to_vec(),
             until,
         };
@@ -111,7 +113,7 @@ impl Introducer {
         let turned_away = matches!(asked, Err(CallError::NotSent(NotSent::NotAdmitted(_))));
         let is_strange = matches!(asked, Err(CallError::NotSent(NotSent::WrongKey(_))));
         // Followers of a leader need nobody else to know them.
-        let follows = self.lane.leader().is_some() && !self.lane.is_leader();
+        let follows = self.handles.local.leader().is_some() && !self.handles.local.is_leader();
         let told = if is_strange || turned_away && !self.unwrapper.is_healthy() {
             self.exchange_delegates(&peer.peer_address).await
         } else if !follows && (turned_away || mistaken) {
@@ -132,7 +134,9 @@ impl Introducer {
         let JoinAnswer::Delegate(theirs) = &answer else {
             return Err(Error::Internal(format!("{answer:?}")));
         };
-        theirs.as_ref().map_or(Ok(()), |theirs| self.roster.believe(theirs, self.lane.now()))
+        theirs
+            .as_ref()
+            .map_or(Ok(()), |theirs| self.roster.believe(theirs, self.handles.local.now()))
     }
 
     async fn ask(&self, address: &str, request: &JoinRequest) -> Result<JoinAnswer, Error> {
@@ -146,19 +150,19 @@ impl Introducer {
 
     /// Whether the slot was that of a member that is removed by now.
     fn is_in_anothers_slot(&self) -> bool {
-        let Some(own) = self.roster.peer(self.lane.node_id()) else { return false };
+        let Some(own) = self.roster.peer(self.handles.local.node_id()) else { return false };
         let before = |member: &Member| {
             member.standing == Standing::Removed
                 && trust::decode::<Statement>(&member.statement)
                     .is_ok_and(|statement| statement.identity == own.statement.identity)
         };
-        let members = self.lane.replica().read(|view| view::members(view));
+        let members = self.handles.local.read(|view| view::members(view));
         members.is_ok_and(|members| members.iter().any(before))
     }
 
     /// Whether a member is not known to have the log, as far as this node can tell.
     fn lags(&self, node: NodeId) -> bool {
-        let status = self.lane.replica().status();
+        let status = self.handles.replica.status();
         let has = status.replication.and_then(|matched| matched.get(&node).copied());
         has.is_none_or(|has| has < status.commit_index)
     }
@@ -170,7 +174,7 @@ impl Introducer {
         if server.server_spki != identity {
             return Err(Error::Internal(format!("{address} is not node {node}")));
         }
-        let (members, links) = self.lane.replica().read(|view| {
+        let (members, links) = self.handles.local.read(|view| {
             Ok::<_, Error>((view::present_members(view)?, view::operators_links(view)?))
         })?;
         if !links.is_empty() {

@@ -31,26 +31,33 @@ pub(crate) use renewal::Renewal;
 pub(crate) use rewrap::Rewrapper;
 
 use model::{KekEpoch, ProposeEpoch, ProposeEscrowedEpoch};
-use pipeline::{ChangeCluster, Changed, Error, Invocation, Lane};
+use pipeline::{ChangeCluster, Changed, Error, Invocation};
 use wrapping::Unwrapper;
+
+use crate::handles::Handles;
 
 /// What operators ask of the KEK.
 #[derive(Clone, Debug)]
 pub struct Kek {
-    lane: Lane,
+    handles: Handles,
     unwrapper: Unwrapper,
     observer: Observer,
     maker: Maker,
 }
 
 impl Kek {
-    pub(crate) fn new(lane: Lane, unwrapper: Unwrapper, observer: Observer, maker: Maker) -> Self {
-        Self { lane, unwrapper, observer, maker }
+    pub(crate) fn new(
+        handles: Handles,
+        unwrapper: Unwrapper,
+        observer: Observer,
+        maker: Maker,
+    ) -> Self {
+        Self { handles, unwrapper, observer, maker }
     }
 
     /// A new KEK in every slot, to which everything is then re-wrapped.
-    pub async fn rotate(&self, invocation: &Invocation) -> Result<Changed<KekEpoch>, Error> {
-        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
+    pub async fn rotate(&self, invocation: &mut Invocation) -> Result<Changed<KekEpoch>, Error> {
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         if !self.unwrapper.is_healthy() {
             return Err(Error::HsmUnavailable);
         }
@@ -60,9 +67,12 @@ impl Kek {
         let facts = self.observer.gather().await?.ok_or(Error::NotLeader { leader: None })?;
         let (epoch, escrow) = self.maker.make(&facts).await?;
         let done = if escrow.is_empty() {
-            self.lane.commit(invocation, permit, ProposeEpoch(epoch)).await?
+            self.handles.requests.commit(invocation, permit, ProposeEpoch(epoch)).await?
         } else {
-            self.lane.commit(invocation, permit, ProposeEscrowedEpoch { epoch, escrow }).await?
+            self.handles
+                .requests
+                .commit(invocation, permit, ProposeEscrowedEpoch { epoch, escrow })
+                .await?
         };
         Ok(done)
     }

@@ -7,17 +7,18 @@ use std::sync::Arc;
 
 use model::{DropKit, EpochState, KekEpoch, Kit, PinKit, Records, view};
 use model_types::{Epoch, KekId, KitId, Time};
-use pipeline::{ChangeCluster, Changed, Error, Invocation, Lane, ReadEscrow, Seen};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, ReadEscrow, Seen};
 use serde::{Deserialize, Serialize};
 use trust::KitStatement;
 
+use crate::handles::Handles;
 use crate::kek::check_kit;
 use crate::roster::Roster;
 use crate::unsigned::unsigned;
 
 #[derive(Clone, Debug)]
 pub struct Kits {
-    lane: Lane,
+    handles: Handles,
     roster: Arc<Roster>,
 }
 
@@ -41,16 +42,17 @@ pub struct Escrowed {
 }
 
 impl Kits {
-    pub(crate) fn new(lane: Lane, roster: Arc<Roster>) -> Self {
-        Self { lane, roster }
+    pub(crate) fn new(handles: Handles, roster: Arc<Roster>) -> Self {
+        Self { handles, roster }
     }
 
     /// The kits with all that a drill needs. What is wrapped to a kit is no secret, but nobody else's
     /// business either.
-    pub async fn list(&self, invocation: &Invocation) -> Result<Seen<Vec<KitView>>, Error> {
+    pub async fn list(&self, invocation: &mut Invocation) -> Result<Seen<Vec<KitView>>, Error> {
         let pinned = self.roster.pinned();
-        self.lane
-            .look::<ReadEscrow, _>(invocation, |view| {
+        self.handles
+            .requests
+            .read::<ReadEscrow, _>(invocation, |view| {
                 let epochs = view::epochs(view)?;
                 let kits = view::kits(view)?;
                 let mut seen = Vec::new();
@@ -69,11 +71,11 @@ impl Kits {
     /// the statement's bytes, 64 bytes each, one after another.
     pub async fn pin(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         statement: Vec<u8>,
         signatures: &[u8],
     ) -> Result<Changed<KitStatement>, Error> {
-        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         let signatures = trust::attribute(
             &self.roster.pinned().operators.keys,
             crypto::sign::KIT,
@@ -91,18 +93,18 @@ impl Kits {
             return Err(Error::Invalid("the kit's key is no RSA key of 3072 to 8192 bits".into()));
         }
         let kit = Kit { statement, signatures, pinned_at: Time::default() };
-        let done = self.lane.commit(invocation, permit, PinKit { kit }).await?;
+        let done = self.handles.requests.commit(invocation, permit, PinKit { kit }).await?;
         statement_of(done)
     }
 
     /// From the next epoch on, which is made at once, nothing is wrapped to it any more.
     pub async fn unpin(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         id: KitId,
     ) -> Result<Changed<KitStatement>, Error> {
-        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
-        let done = self.lane.commit(invocation, permit, DropKit { id }).await?;
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
+        let done = self.handles.requests.commit(invocation, permit, DropKit { id }).await?;
         statement_of(done)
     }
 }

@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use model::{Standing, view};
 use model_types::NodeId;
-use pipeline::{ChangeCluster, Error, Invocation, Lane, Seen, Sight};
+use pipeline::{ChangeCluster, Error, Invocation, Seen, Sight};
 use raft_store::TransferError;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use self::clocks::Clocks;
+use crate::handles::Handles;
 use crate::lag::is_caught_up;
 use crate::protocol::{NodeStatus, Phase};
 use crate::surveyor::{Silence, Surveyor};
@@ -26,50 +27,52 @@ const TRANSFER: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
 pub struct Leadership {
-    lane: Lane,
+    handles: Handles,
     surveyor: Surveyor,
     clocks: Clocks,
 }
 
 impl Leadership {
-    pub(crate) fn new(lane: Lane, surveyor: Surveyor) -> Self {
-        Self { lane, surveyor, clocks: Clocks::default() }
+    pub(crate) fn new(handles: Handles, surveyor: Surveyor) -> Self {
+        Self { handles, surveyor, clocks: Clocks::default() }
     }
 
     /// Whether this node leads.
     pub fn is_here(&self) -> bool {
-        self.lane.is_leader()
+        self.handles.local.is_leader()
     }
 
     /// The term and the leader, as this node knows them.
     pub fn watch(&self) -> watch::Receiver<Option<(u64, NodeId)>> {
-        self.lane.watch_leader()
+        self.handles.local.watch_leader()
     }
 
     /// Has another voter lead: the one named, or the one that can do it best.
     pub async fn transfer(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         to: Option<NodeId>,
     ) -> Result<Seen<NodeId>, Error> {
         let find = |view: &Sight<'_>| match to {
             Some(node) => view::member(view, node)?
                 .map(|member| Some(member.standing))
-                .ok_or_else(|| Error::NotFound(format!("node {node}"))),
+                .ok_or_else(|| Error::NotFound(format!("node {node}").into())),
             None => Ok(None),
         };
-        let (_, seen) = self.lane.facts::<ChangeCluster, _>(invocation, find).await?;
+        let (_, seen) = self.handles.requests.decide::<ChangeCluster, _>(invocation, find).await?;
         if invocation.dry_run {
             return Err(Error::DryRun);
         }
         let to = match to {
-            Some(node) if node == self.lane.node_id() => {
+            Some(node) if node == self.handles.local.node_id() => {
                 return Ok(Seen { value: node, index: seen.index });
             }
             Some(node) => {
                 let status = self.surveyor.statuses().await.remove(&node);
                 if let Some(why) = unfit(seen.value, status) {
-                    return Err(Error::WrongState(format!("node {node} can not lead: {why}")));
+                    return Err(Error::WrongState(
+                        format!("node {node} can not lead: {why}").into(),
+                    ));
                 }
                 node
             }
@@ -85,11 +88,11 @@ impl Leadership {
 
     /// Has a voter lead in the place of this node, and says why where it does not come to that.
     pub(crate) async fn yield_to(&self, node: NodeId, until: Instant) -> Result<(), Error> {
-        let done = self.lane.replica().transfer_leader(node, until).await;
+        let done = self.handles.replica.transfer_leader(node, until).await;
         done.map_err(|error| match error {
             TransferError::NotLeader { leader } => Error::NotLeader { leader },
             TransferError::NotVoter(node) => {
-                Error::WrongState(format!("node {node} can not lead: it does not vote"))
+                Error::WrongState(format!("node {node} can not lead: it does not vote").into())
             }
             TransferError::Timeout => Error::OutcomeUnknown,
             TransferError::Stopped => Error::ShuttingDown,
@@ -121,7 +124,7 @@ impl Leadership {
     pub(crate) async fn hand_over_to(&self, node: NodeId) -> Option<NodeId> {
         tracing::info!(to = node.0, "this node hands the leadership over");
         let deadline = Instant::now() + HAND_OVER;
-        match self.lane.replica().transfer_leader(node, deadline).await {
+        match self.handles.replica.transfer_leader(node, deadline).await {
             Ok(()) => Some(node),
             Err(TransferError::NotLeader { leader: Some(other) }) => Some(other),
             Err(error) => {
@@ -140,12 +143,12 @@ impl Leadership {
         &self,
         suits: impl Fn(NodeId, Option<&NodeStatus>) -> bool,
     ) -> Option<NodeId> {
-        let status = self.lane.replica().status();
+        let status = self.handles.replica.status();
         let matched = status.replication.unwrap_or_default();
         let nodes = self.surveyor.statuses().await;
         nodes
             .into_iter()
-            .filter(|(node, _)| *node != self.lane.node_id())
+            .filter(|(node, _)| *node != self.handles.local.node_id())
             .filter(|(node, _)| status.voters.iter().all(|half| half.contains(node)))
             .filter(|(node, seen)| suits(*node, seen.as_ref().ok()))
             .map(|(node, _)| (matched.get(&node).copied().unwrap_or(0), node))

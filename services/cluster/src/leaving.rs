@@ -17,11 +17,12 @@ use std::sync::Arc;
 
 use model::{Standing, view};
 use model_types::NodeId;
-use pipeline::{Error, Lane};
+use pipeline::Error;
 
 use self::book::Book;
 use self::seats::{Seats, Verdict, spare};
 use crate::condition::Condition;
+use crate::handles::Handles;
 use crate::installation::Scaling;
 use crate::leadership::Leadership;
 use crate::messenger::{Leader, Messenger};
@@ -30,7 +31,7 @@ use crate::surveyor::{FAN_OUT, Surveyor};
 
 #[derive(Clone, Debug)]
 pub struct Leaving {
-    lane: Lane,
+    handles: Handles,
     messenger: Messenger,
     condition: Condition,
     surveyor: Surveyor,
@@ -42,14 +43,14 @@ pub struct Leaving {
 
 impl Leaving {
     pub(crate) fn new(
-        lane: Lane,
+        handles: Handles,
         messenger: Messenger,
         condition: Condition,
         surveyor: Surveyor,
         leadership: Leadership,
         scaling: Scaling,
     ) -> Self {
-        Self { lane, messenger, condition, surveyor, leadership, scaling, book: Arc::default() }
+        Self { handles, messenger, condition, surveyor, leadership, scaling, book: Arc::default() }
     }
 
     /// This node is told to end: may it? The error says whom or what it waits for, and the way out.
@@ -61,7 +62,7 @@ impl Leaving {
             return Ok(());
         }
         // Who does not lead is easier to spare.
-        if self.lane.is_leader()
+        if self.handles.local.is_leader()
             && let Some(successor) = self.leadership.fit_successor().await
         {
             self.leadership.hand_over_to(successor).await;
@@ -87,7 +88,7 @@ impl Leaving {
 
     async fn ask_leader(&self) -> Result<LeavingAnswer, Error> {
         match self.messenger.leader()? {
-            Leader::Here => self.decide(self.lane.node_id()).await,
+            Leader::Here => self.decide(self.handles.local.node_id()).await,
             Leader::There(leader) => {
                 self.messenger.errand(leader, &Errand::Leaving(LeavingErrand::MayEnd)).await
             }
@@ -97,7 +98,7 @@ impl Leaving {
     /// Members that were told to end, and what each waits for.
     pub(crate) async fn told(&self) -> BTreeMap<NodeId, Waits> {
         let mut said = self.heard(|| Errand::Leaving(LeavingErrand::Look)).await;
-        said.insert(self.lane.node_id(), self.said());
+        said.insert(self.handles.local.node_id(), self.said());
         let told = said.into_iter().filter(|(_, said)| said.intent != Intent::Stays);
         told.map(|(node, said)| (node, said.waits.unwrap_or_default())).collect()
     }
@@ -118,10 +119,10 @@ impl Leaving {
     }
 
     fn is_voter(&self) -> bool {
-        let me = self.lane.node_id();
-        let member = self.lane.replica().read(|view| view::member(view, me)).ok().flatten();
+        let me = self.handles.local.node_id();
+        let member = self.handles.local.read(|view| view::member(view, me)).ok().flatten();
         member.is_none_or(|member| member.standing != Standing::Removed)
-            && self.lane.replica().status().voters.iter().any(|half| half.contains(&me))
+            && self.handles.replica.status().voters.iter().any(|half| half.contains(&me))
     }
 
     fn said(&self) -> Leave {
@@ -131,8 +132,8 @@ impl Leaving {
     /// On the leader: whether a member may end.
     async fn decide(&self, asks: NodeId) -> Result<LeavingAnswer, Error> {
         let mut book = self.book.lock().await;
-        if !self.lane.is_leader() {
-            return Err(Error::NotLeader { leader: self.lane.leader() });
+        if !self.handles.local.is_leader() {
+            return Err(Error::NotLeader { leader: self.handles.local.leader() });
         }
         let seats = self.seats(&mut book).await?;
         match spare(&seats.halves, &seats.coming, asks) {
@@ -141,7 +142,7 @@ impl Leaving {
                 if let Some(waits) = self.hold_for_scale_down(&seats, asks).await? {
                     return Ok(LeavingAnswer::Wait(waits));
                 }
-                self.lane.barrier().await?;
+                self.handles.local.barrier().await?;
                 if let Some(run) = seats.runs.get(&asks) {
                     book.let_go(asks, *run);
                 }
@@ -149,7 +150,7 @@ impl Leaving {
             Verdict::Waits(missing) => return Ok(LeavingAnswer::Wait(seats.in_words(missing))),
         }
         tracing::info!(node = %asks, "a member that is told to end may do so");
-        Ok(LeavingAnswer::Go { by: self.lane.node_id() })
+        Ok(LeavingAnswer::Go { by: self.handles.local.node_id() })
     }
 
     /// A scale-down looks like a restart until the leader reads the new configuration, which Kubernetes
@@ -173,7 +174,7 @@ impl Leaving {
     /// Where nobody leads, or a member whose program does not know the question.
     async fn decide_alone(&self) -> Result<LeavingAnswer, Error> {
         let mut book = self.book.lock().await;
-        let me = self.lane.node_id();
+        let me = self.handles.local.node_id();
         let mut seats = self.seats(&mut book).await?;
         // Nobody says who is first: the lowest is.
         for seat in seats.halves.iter_mut().flatten() {
@@ -181,13 +182,14 @@ impl Leaving {
                 seat.intent = Intent::Goes;
             }
         }
-        let led = self.lane.leader().is_some_and(|leader| seats.older.contains(&leader));
+        let led = self.handles.local.leader().is_some_and(|leader| seats.older.contains(&leader));
         match spare(&seats.halves, &seats.coming, me) {
             Verdict::AllEnd => Ok(LeavingAnswer::Go { by: me }),
             Verdict::Spared if led => Ok(LeavingAnswer::Go { by: me }),
             Verdict::Waits(missing) if led => Ok(LeavingAnswer::Wait(seats.in_words(missing))),
             Verdict::Spared | Verdict::Waits(_) => Ok(LeavingAnswer::Wait(because(
-                self.lane
+                self.handles
+                    .local
                     .leader()
                     .map_or("no node leads", |_| "the leader does not say whether it may"),
             ))),
@@ -196,11 +198,11 @@ impl Leaving {
 
     /// Every voter as it stands now. From here on no member takes the word of who asked before.
     async fn seats(&self, book: &mut Book) -> Result<Seats, Error> {
-        self.condition.notice().asked_by(self.lane.node_id());
+        self.condition.notice().asked_by(self.handles.local.node_id());
         let heard = self.heard(|| Errand::Leaving(LeavingErrand::Standing));
         let (survey, mut said) = tokio::join!(self.surveyor.survey(), heard);
         let survey = survey?;
-        said.insert(self.lane.node_id(), self.said());
+        said.insert(self.handles.local.node_id(), self.said());
         book.hear(&survey.nodes, &said);
         Ok(Seats::of(&survey, &said, book))
     }

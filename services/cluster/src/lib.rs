@@ -16,6 +16,7 @@ mod exposures;
 mod follow_ups;
 mod formats;
 mod founding;
+mod handles;
 mod identity;
 mod installation;
 mod introduction;
@@ -64,6 +65,7 @@ pub use founding::{
     FIRST_NODE, Founded, InitError, Prepared, bootstrap_token, found, found_unattended,
     new_cluster_id, prepare, start,
 };
+pub use handles::ClusterHandles;
 pub use identity::SlotIdentity;
 pub use installation::{
     Authorized, Candidate, Expected, Granted, Installation, InstallationStatus, Introduction,

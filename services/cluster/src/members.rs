@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use model::{Asks, Change, EvictLost, Member, SetStanding, Standing, Voter, view};
 use model_types::NodeId;
-use pipeline::{ChangeCluster, Changed, Error, Invocation, Lane, Permits, Sight};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, Permits, Sight};
 use tokio::time::Instant;
 
+use crate::handles::Handles;
 use crate::installation::Unattended;
 use crate::leadership::Leadership;
 use crate::surveyor::Surveyor;
@@ -22,7 +23,7 @@ const COUNTED: usize = 1_000;
 
 #[derive(Clone, Debug)]
 pub struct Members {
-    pub(crate) lane: Lane,
+    pub(crate) handles: Handles,
     pub(crate) surveyor: Surveyor,
     pub(crate) leadership: Leadership,
     pub(crate) unattended: Unattended,
@@ -44,7 +45,7 @@ impl Members {
     /// Takes a node out for good: out of the roster at once, out of the KEK with the next epoch.
     pub async fn remove(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         node: NodeId,
         force: bool,
     ) -> Result<Changed<Member>, Error> {
@@ -55,12 +56,12 @@ impl Members {
     /// Takes a node out whose slot is in other hands.
     pub async fn evict_lost(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         node: NodeId,
         force: bool,
     ) -> Result<Changed<Member>, Error> {
         // Nobody who may not has every key counted.
-        self.lane.admit::<ChangeCluster>(invocation).await?.spend();
+        self.handles.requests.authorize::<ChangeCluster>(invocation).await?.spend();
         let keys = self.count_keys().await?;
         self.depart(invocation, node, Departure::Lost { force }, EvictLost { node, keys }).await
     }
@@ -69,7 +70,7 @@ impl Members {
         let (mut keys, mut after) = (0, None);
         loop {
             let (counted, last) =
-                self.lane.replica().read(|view| view::count_keys(view, after, COUNTED))?;
+                self.handles.local.read(|view| view::count_keys(view, after, COUNTED))?;
             keys += counted as u64;
             if counted < COUNTED {
                 return Ok(keys);
@@ -82,7 +83,7 @@ impl Members {
     /// What `change` does to a node is to take it out; a slot that is lost may be of one that is out.
     async fn depart<C>(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         node: NodeId,
         departure: Departure,
         change: C,
@@ -92,13 +93,14 @@ impl Members {
         ChangeCluster: Permits<C::Group>,
     {
         let (Departure::Removed { force } | Departure::Lost { force }) = departure;
-        let gone = || Error::NotFound(format!("node {node}"));
+        let gone = || Error::NotFound(format!("node {node}").into());
         let find = |view: &Sight<'_>| view::member(view, node)?.ok_or_else(gone);
-        let (permit, seen) = self.lane.facts::<ChangeCluster, _>(invocation, find).await?;
+        let (permit, seen) =
+            self.handles.requests.decide::<ChangeCluster, _>(invocation, find).await?;
         let lost = matches!(departure, Departure::Lost { .. });
         if seen.value.standing == Standing::Removed {
             // The log knows whether it was this very request that did it.
-            let done = self.lane.propose(invocation, permit, change).await?;
+            let done = self.handles.requests.propose(invocation, permit, change).await?;
             if lost {
                 return Ok(done?);
             }
@@ -109,12 +111,12 @@ impl Members {
             && (why == Loss::LastVoter || !(force || lost && why == Loss::Margin))
         {
             let though = if why == Loss::LastVoter { "" } else { "; `force` removes it though" };
-            return Err(Error::WrongState(format!("{why}{though}")));
+            return Err(Error::WrongState(format!("{why}{though}").into()));
         }
         if !invocation.dry_run {
             self.prepare_departure(&survey.halves, node, force).await?;
         }
-        self.lane.commit(invocation, permit, change).await
+        self.handles.requests.commit(invocation, permit, change).await
     }
 
     /// What has to be done while the node still takes part.
@@ -125,7 +127,7 @@ impl Members {
         force: bool,
     ) -> Result<(), Error> {
         // Others refuse a removed leader at once, so it lets another lead first, who removes it.
-        if node == self.lane.node_id() {
+        if node == self.handles.local.node_id() {
             if let Some(successor) = self.leadership.fit_successor().await {
                 self.leadership.yield_to(successor, Instant::now() + TRANSFER).await?;
                 return Err(Error::NotLeader { leader: Some(successor) });
@@ -147,8 +149,10 @@ impl Members {
         // Cut off, it acknowledges nothing; where the others can not change the voters without it, they
         // are changed while it still takes part.
         if needed_to_leave(halves, node) {
-            let left = self.lane.replica().remove(node, Instant::now() + LEAVE).await;
-            left.map_err(|error| Error::WrongState(format!("the voters do not change: {error}")))?;
+            let left = self.handles.replica.remove(node, Instant::now() + LEAVE).await;
+            left.map_err(|error| {
+                Error::WrongState(format!("the voters do not change: {error}").into())
+            })?;
         }
         Ok(())
     }
@@ -156,7 +160,7 @@ impl Members {
     /// A cordoned node takes part, but does not lead.
     pub async fn cordon(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         node: NodeId,
     ) -> Result<Changed<Member>, Error> {
         self.set_standing(invocation, node, Standing::Cordoned).await
@@ -164,7 +168,7 @@ impl Members {
 
     pub async fn uncordon(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         node: NodeId,
     ) -> Result<Changed<Member>, Error> {
         self.set_standing(invocation, node, Standing::Admitted).await
@@ -172,11 +176,11 @@ impl Members {
 
     async fn set_standing(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         node: NodeId,
         standing: Standing,
     ) -> Result<Changed<Member>, Error> {
-        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
-        self.lane.commit(invocation, permit, SetStanding { node, standing }).await
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
+        self.handles.requests.commit(invocation, permit, SetStanding { node, standing }).await
     }
 }

@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model_types::{NodeId, Time};
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use serde::de::DeserializeOwned;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use transport::{Bytes, CallError, Peers, Refusal};
 
+use crate::handles::Handles;
 use crate::protocol;
 use crate::protocol::{ERRAND_PREFIX, Errand, LANE_PREFIX, Message, Reply, unexpected};
 use crate::roster::Roster;
@@ -20,7 +21,7 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
 /// Clones ask over the same connections.
 #[derive(Clone, Debug)]
 pub(crate) struct Messenger {
-    lane: Lane,
+    handles: Handles,
     peers: Peers,
     roster: Arc<Roster>,
 }
@@ -33,15 +34,15 @@ pub(crate) enum Leader {
 }
 
 impl Messenger {
-    pub(crate) fn new(lane: Lane, peers: Peers, roster: Arc<Roster>) -> Self {
-        Self { lane, peers, roster }
+    pub(crate) fn new(handles: Handles, peers: Peers, roster: Arc<Roster>) -> Self {
+        Self { handles, peers, roster }
     }
 
     /// What only the leader does is done here, or asked of it there.
     pub(crate) fn leader(&self) -> Result<Leader, Error> {
-        match self.lane.leader() {
+        match self.handles.local.leader() {
             None => Err(Error::NotLeader { leader: None }),
-            Some(leader) if leader == self.lane.node_id() => Ok(Leader::Here),
+            Some(leader) if leader == self.handles.local.node_id() => Ok(Leader::Here),
             Some(leader) => Ok(Leader::There(leader)),
         }
     }
@@ -53,7 +54,7 @@ impl Messenger {
         loop {
             // Whatever it is, a barrier that did not come about did nothing.
             if let Ok(index) = self.barrier().await {
-                return Ok(self.lane.replica().applied(index, until).await?);
+                return Ok(self.handles.local.applied(index, until).await?);
             }
             if Instant::now() >= until {
                 return Err(Error::NotLeader { leader: None });
@@ -64,7 +65,7 @@ impl Messenger {
 
     async fn barrier(&self) -> Result<u64, Error> {
         match self.leader()? {
-            Leader::Here => self.lane.barrier().await,
+            Leader::Here => self.handles.local.barrier().await,
             Leader::There(leader) => {
                 let reply = self.ask(leader, Message::Barrier, PATIENCE).await?;
                 let Reply::Barrier(index) = reply else { return Err(unexpected(&reply)) };
@@ -183,11 +184,11 @@ impl Messenger {
     pub(crate) fn last_heard(&self, node: NodeId) -> Option<Time> {
         let ago = self.peers.last_heard(node.0)?.elapsed();
         let ago = u64::try_from(ago.as_millis()).unwrap_or(u64::MAX);
-        Some(Time(self.lane.now().0.saturating_sub(ago)))
+        Some(Time(self.handles.local.now().0.saturating_sub(ago)))
     }
 
     fn others(&self) -> impl Iterator<Item = NodeId> {
-        let me = self.lane.node_id();
+        let me = self.handles.local.node_id();
         self.roster.peers().into_keys().filter(move |node| *node != me)
     }
 

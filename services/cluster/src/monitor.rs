@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 
 use model::Survives;
-use pipeline::Lane;
 
 use model_types::LongWait;
 
+use crate::handles::Handles;
 use crate::metrics::{
     MEMBER_LAG, MEMBER_ROUND_TRIP, MEMBER_UP, SURVIVES_NODES, SURVIVES_ZONES, VOTERS,
 };
@@ -24,17 +24,17 @@ type Shown = BTreeMap<String, bool>;
 
 #[derive(Debug)]
 pub(crate) struct Monitor {
-    pub(crate) lane: Lane,
+    pub(crate) handles: Handles,
     pub(crate) surveyor: Surveyor,
     pub(crate) round_trips: RoundTrips,
 }
 
 impl Monitor {
     pub(crate) async fn keep(mut self) {
-        let mut leader = self.lane.watch_leader();
+        let mut leader = self.handles.local.watch_leader();
         let mut shown = Shown::new();
         loop {
-            let me = self.lane.node_id();
+            let me = self.handles.local.node_id();
             let leads = leader.borrow_and_update().is_some_and(|(_, leader)| leader == me);
             let survey = if leads { self.surveyor.survey().await.ok() } else { None };
             log(survey.as_ref(), &shown);

@@ -7,16 +7,17 @@ use std::sync::Arc;
 
 use crypto::sign::OPERATORS;
 use model::{RotateOperators, view};
-use pipeline::{ChangeCluster, Changed, Error, Invocation, Lane, ReadCluster, Seen};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, ReadCluster, Seen};
 use serde::{Deserialize, Serialize};
 use trust::{Operators, OperatorsLink, OperatorsStatement};
 
+use crate::handles::Handles;
 use crate::roster::Roster;
 use crate::unsigned::unsigned;
 
 #[derive(Clone, Debug)]
 pub struct OperatorRotation {
-    lane: Lane,
+    handles: Handles,
     roster: Arc<Roster>,
 }
 
@@ -34,13 +35,14 @@ pub struct OperatorsView {
 }
 
 impl OperatorRotation {
-    pub(crate) fn new(lane: Lane, roster: Arc<Roster>) -> Self {
-        Self { lane, roster }
+    pub(crate) fn new(handles: Handles, roster: Arc<Roster>) -> Self {
+        Self { handles, roster }
     }
 
-    pub async fn show(&self, invocation: &Invocation) -> Result<Seen<OperatorsView>, Error> {
-        self.lane
-            .look::<ReadCluster, _>(invocation, |view| {
+    pub async fn show(&self, invocation: &mut Invocation) -> Result<Seen<OperatorsView>, Error> {
+        self.handles
+            .requests
+            .read::<ReadCluster, _>(invocation, |view| {
                 let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
                 let members = view::present_members(view)?.into_iter();
                 let links = view::operators_links(view)?.len();
@@ -59,13 +61,13 @@ impl OperatorRotation {
     /// each, one after another.
     pub async fn rotate(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         statement: Vec<u8>,
         signatures: &[u8],
     ) -> Result<Changed<()>, Error> {
-        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         let read: OperatorsStatement = trust::decode(&statement)
-            .map_err(|error| Error::Invalid(format!("the statement: {error}")))?;
+            .map_err(|error| Error::Invalid(format!("the statement: {error}").into()))?;
         let signatures = trust::attribute(&signers(&read), OPERATORS, &statement, signatures);
         let link = OperatorsLink { statement, signatures };
         let pinned = self.roster.pinned();
@@ -73,7 +75,7 @@ impl OperatorRotation {
         if let Err(refused) = verified {
             tracing::warn!(%refused, "a change of the operators is not signed as it must be");
             if refused == trust::Refused::NoLink {
-                return Err(Error::WrongState(refused.to_string()));
+                return Err(Error::WrongState(refused.to_string().into()));
             }
             if refused != trust::Refused::NotProved {
                 return Err(unsigned(&refused));
@@ -86,7 +88,7 @@ impl OperatorRotation {
                 found: new.iter().filter(signed).count(),
             });
         }
-        self.lane.commit(invocation, permit, RotateOperators { link }).await
+        self.handles.requests.commit(invocation, permit, RotateOperators { link }).await
     }
 }
 

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model_types::NodeId;
-use pipeline::Lane;
 use tokio::time::{Instant, sleep};
 
 use crate::condition::Condition;
+use crate::handles::Handles;
 use crate::roster::Roster;
 use crate::surveyor::Surveyor;
 
@@ -24,7 +24,7 @@ const NO_LEADER: &str = "no leader has reached this node, although a majority of
 
 #[derive(Debug)]
 pub(crate) struct OutageReporter {
-    pub(crate) lane: Lane,
+    pub(crate) handles: Handles,
     pub(crate) roster: Arc<Roster>,
     pub(crate) surveyor: Surveyor,
     pub(crate) condition: Condition,
@@ -46,7 +46,7 @@ impl OutageReporter {
         self.condition.health().leader.is_none()
             && self.condition.outside().is_none()
             && !self.condition.is_draining()
-            && !self.lane.replica().status().voters.is_empty()
+            && !self.handles.replica.status().voters.is_empty()
     }
 
     async fn report_until_over(&self) {
@@ -79,7 +79,7 @@ impl OutageReporter {
                 .peer(*node)
                 .map_or_else(|| format!("node {node}"), |peer| peer.statement.name)
         };
-        self.lane.replica().status().voters.iter().find_map(|voters| {
+        self.handles.replica.status().voters.iter().find_map(|voters| {
             let silent: Vec<_> = voters.iter().filter(is_silent).map(name).collect();
             let (total, needed) = (voters.len(), voters.len() / 2 + 1);
             let responding = total - silent.len();

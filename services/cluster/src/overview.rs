@@ -10,13 +10,14 @@ use model::{
 use model_types::{
     ClusterId, Epoch, KeyId, KitId, Lineage, Namespace, NodeId, Revision, Span, Time, Version,
 };
-use pipeline::{Error, Invocation, Lane, ReadCluster, Seen, Sight};
+use pipeline::{Error, Invocation, ReadCluster, Seen, Sight};
 use serde::{Deserialize, Serialize};
 
 use crate::backup::{BackupView, ScheduledBackups};
 use crate::exposures::ExposureView;
 use crate::follow_ups::FollowUps;
 use crate::formats::{FormatSwitch, Formats, held_up};
+use crate::handles::Handles;
 use crate::installation::{InstallationStatus, Unattended};
 use crate::kek::{Damaged, Departing, KitSummary, Outgoing, departing, kit_summaries, outgoing};
 use crate::leaving::Leaving;
@@ -27,7 +28,7 @@ use crate::surveyor::{FAN_OUT, NodeView, Surveyor};
 #[derive(Clone, Debug)]
 pub struct Overview {
     pub(crate) follow_ups: FollowUps,
-    pub(crate) lane: Lane,
+    pub(crate) handles: Handles,
     pub(crate) roster: Arc<Roster>,
     pub(crate) surveyor: Surveyor,
     pub(crate) formats: Formats,
@@ -125,11 +126,11 @@ struct Found {
 }
 
 impl Overview {
-    pub async fn show(&self, invocation: &Invocation) -> Result<Seen<ClusterStatus>, Error> {
+    pub async fn show(&self, invocation: &mut Invocation) -> Result<Seen<ClusterStatus>, Error> {
         let damaged = self.damaged.all();
         let found = |view: &Sight<'_>| find(view, &damaged);
         let Seen { value: found, index } =
-            self.lane.look::<ReadCluster, _>(invocation, found).await?;
+            self.handles.requests.read::<ReadCluster, _>(invocation, found).await?;
         let (survey, backups, formats, recoveries, leaving, warnings, keeps) = tokio::join!(
             self.surveyor.survey(),
             self.backups.view(),
@@ -140,7 +141,7 @@ impl Overview {
             self.surveyor.keeps()
         );
         let survey = survey?;
-        let status = self.lane.replica().status();
+        let status = self.handles.replica.status();
         let members = self.roster.peers().into_keys();
         let kits = kit_summaries(&self.roster.pinned(), &found.kits, &found.escrow);
         let last_backup = backups.as_ref().and_then(|backups| backups.last);
@@ -149,7 +150,7 @@ impl Overview {
         let value = ClusterStatus {
             cluster: found.cluster.id,
             lineage: found.cluster.lineage,
-            leader: self.lane.leader(),
+            leader: self.handles.local.leader(),
             term: status.term,
             commit_index: status.commit_index,
             format: found.cluster.format,

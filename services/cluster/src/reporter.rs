@@ -3,15 +3,16 @@
 
 use model::{AcknowledgeEpoch, ForgetEpoch, MoveMember};
 use model_types::{Epoch, NodeId};
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use tokio::time::Instant;
 
+use crate::handles::Handles;
 use crate::messenger::{Leader, Messenger, PATIENCE};
 use crate::protocol::Message;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Reporter {
-    lane: Lane,
+    handles: Handles,
     messenger: Messenger,
 }
 
@@ -23,14 +24,14 @@ pub(crate) enum Report {
 }
 
 impl Reporter {
-    pub(crate) fn new(lane: Lane, messenger: Messenger) -> Self {
-        Self { lane, messenger }
+    pub(crate) fn new(handles: Handles, messenger: Messenger) -> Self {
+        Self { handles, messenger }
     }
 
     /// Tells the leader, wherever it is.
     pub(crate) async fn tell(&self, report: Report) -> Result<(), Error> {
         match self.messenger.leader()? {
-            Leader::Here => self.write_down(self.lane.node_id(), report).await,
+            Leader::Here => self.write_down(self.handles.local.node_id(), report).await,
             Leader::There(leader) => {
                 self.messenger.ask(leader, report.into(), PATIENCE).await.map(drop)
             }
@@ -42,14 +43,14 @@ impl Reporter {
         let until = Instant::now() + PATIENCE;
         match report {
             Report::Acknowledged(epoch) => {
-                self.lane.change_cluster(AcknowledgeEpoch { epoch, node }, until).await?;
+                self.handles.system.commit(AcknowledgeEpoch { epoch, node }, until).await?;
             }
             Report::Forgot(epoch) => {
-                self.lane.change_cluster(ForgetEpoch { epoch, node }, until).await?;
+                self.handles.system.commit(ForgetEpoch { epoch, node }, until).await?;
             }
             Report::Moved { api_address, peer_address, zone } => {
                 let change = MoveMember { node, api_address, peer_address, zone };
-                self.lane.change_cluster(change, until).await?;
+                self.handles.system.commit(change, until).await?;
             }
         }
         Ok(())

@@ -73,10 +73,11 @@ impl Roster {
     /// Takes up a key that stands for a member.
     pub(crate) fn believe(&self, signed: &SignedDelegation, now: Time) -> Result<(), Error> {
         let node = signed.delegation.node;
-        let peer = self.peer(node).ok_or_else(|| Error::NotFound(format!("node {node}")))?;
+        let peer = self.peer(node).ok_or_else(|| Error::NotFound(format!("node {node}").into()))?;
         let believed =
             self.delegates.believe(signed, &peer.statement.identity, self.lineage(), now);
-        believed.map_err(|why| Error::Invalid(format!("a key in place of node {node}'s: {why}")))
+        believed
+            .map_err(|why| Error::Invalid(format!("a key in place of node {node}'s: {why}").into()))
     }
 
     /// With the new addresses of members, by name. After all have moved at once nobody can say so in the log,

@@ -10,16 +10,17 @@ use model::{
     PatchSettings, Records, SAFEGUARDS_FORMAT, SafeguardsPatch, view,
 };
 use model_types::Minting;
-use pipeline::{ChangeCluster, Changed, Consent, Error, Invocation, Lane, ReadCluster, Seen};
+use pipeline::{ChangeCluster, Changed, Consent, Error, Invocation, ReadCluster, Seen};
 use serde::{Deserialize, Serialize};
 use trust::Loosening;
 
 use crate::ca::Vetting;
+use crate::handles::Handles;
 use crate::roster::Roster;
 
 #[derive(Clone, Debug)]
 pub struct Settings {
-    lane: Lane,
+    handles: Handles,
     roster: Arc<Roster>,
     vetting: Vetting,
     /// Held from a decision to its commit: a change that loosened nothing must not land behind one that
@@ -59,25 +60,28 @@ pub struct ClusterSettingsPatch {
 }
 
 impl Settings {
-    pub(crate) fn new(lane: Lane, roster: Arc<Roster>, vetting: Vetting) -> Self {
-        Self { lane, roster, vetting, changing: Arc::default() }
+    pub(crate) fn new(handles: Handles, roster: Arc<Roster>, vetting: Vetting) -> Self {
+        Self { handles, roster, vetting, changing: Arc::default() }
     }
 
-    pub async fn show(&self, invocation: &Invocation) -> Result<Seen<ClusterSettings>, Error> {
-        self.lane.look::<ReadCluster, _>(invocation, |view| ClusterSettings::of(view)).await
+    pub async fn show(&self, invocation: &mut Invocation) -> Result<Seen<ClusterSettings>, Error> {
+        self.handles
+            .requests
+            .read::<ReadCluster, _>(invocation, |view| ClusterSettings::of(view))
+            .await
     }
 
     pub async fn patch(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         patch: ClusterSettingsPatch,
     ) -> Result<Changed<ClusterSettings>, Error> {
         let ClusterSettingsPatch { settings, kek, safeguards, audit, keys, minting, consent } =
             patch;
         // Who may not change anything holds nobody up.
-        self.lane.admit::<ChangeCluster>(invocation).await?.spend();
+        self.handles.requests.authorize::<ChangeCluster>(invocation).await?.spend();
         let _changing = self.changing.lock().await;
-        let facts = self.lane.facts::<ChangeCluster, _>(invocation, |view| {
+        let facts = self.handles.requests.decide::<ChangeCluster, _>(invocation, |view| {
             Ok((view::cluster(view)?, view::now(view)?, ClusterSettings::of(view)?))
         });
         let (permit, Seen { value: (cluster, log_time, before), .. }) = facts.await?;
@@ -90,7 +94,7 @@ impl Settings {
             loosens.extend(Loosening::of_retention(before.audit.retention, retention));
             loosens.retain(|_| !before.development);
             loosens.extend(minting.map(Loosening::Minting));
-            let now = self.lane.now().max(log_time);
+            let now = self.handles.local.now().max(log_time);
             Consent::check(consent.as_ref(), &loosens, &self.roster.pinned(), cluster.id, now)?;
         }
         if safeguards.certificate_names.is_some() {
@@ -105,22 +109,36 @@ impl Settings {
             let others = PatchSafeguards { settings, kek, safeguards };
             let others = PatchAuditSettings { others, audit: audit.unwrap_or_default() };
             let others = PatchKeySettings { others, keys: keys.unwrap_or_default() };
-            self.lane.commit(invocation, permit, PatchMinting { others, minting }).await?
+            self.handles
+                .requests
+                .commit(invocation, permit, PatchMinting { others, minting })
+                .await?
         } else if let Some(keys) = keys {
             let others = PatchSafeguards { settings, kek, safeguards };
             let others = PatchAuditSettings { others, audit: audit.unwrap_or_default() };
-            self.lane.commit(invocation, permit, PatchKeySettings { others, keys }).await?
+            self.handles
+                .requests
+                .commit(invocation, permit, PatchKeySettings { others, keys })
+                .await?
         } else if let Some(audit) = audit {
             let others = PatchSafeguards { settings, kek, safeguards };
-            self.lane.commit(invocation, permit, PatchAuditSettings { others, audit }).await?
+            self.handles
+                .requests
+                .commit(invocation, permit, PatchAuditSettings { others, audit })
+                .await?
         } else if safeguards != SafeguardsPatch::default() {
-            self.lane
+            self.handles
+                .requests
                 .commit(invocation, permit, PatchSafeguards { settings, kek, safeguards })
                 .await?
         } else if kek != KekPolicyPatch::default() {
-            self.lane.commit(invocation, permit, PatchKekPolicy { settings, kek }).await?
+            self.handles
+                .requests
+                .commit(invocation, permit, PatchKekPolicy { settings, kek })
+                .await?
         } else {
-            let done = self.lane.commit(invocation, permit, PatchSettings(settings)).await?;
+            let done =
+                self.handles.requests.commit(invocation, permit, PatchSettings(settings)).await?;
             done.map(|(settings, revision)| (settings, before.kek, revision))
         };
         let done = done.map(|(settings, kek, _)| ClusterSettings {

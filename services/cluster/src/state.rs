@@ -4,16 +4,18 @@ use std::time::Duration;
 
 use model::{Tombstone, view};
 use model_types::{ClusterId, Lineage, Namespace};
-use pipeline::{ChangeCluster, Error, Invocation, Lane, Page, ReadCluster, Seen};
+use pipeline::{ChangeCluster, Error, Invocation, Page, ReadCluster, Seen};
 use raft_store::SnapshotError;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
+
+use crate::handles::Handles;
 
 const SNAPSHOT: Duration = Duration::from_mins(1);
 
 #[derive(Clone, Debug)]
 pub struct WholeState {
-    lane: Lane,
+    handles: Handles,
 }
 
 /// A page of what is forbidden.
@@ -30,8 +32,8 @@ pub struct Forbidding {
 }
 
 impl WholeState {
-    pub(crate) fn new(lane: Lane) -> Self {
-        Self { lane }
+    pub(crate) fn new(handles: Handles) -> Self {
+        Self { handles }
     }
 
     /// What is forbidden now, page by page, with the cluster that it is forbidden in. A page is as of
@@ -39,11 +41,12 @@ impl WholeState {
     /// on one, unless it was allowed again.
     pub async fn tombstones(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         page: Page,
     ) -> Result<Seen<Forbidding>, Error> {
-        self.lane
-            .look::<ReadCluster, _>(invocation, |view| {
+        self.handles
+            .requests
+            .read::<ReadCluster, _>(invocation, |view| {
                 let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
                 let after = page.after.as_deref().map(place).transpose()?;
                 let after = after.as_ref().map(|(namespace, name)| (namespace, *name));
@@ -61,13 +64,14 @@ impl WholeState {
     }
 
     /// Builds a snapshot on this node and answers the index it holds.
-    pub async fn snapshot(&self, invocation: &Invocation) -> Result<Seen<u64>, Error> {
-        let (_, seen) = self.lane.facts::<ChangeCluster, _>(invocation, |_| Ok(())).await?;
+    pub async fn snapshot(&self, invocation: &mut Invocation) -> Result<Seen<u64>, Error> {
+        let (_, seen) =
+            self.handles.requests.decide::<ChangeCluster, _>(invocation, |_| Ok(())).await?;
         if invocation.dry_run {
             return Err(Error::DryRun);
         }
         let until = Instant::now() + SNAPSHOT;
-        match self.lane.replica().snapshot(until).await {
+        match self.handles.replica.snapshot(until).await {
             Ok(value) => Ok(Seen { value, index: seen.index }),
             Err(SnapshotError::Stopped) => Err(Error::ShuttingDown),
             Err(SnapshotError::StorageFull) => Err(Error::StorageFull),

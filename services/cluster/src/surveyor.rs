@@ -5,12 +5,13 @@ use std::time::Duration;
 
 use model::{Standing, Voter, view};
 use model_types::{MemberRole, NodeId, Time};
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use raft_store::Storage;
 use serde::{Deserialize, Serialize};
 use transport::CallError;
 
 use crate::condition::Condition;
+use crate::handles::Handles;
 use crate::lag::CAUGHT_UP;
 use crate::messenger::Messenger;
 use crate::protocol::{
@@ -22,7 +23,7 @@ pub(crate) const FAN_OUT: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Surveyor {
-    lane: Lane,
+    handles: Handles,
     messenger: Messenger,
     condition: Condition,
 }
@@ -70,25 +71,25 @@ pub struct NodeView {
 }
 
 impl Surveyor {
-    pub(crate) fn new(lane: Lane, messenger: Messenger, condition: Condition) -> Self {
-        Self { lane, messenger, condition }
+    pub(crate) fn new(handles: Handles, messenger: Messenger, condition: Condition) -> Self {
+        Self { handles, messenger, condition }
     }
 
     /// Every member and how it is, and the voters as `survives` counts them.
     pub(crate) async fn survey(&self) -> Result<Survey, Error> {
         let mut statuses = self.statuses().await;
         let (members, active) = self
-            .lane
-            .replica()
+            .handles
+            .local
             .read(|view| Ok::<_, Error>((view::members(view)?, pipeline::active_epoch(view)?)))?;
-        let status = self.lane.replica().status();
+        let status = self.handles.replica.status();
         let matched = status.replication.unwrap_or_default();
         let lag = |node: NodeId, seen: Option<&NodeStatus>| {
             let has = matched.get(&node).copied().or(seen.map(|seen| seen.applied_index));
             has.map(|has| status.commit_index.saturating_sub(has))
         };
         let storage = |node: NodeId| {
-            let here = (node == self.lane.node_id()).then_some(status.storage);
+            let here = (node == self.handles.local.node_id()).then_some(status.storage);
             here.or_else(|| status.storage_of.get(&node).copied())
         };
         let nodes: Vec<NodeView> = members
@@ -114,7 +115,7 @@ impl Surveyor {
                     lag: lag(member.node, seen.as_ref()),
                     storage: storage(member.node),
                     heard_at: match seen {
-                        Some(_) => Some(self.lane.now()),
+                        Some(_) => Some(self.handles.local.now()),
                         None => self.messenger.last_heard(member.node),
                     },
                     status: seen,
@@ -136,7 +137,7 @@ impl Surveyor {
 
     /// Every member's status, or why one gave none.
     pub(crate) async fn statuses(&self) -> BTreeMap<NodeId, Result<NodeStatus, Silence>> {
-        let here = (self.lane.node_id(), Ok(self.condition.status()));
+        let here = (self.handles.local.node_id(), Ok(self.condition.status()));
         let others = self.messenger.ask_others(|| Message::Status, FAN_OUT).await;
         let others = others.into_iter().map(|(node, reply)| match reply {
             Ok(Reply::Status(status)) => (node, Ok(*status)),
@@ -152,13 +153,13 @@ impl Surveyor {
         let others = self.messenger.errand_to_others(ask, FAN_OUT).await;
         others
             .into_iter()
-            .chain([(self.lane.node_id(), self.condition.warnings().lines())])
+            .chain([(self.handles.local.node_id(), self.condition.warnings().lines())])
             .collect()
     }
 
     /// How each member's last start went. Older programs do not know the question.
     pub(crate) async fn recoveries(&self) -> BTreeMap<NodeId, NodeRecovery> {
-        let mut found = BTreeMap::from([(self.lane.node_id(), self.condition.recovery())]);
+        let mut found = BTreeMap::from([(self.handles.local.node_id(), self.condition.recovery())]);
         for (node, reply) in self.messenger.ask_others(|| Message::Recovery, FAN_OUT).await {
             if let Ok(Reply::Recovery(recovery)) = reply {
                 found.insert(node, recovery);
@@ -169,7 +170,8 @@ impl Surveyor {
 
     /// From which index on each member keeps the log. Older programs do not know the question.
     pub(crate) async fn keeps(&self) -> BTreeMap<NodeId, u64> {
-        let mut found = BTreeMap::from([(self.lane.node_id(), self.condition.keeps_from())]);
+        let mut found =
+            BTreeMap::from([(self.handles.local.node_id(), self.condition.keeps_from())]);
         for (node, reply) in self.messenger.ask_others(|| Message::Keeps, FAN_OUT).await {
             if let Ok(Reply::Keeps { from }) = reply {
                 found.insert(node, from);

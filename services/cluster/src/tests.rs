@@ -33,7 +33,8 @@ use model_types::{
     Time,
 };
 use pipeline::{
-    About, Clock, Credential, Entropy, Error, Invocation, NoEntropy, NodeInfo, Precondition, Seams,
+    About, Clock, ConflictRetry, Credential, Entropy, Error, Invocation, NoEntropy, NodeInfo,
+    Precondition, Seams, UncheckedChange,
 };
 use raft_store::{Handler, OpenError, Replica};
 use tokio::net::TcpListener;
@@ -167,7 +168,7 @@ impl Cluster {
 
     /// Any member takes a request to join.
     fn addresses(&self) -> Vec<String> {
-        let address = |node: &Node| node.lane.node().peer_address.clone();
+        let address = |node: &Node| node.handles.local.node().peer_address.clone();
         self.nodes.values().rev().map(address).collect()
     }
 
@@ -183,15 +184,20 @@ impl Cluster {
         let made = self
             .leader()
             .join_tokens
-            .create(&self.invocation(Action::CreateJoinToken), new)
+            .create(&mut self.invocation(Action::CreateJoinToken), new)
             .await
             .unwrap();
         made.value.1.to_string()
     }
 
     async fn approve(&self, node: NodeId, fingerprint: &str) {
-        let joins =
-            self.leader().approvals.list(&self.invocation(Action::ListJoins)).await.unwrap().value;
+        let joins = self
+            .leader()
+            .approvals
+            .list(&mut self.invocation(Action::ListJoins))
+            .await
+            .unwrap()
+            .value;
         let (join, _) = joins.iter().find(|(join, _)| join.node == node).unwrap();
         assert_eq!(join.statement.fingerprint(), fingerprint, "what the operator compares");
         let bytes = join.statement.to_bytes();
@@ -199,13 +205,13 @@ impl Cluster {
         let refused = self
             .leader()
             .approvals
-            .approve(&self.invocation(Action::ApproveJoin), node, bytes.clone(), &stranger)
+            .approve(&mut self.invocation(Action::ApproveJoin), node, bytes.clone(), &stranger)
             .await;
         assert_eq!(refused.unwrap_err(), Error::TooFewSigners { expected: 1, found: 0 });
         let signature = self.operator.sign(MEMBER, &bytes);
         self.leader()
             .approvals
-            .approve(&self.invocation(Action::ApproveJoin), node, bytes, &signature)
+            .approve(&mut self.invocation(Action::ApproveJoin), node, bytes, &signature)
             .await
             .unwrap();
     }
@@ -217,7 +223,7 @@ impl Cluster {
             action,
             about: About::default(),
             attempt: 1,
-            trace: pipeline::Trace::default(),
+            progress: pipeline::RequestProgress::default(),
             credential: Credential::Bearer { digest: crypto::sha256(self.token.as_bytes()) },
             request_id: "test".into(),
             operation: OperationId(id),
@@ -308,11 +314,9 @@ impl Cluster {
         let deadline = Instant::now() + PATIENCE;
         loop {
             if let Some(leader) = self.nodes.values().find(|node| node.is_leader()) {
-                match leader
-                    .keys
-                    .create_key(&self.on_key(Action::CreateKey, name), &plain(name))
-                    .await
-                {
+                let create =
+                    async |it: &mut Invocation| leader.keys.create_key(it, &plain(name)).await;
+                match leader.with_retries(self.on_key(Action::CreateKey, name), create).await {
                     Err(Error::NotLeader { .. }) => {}
                     created => return drop(created.unwrap()),
                 }
@@ -326,21 +330,32 @@ impl Cluster {
         let plaintext = SecretBytes::from_zeroizing(b"plain".to_vec().into());
         let item = EncryptItem { plaintext, aad: vec![], scheme: None, version: None };
         let invocation = self.on_key(Action::Encrypt, key);
-        let done = self.keys().perform(&invocation, &named(key), &[&item]).await.unwrap();
+        let done = self
+            .leader()
+            .with_retries(invocation, async |it| {
+                self.keys().perform(it, &named(key), &[&item]).await
+            })
+            .await
+            .unwrap();
         done.into_iter().next().unwrap().unwrap().output.bytes
     }
 
     async fn decrypts(&self, key: &str, ciphertext: &[u8]) -> Result<(), Error> {
         let item = DecryptItem { ciphertext: ciphertext.to_vec(), ..DecryptItem::default() };
         let invocation = self.on_key(Action::Decrypt, key);
-        let done = self.keys().decrypt(&invocation, Some(&named(key)), &[item]).await?;
+        let done = self
+            .leader()
+            .with_retries(invocation, async |it| {
+                self.keys().decrypt(it, Some(&named(key)), std::slice::from_ref(&item)).await
+            })
+            .await?;
         let opened = done.into_iter().next().unwrap()?;
         opened.output.secret.unwrap().expose(|bytes| assert_eq!(bytes, b"plain"));
         Ok(())
     }
 
     fn token(&self, node: NodeId) -> PathBuf {
-        token_of(self.dir.path(), &self.nodes[&node.0].lane.node().name)
+        token_of(self.dir.path(), &self.nodes[&node.0].handles.local.node().name)
     }
 
     /// Takes the token out of a node's slot.

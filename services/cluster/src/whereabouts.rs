@@ -6,12 +6,13 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use model_types::NodeId;
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use tokio::time::Instant;
 use transport::{Bytes, CallError, Peers, Refusal};
 
 use self::reachability::Reachability;
 use crate::condition::{Condition, Setting};
+use crate::handles::Handles;
 use crate::locations::{Found, judge};
 use crate::lock::lock;
 use crate::messenger::Messenger;
@@ -25,7 +26,7 @@ const TELL: Duration = Duration::from_millis(2500);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Whereabouts {
-    lane: Lane,
+    handles: Handles,
     peers: Peers,
     roster: Arc<Roster>,
     messenger: Messenger,
@@ -36,23 +37,24 @@ pub(crate) struct Whereabouts {
 
 impl Whereabouts {
     pub(crate) fn new(
-        lane: Lane,
+        handles: Handles,
         peers: Peers,
         roster: Arc<Roster>,
         messenger: Messenger,
         condition: Condition,
     ) -> Self {
         // Without randomness the time tells two processes apart as well as can be.
-        let started = || u128::from(lane.now().0).to_be_bytes();
-        let process = lane.seams().id().unwrap_or_else(|_| started());
-        let reachability = Arc::new(Mutex::new(Reachability::new(&lane.node().peer_address)));
-        Self { lane, peers, roster, messenger, condition, process, reachability }
+        let started = || u128::from(handles.local.now().0).to_be_bytes();
+        let process = handles.local.seams().id().unwrap_or_else(|_| started());
+        let reachability =
+            Arc::new(Mutex::new(Reachability::new(&handles.local.node().peer_address)));
+        Self { handles, peers, roster, messenger, condition, process, reachability }
     }
 
     /// Says where this node is, and takes in what the other one found.
     pub(crate) async fn tell(&self, node: NodeId) -> Result<(), CallError> {
-        let peer_address = self.lane.node().peer_address.clone();
-        let here = Here { node: self.lane.node_id(), process: self.process, peer_address };
+        let peer_address = self.handles.local.node().peer_address.clone();
+        let here = Here { node: self.handles.local.node_id(), process: self.process, peer_address };
         let told = self.messenger.errand_within(node, &Errand::Locate(here), TELL).await;
         let located = match told {
             Ok(located) => located,
@@ -98,13 +100,13 @@ impl Whereabouts {
     /// On the leader, before it writes down where a member says that it is.
     pub(crate) async fn check(&self, node: NodeId, address: &str) -> Result<(), Error> {
         let known = self.roster.peer(node).map(|peer| peer.peer_address);
-        if node == self.lane.node_id() || known.as_deref() == Some(address) {
+        if node == self.handles.local.node_id() || known.as_deref() == Some(address) {
             return Ok(());
         }
         match self.locate(node, None, address).await? {
             Located::Reached => Ok(()),
             Located::NotReached | Located::Copy => {
-                Err(Error::WrongState(format!("node {node} is not reached at {address}")))
+                Err(Error::WrongState(format!("node {node} is not reached at {address}").into()))
             }
         }
     }
@@ -115,7 +117,7 @@ impl Whereabouts {
         process: Option<ProcessId>,
         address: &str,
     ) -> Result<Located, Error> {
-        let gone = || Error::NotFound(format!("node {node}"));
+        let gone = || Error::NotFound(format!("node {node}").into());
         let known = self.roster.peer(node).ok_or_else(gone)?.peer_address;
         let (at_known, at_told) = if known == address {
             let found = self.find(node, address).await;

@@ -1,9 +1,9 @@
-//! A few recently unwrapped keys, bounded in number and age, in locked memory.
+//! A cache of unwrapped keys in locked memory, bounded in size and age.
 //!
-//! An entry is never the authority: every use first reads, on one view, that the version is enabled,
-//! and only then asks here. So a disabled key is refused though its bytes may still be held; they are
-//! dropped when the change is applied, and all of them at step-down, at HSM trouble and at the end. What
-//! was unwrapped before that and comes after it is not taken in: see [`Turn`].
+//! The cache never decides whether a key may be used: every operation first checks the key's state,
+//! so a disabled key is rejected even while it is cached. A key is evicted when it is disabled. All
+//! keys are evicted when the node stops leading, the HSM fails or the node shuts down. [`Turn`]
+//! keeps an unwrap that races with an eviction from adding the key again.
 
 use std::collections::{HashMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,18 +13,18 @@ use crypto::key::Key;
 use crypto::{SecretBytes, Vault};
 use model::{KeyState, Touched};
 use model_types::{Algorithm, KeyId, Version};
-use pipeline::{Lane, Subscriber};
+use pipeline::{LocalState, Subscriber};
 use wrapping::Unwrapper;
 
 use crate::metrics::CACHED_KEYS;
 
-/// How long a key may stay beyond its age when nobody asks for it.
+/// How often expired keys are removed from memory.
 const SWEEP: Duration = Duration::from_secs(30);
 
-/// How many keys are kept, and for how long.
+/// How many unwrapped keys are cached, and for how long.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CacheOptions {
-    /// None for no cache: each use asks the slot.
+    /// The maximum number of cached keys. With 0, every operation unwraps its key in the HSM.
     pub keys: usize,
     pub age: Duration,
 }
@@ -39,7 +39,7 @@ impl Default for CacheOptions {
 pub(crate) struct Cache {
     most: usize,
     age: Duration,
-    /// Absent where no key is kept.
+    /// The locked memory that holds the keys, or `None` if caching is off.
     vault: Option<Arc<Vault>>,
     held: Mutex<Held>,
 }
@@ -47,20 +47,20 @@ pub(crate) struct Cache {
 #[derive(Debug, Default)]
 struct Held {
     keys: HashMap<(KeyId, Version), (Arc<Key>, Instant)>,
-    /// In the order they came; the oldest leave first.
+    /// The cached key versions in insertion order. The oldest is evicted first.
     order: VecDeque<(KeyId, Version)>,
     turn: Turn,
     closed: bool,
 }
 
-/// Another one begins whenever keys have to leave: what was unwrapped in an earlier one may be among
-/// them.
+/// A counter that increases whenever cached keys are invalidated. A key whose unwrap started before
+/// an increase is not cached, because it may have been revoked.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub(crate) struct Turn(u64);
 
 impl Held {
-    /// The order names what is held and nothing else: a name too many would, in time, push out keys
-    /// that were just put in.
+    /// Removes entries from both the map and the eviction queue. A leftover queue entry would later
+    /// evict a key that was just added.
     fn retain(&mut self, keep: impl Fn(&(KeyId, Version), Instant) -> bool) {
         let Self { keys, order, .. } = self;
         keys.retain(|place, (_, since)| keep(place, *since));
@@ -79,8 +79,8 @@ impl Held {
 }
 
 impl Cache {
-    /// Holds fewer keys where the process may not lock so much memory, and none where it may lock
-    /// none.
+    /// Creates the cache. If the process cannot lock enough memory, the capacity is reduced,
+    /// possibly to zero.
     pub(crate) fn new(options: CacheOptions) -> Self {
         let CacheOptions { keys: wanted, age } = options;
         let mut most = wanted;
@@ -95,7 +95,8 @@ impl Cache {
                     tracing::warn!(
                         %error,
                         keys = most,
-                        "memory can not be locked (RLIMIT_MEMLOCK): fewer unwrapped keys are kept"
+                        "cannot lock enough memory, so fewer unwrapped keys are cached; raise \
+                         RLIMIT_MEMLOCK"
                     );
                 }
             }
@@ -111,12 +112,14 @@ impl Cache {
         }
     }
 
-    /// To be asked before a key is unwrapped that is to be kept.
+    /// The current cache generation. Read it before unwrapping a key, and pass it when inserting
+    /// the key.
     pub(crate) fn turn(&self) -> Turn {
         self.lock().turn
     }
 
-    /// Keeps a key that was unwrapped in this turn, if it is not over, and gives it back in any case.
+    /// Caches an unwrapped key unless the cache was invalidated since the given generation. Returns
+    /// the key either way.
     pub(crate) fn keep(
         &self,
         turn: Turn,
@@ -136,7 +139,8 @@ impl Cache {
         let key = loop {
             match key.lock_in(vault) {
                 Ok(locked) => break shared(locked),
-                // Larger than most: others make room for it, or it stays outside.
+                // Evict other keys until this one fits in locked memory. If it never fits, leave it
+                // uncached.
                 Err(refused) if held.order.is_empty() => return shared(refused),
                 Err(refused) => {
                     key = refused;
@@ -150,21 +154,22 @@ impl Cache {
         key
     }
 
-    /// Drops a key: it, or a version of it, was disabled or is to be destroyed.
+    /// Evicts all versions of a key, after it or one of its versions was disabled or scheduled for
+    /// destruction.
     pub(crate) fn drop_key(&self, id: KeyId) {
         let mut held = self.lock();
         held.end_turn();
         held.retain(|(held, _), _| *held != id);
     }
 
-    /// Drops what is too old, asked for or not, and answers how many are left.
+    /// Evicts expired keys and returns how many keys remain.
     fn sweep(&self) -> usize {
         let mut held = self.lock();
         held.retain(|_, since| since.elapsed() < self.age);
         held.keys.len()
     }
 
-    /// Drops everything: this node stopped leading, or its slot is in trouble.
+    /// Evicts all keys, for example when this node stops leading or its HSM fails.
     pub(crate) fn wipe(&self) {
         let mut held = self.lock();
         held.end_turn();
@@ -172,20 +177,21 @@ impl Cache {
         held.order.clear();
     }
 
-    /// Drops everything, and takes nothing in any more.
+    /// Evicts all keys and stops caching new ones.
     fn close(&self) {
         self.wipe();
         self.lock().closed = true;
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, Held> {
-        // A panic elsewhere leaves the map whole: each change to it is one call.
+        // Poisoning is harmless here: each update of the map is a single call, so a panic leaves it
+        // consistent.
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// On every node and whoever asked for the change: one that gave up waiting for its answer is no reason to
-/// keep a key.
+/// Evicts keys when a change is applied, so that eviction happens on every node and even if the
+/// request that made the change was cancelled.
 impl Subscriber for Cache {
     fn touched(&self, keys: &[Touched]) {
         for touched in keys {
@@ -202,7 +208,7 @@ impl Subscriber for Cache {
     }
 }
 
-/// The keys leave with it: with the loop that looks after them, however that ends.
+/// Closes the cache when its maintenance task ends, even by panic or cancellation.
 struct Closing<'a>(&'a Cache);
 
 impl Drop for Closing<'_> {
@@ -211,13 +217,14 @@ impl Drop for Closing<'_> {
     }
 }
 
-/// Wipes the cache whenever this node does not lead, or its slot is in trouble.
-pub(crate) async fn guard(cache: &Cache, lane: &Lane, unwrapper: &Unwrapper) {
+/// Evicts expired keys, and wipes the cache whenever this node is not the leader or its HSM is
+/// unhealthy.
+pub(crate) async fn guard(cache: &Cache, local: &LocalState, unwrapper: &Unwrapper) {
     let _closing = Closing(cache);
-    let (mut leader, mut health) = (lane.watch_leader(), unwrapper.slot().health());
+    let (mut leader, mut health) = (local.watch_leader(), unwrapper.slot().health());
     loop {
         let healthy = health.borrow_and_update().is_healthy();
-        if leader.borrow_and_update().is_none_or(|(_, node)| node != lane.node_id()) || !healthy {
+        if leader.borrow_and_update().is_none_or(|(_, node)| node != local.node_id()) || !healthy {
             cache.wipe();
         }
         CACHED_KEYS.set(cache.sweep());
@@ -271,7 +278,7 @@ mod tests {
         let cache = made(2, Duration::ZERO);
         put(&cache, 1);
         assert!(!held(&cache, 1), "too old at once");
-        assert_eq!(cache.sweep(), 0, "nobody has to ask for it to go");
+        assert_eq!(cache.sweep(), 0, "expired keys must be evicted without a lookup");
 
         let none = made(0, Duration::from_mins(1));
         put(&none, 1);
@@ -315,7 +322,7 @@ mod tests {
         for number in 0..KEYS {
             cache.keep(cache.turn(), (id(number), Version::FIRST), AES, key(1));
         }
-        // Of many rounds the median: others use this machine, too.
+        // Take the median of many rounds, because other processes share this machine.
         let mut rounds: Vec<_> = (0..99)
             .map(|_| {
                 let began = Instant::now();
@@ -336,7 +343,7 @@ mod tests {
             let turn = cache.turn();
             leave(&cache);
             let unwrapped = cache.keep(turn, place, AES, key(1));
-            assert_eq!(unwrapped.stored().len(), 32, "whoever asked for it has it");
+            assert_eq!(unwrapped.stored().len(), 32, "the caller must still get the key");
             assert!(!held(&cache, 1));
         }
         cache.close();

@@ -1,8 +1,8 @@
-//! What lists filter and order by, for every key, in memory.
+//! An in-memory index for filtering and sorting key lists.
 //!
-//! It is derived from the state and no part of it. A node builds it when a list first needs it, and gives it up
-//! after an hour without one. A question is one pass over compact rows: that is quick enough for a million keys,
-//! and a use then costs no reordering.
+//! The index is derived from the state and is not replicated. A node builds it when a list first
+//! needs it, and drops it after an hour without queries. A query scans compact, unsorted rows. That
+//! is fast enough for a million keys, and using a key never requires re-sorting.
 
 use std::collections::{BinaryHeap, HashMap};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -11,15 +11,15 @@ use std::time::{Duration, Instant};
 
 use model::{Key, Touched, view};
 use model_types::{Algorithm, KeyId, KeyOrder, Namespace, State, Time};
-use pipeline::{Error, Lane, Subscriber};
+use pipeline::{Error, LocalState, Subscriber};
 use serde::{Deserialize, Serialize};
 
 const UNUSED: Duration = Duration::from_hours(1);
 const CATCH_UP: Duration = Duration::from_secs(1);
-/// Keys that are read under one lock of the state.
+/// How many keys are read per acquisition of the state lock while the index is built.
 const READ_AT_ONCE: usize = 1_000;
 
-/// Which keys to list, and in which order; `None` is any.
+/// Which keys to list, and in which order. A field that is `None` matches every key.
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(deny_unknown_fields)]
 pub struct KeyFilter {
@@ -39,14 +39,14 @@ impl KeyFilter {
     }
 }
 
-/// Where a key stands in an order: its rank, then its name.
+/// A key's position in a sorted list: the sort value, then the key name as a tie-breaker.
 pub(crate) type Place = (u64, String);
 
 #[derive(Debug, Default)]
 pub(crate) struct Index {
     rows: Mutex<Option<Rows>>,
-    /// What was applied and is not in the rows yet, so that applying never waits for a list. `None` while there
-    /// are no rows to keep.
+    /// Updates that are queued for the index, so that the state machine never waits for a list
+    /// query. `None` while the index is not built.
     pending: Mutex<Option<Vec<Update>>>,
 }
 
@@ -63,7 +63,8 @@ struct Rows {
     asked_at: Instant,
 }
 
-/// Texts are hashes: what a collision lets through is dropped when the key itself is read.
+/// One key in the index. Labels, namespace and owner are stored as hashes; false matches are
+/// filtered out when the key is read from the state.
 #[derive(Debug)]
 struct Row {
     name: Box<str>,
@@ -78,10 +79,11 @@ struct Row {
 }
 
 impl Index {
-    /// The first places after `after`. It blocks, and the first time it reads every key.
+    /// Returns the positions of the first `limit` matching keys after `after`. This blocks, and the
+    /// first call reads every key.
     pub(crate) fn find(
         &self,
-        lane: &Lane,
+        local: &LocalState,
         namespace: &Namespace,
         filter: &KeyFilter,
         after: Option<&Place>,
@@ -91,7 +93,7 @@ impl Index {
         self.catch_up(&mut rows);
         if rows.is_none() {
             *lock(&self.pending) = Some(Vec::new());
-            *rows = Some(Rows::read(lane)?);
+            *rows = Some(Rows::read(local)?);
         }
         let rows = rows.as_mut().expect("they were just read");
         rows.asked_at = Instant::now();
@@ -137,7 +139,7 @@ impl Subscriber for Index {
 }
 
 impl Update {
-    /// Keys of the cluster itself are in no list.
+    /// The index update for a changed key, or `None` for a system key, which is never listed.
     fn of(key: &Key) -> Option<Self> {
         let row = Row {
             name: key.name.as_str().into(),
@@ -163,11 +165,10 @@ impl Rows {
         Self { all: Vec::new(), places: HashMap::new(), asked_at: Instant::now() }
     }
 
-    fn read(lane: &Lane) -> Result<Self, Error> {
+    fn read(local: &LocalState) -> Result<Self, Error> {
         let (mut rows, mut last) = (Self::new(), None);
         loop {
-            let keys =
-                lane.replica().read(|view| view::all_keys(view, last.as_ref(), READ_AT_ONCE))?;
+            let keys = local.read(|view| view::all_keys(view, last.as_ref(), READ_AT_ONCE))?;
             for update in keys.iter().filter_map(Update::of) {
                 rows.take(update);
             }
@@ -178,8 +179,7 @@ impl Rows {
         }
         let mut after = None;
         loop {
-            let (used, last) =
-                lane.replica().read(|view| view::last_uses(view, after, READ_AT_ONCE))?;
+            let (used, last) = local.read(|view| view::last_uses(view, after, READ_AT_ONCE))?;
             for (id, at) in used {
                 rows.take(Update::Used(id, at));
             }

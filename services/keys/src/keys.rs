@@ -1,96 +1,89 @@
-//! The service for keys: one verb a file, and what they share.
+//! The key service, and the key lookups that its operations share.
 
-mod agree;
-mod backup;
-mod certificates;
-mod change;
 mod check;
-mod create;
-mod data_key;
-mod decrypt;
-mod due;
-mod encrypt;
-mod export;
-mod find;
-mod import;
 mod lineage;
-mod list;
-mod mac;
-mod perform;
-mod public;
-mod read;
-mod reencrypt;
-mod rotate;
-mod sign;
-mod unwrapped;
-mod wrap;
+mod management;
+mod operations;
 
 use std::sync::Arc;
 
 use model::Key;
 use model_types::{KeyName, Right, Scope};
-use pipeline::{Context, Error, Invocation, Lane, Sight};
+use pipeline::{
+    CallerRequests, Context, CryptoOperations, EntityKind, Error, LocalState, Sight, SystemChanges,
+};
 use wrapping::Unwrapper;
 
 use crate::cache::{Cache, CacheOptions};
 use crate::index::Index;
 
-pub use agree::{AgreeItem, DecapsulateItem, DeriveItem, EncapsulateItem};
-pub use certificates::{CertificateItem, CsrItem, StoredChain};
-pub use change::Report;
-pub use create::NewKey;
-pub use decrypt::DecryptItem;
-pub use encrypt::EncryptItem;
-pub use export::{ExportItem, Way};
-pub use import::{ImportItem, ImportParameters};
-pub use mac::{MacItem, VerifyMacItem};
-pub use perform::{Job, Output, Performed};
-pub use public::PublicVersion;
-pub use read::{SeenKey, SeenVersion};
-pub use reencrypt::ReencryptItem;
-pub use sign::{SignItem, Signable, VerifyItem};
-pub use wrap::{UnwrapItem, WrapItem};
+pub use management::change::Report;
+pub use management::create::NewKey;
+pub use management::import::{ImportItem, ImportParameters};
+pub use management::public::PublicVersion;
+pub use management::read::{SeenKey, SeenVersion};
+pub use operations::agree::{AgreeItem, DecapsulateItem, DeriveItem, EncapsulateItem};
+pub use operations::certificates::{CertificateItem, CsrItem, StoredChain};
+pub use operations::decrypt::DecryptItem;
+pub use operations::encrypt::EncryptItem;
+pub use operations::export::ExportItem;
+pub use operations::mac::{MacItem, VerifyMacItem};
+pub use operations::perform::{Job, Output, Performed};
+pub use operations::reencrypt::ReencryptItem;
+pub use operations::sign::{SignItem, Signable, VerifyItem};
+pub use operations::wrap::{UnwrapItem, WrapItem};
 
-/// What is asked about keys, and done with them. Clones are the same service.
+/// Manages keys and runs cryptographic operations with them. Clones share the same caches.
 #[derive(Clone, Debug)]
 pub struct Keys {
-    lane: Lane,
+    local: LocalState,
+    requests: CallerRequests,
+    operations: CryptoOperations,
+    system: SystemChanges,
     unwrapper: Unwrapper,
     cache: Arc<Cache>,
     index: Arc<Index>,
 }
 
 impl Keys {
-    pub fn new(lane: Lane, unwrapper: Unwrapper, cache: CacheOptions) -> Self {
+    pub fn new(
+        local: LocalState,
+        requests: CallerRequests,
+        operations: CryptoOperations,
+        system: SystemChanges,
+        unwrapper: Unwrapper,
+        cache: CacheOptions,
+    ) -> Self {
         let (cache, index) = (Arc::new(Cache::new(cache)), Arc::<Index>::default());
-        lane.subscribe(cache.clone());
-        lane.subscribe(index.clone());
-        Self { lane, unwrapper, cache, index }
+        local.subscribe(cache.clone());
+        local.subscribe(index.clone());
+        Self { local, requests, operations, system, unwrapper, cache, index }
     }
 }
 
-/// The key of a name in the namespace that was asked for, as its dates make it now.
+/// Loads a key from the request's namespace, with any activation or expiry date that has passed
+/// applied to its state.
 fn named(sight: &Sight<'_>, name: &KeyName) -> Result<Key, Error> {
     Ok(dated(sight, sight.key(name)?.ok_or_else(|| missing(name))?))
 }
 
-/// Another key than that of the request. That it does not exist is told to those who have this right on it.
+/// Loads a second key that the request needs, such as a wrapping key. Only callers who have `right`
+/// on that key learn that it is missing.
 fn second(
     sight: &Sight<'_>,
-    invocation: &Invocation,
     name: &KeyName,
     (right, aad): (Right, &[u8]),
 ) -> Result<Arc<Key>, Error> {
     if let Some(key) = sight.key(name)? {
         return Ok(Arc::new(dated(sight, key)));
     }
-    let scope = Scope::Key(invocation.namespace.clone(), name.clone());
+    let scope = Scope::Key(sight.request().namespace.clone(), name.clone());
     sight.permit(right, &scope, Context { aad, ..sight.context() })?;
     Err(missing(name))
 }
 
 fn missing(name: &KeyName) -> Error {
-    Error::NotFound(format!("the key {name}"))
+    Error::not_found(EntityKind::Key, format!("the key {name}"))
 }
 
 fn dated(sight: &Sight<'_>, key: Key) -> Key {

@@ -1,9 +1,9 @@
-//! Keys and what is done with them, one verb a file.
+//! The key service: key management and cryptographic operations.
 //!
-//! Every verb is the same straight line: a permit and facts of one view (`decision`), the slot
-//! (`wrapping`), and then either a committed change or the computation itself. Nothing here knows a
-//! protocol, and nothing assumes that this node leads: one that does not says so, and the edge goes
-//! elsewhere.
+//! Every operation gets a permit and its data from `pipeline`, uses the HSM through `wrapping` if
+//! it needs key material, and then commits a change or computes a result. The service knows no
+//! protocol. On a node that is not the leader it returns `NotLeader`, and the gateway tries another
+//! node.
 #![forbid(unsafe_code)]
 
 mod cache;

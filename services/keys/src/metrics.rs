@@ -1,6 +1,6 @@
-//! What is measured of the keys in use.
+//! Metrics of the key service.
 
 telemetry::metrics! {
-    /// Unwrapped keys in the memory of this node; 0 when it does not lead.
+    /// Unwrapped keys cached in this node's memory; 0 unless it is the leader.
     CACHED_KEYS: telemetry::Gauge = "strongroom_cached_keys";
 }

@@ -1,4 +1,5 @@
-//! A key's bytes, its place in the state and the slot: where the three meet.
+//! Wraps and unwraps key material in the HSM, binding each wrapped key to its identity and
+//! attributes.
 
 use crypto::key::PublicKey;
 use crypto::wrapped::{Kek, Place, Suite, Wrapped as Parsed};
@@ -10,7 +11,8 @@ use pipeline::Error;
 
 use crate::{internal, unserved};
 
-/// What a wrapped blob is bound to, apart from its length.
+/// The key attributes that are authenticated with wrapped material, so that it cannot be moved to
+/// another key or version.
 #[derive(Clone, Copy, Debug)]
 pub struct Bound {
     pub lineage: Lineage,
@@ -33,7 +35,7 @@ impl Bound {
         }
     }
 
-    /// For a key of so many bytes.
+    /// The numeric form of these attributes for the AAD, for key material of `length` bytes.
     pub fn place(&self, length: u16) -> Place {
         Place {
             lineage: self.lineage.0,
@@ -47,7 +49,7 @@ impl Bound {
     }
 }
 
-/// What is authenticated with a key besides its KEK.
+/// The key-specific parts of a wrapped key's AAD: its attributes and its public key, if any.
 struct Tied<'a> {
     place: Place,
     public: &'a [u8],
@@ -71,7 +73,7 @@ impl<'a> Tied<'a> {
     }
 }
 
-/// Makes a symmetric key of the slot's random numbers and wraps it under an epoch of the KEK, in the slot.
+/// Generates a symmetric key from the HSM's random numbers and wraps it under the KEK of `epoch`.
 pub(crate) async fn make(slot: &Slot, epoch: &KekEpoch, bound: &Bound) -> Result<Wrapped, Error> {
     let length = bound.algorithm.material().bytes;
     let (tied, kek, suite) =
@@ -80,7 +82,7 @@ pub(crate) async fn make(slot: &Slot, epoch: &KekEpoch, bound: &Bound) -> Result
     tied.assemble(suite, kek, &sealed.map_err(unserved)?)
 }
 
-/// Wraps bytes under an epoch of the KEK, in the slot.
+/// Wraps key material in the HSM, under the KEK of `epoch`.
 pub async fn wrap(
     slot: &Slot,
     epoch: &KekEpoch,
@@ -105,8 +107,8 @@ pub(crate) async fn wrap_with(
     tied.assemble(suite, kek, &sealed.map_err(unserved)?)
 }
 
-/// Moves keys from one epoch of the KEK to another, in the slot. `None` stands for one that does not
-/// open, which is the blob's fault and not the slot's.
+/// Rewraps keys from one KEK to another in the HSM. An entry is `None` if that wrapped key is
+/// corrupt; an HSM failure fails the whole call.
 pub async fn rewrap(
     slot: &Slot,
     (from, to): (Kek, Kek),
@@ -131,18 +133,19 @@ pub async fn rewrap(
     whole.into_iter().map(assembled).map(Option::transpose).collect()
 }
 
-/// The public key that stands behind a wrapped one. It needs no slot, and is authenticated only by unwrapping.
+/// Reads the public key stored after a wrapped private key, without the HSM. Only unwrapping the
+/// private key authenticates it.
 pub fn public_key(algorithm: Algorithm, wrapped: &Wrapped) -> Result<PublicKey, Error> {
     let (_, _, public) = crypto::wrapped::split(&wrapped.blob).map_err(damaged)?;
     Ok(PublicKey::new(algorithm, public.to_vec()))
 }
 
-/// The KEK of an epoch, as a blob names it.
+/// The KEK id and epoch number, as stored in a wrapped key's header.
 pub fn kek(epoch: &KekEpoch) -> Kek {
     Kek { id: epoch.kek.0, epoch: epoch.epoch.0 }
 }
 
-/// Unwraps a key in the slot, if the blob stands where it was made to stand.
+/// Unwraps a key in the HSM. Fails if it was wrapped for a different key, version or attributes.
 pub async fn unwrap(slot: &Slot, bound: &Bound, wrapped: &Wrapped) -> Result<SecretBytes, Error> {
     let (tied, Parsed { suite, kek, sealed }) = Tied::of(bound, &wrapped.blob).map_err(damaged)?;
     slot.unwrap(hsm::KekId(kek.id), sealed, tied.aad(suite, kek)).await.map_err(unserved)

@@ -1,5 +1,5 @@
-//! Makes keys in memory. RSA takes up to seconds, so it gets threads of its own, and leaves half of the
-//! processors to all else.
+//! Generates keys in memory. RSA generation can take seconds, so it runs on blocking threads and
+//! uses at most half of the CPUs.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -13,14 +13,14 @@ use tokio::time::timeout;
 
 use crate::internal;
 
-/// Half of the time of a request.
+/// How long RSA generation waits for a free CPU: half of the request timeout.
 const TURN_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
 pub(crate) struct Generator {
     turns: Arc<Semaphore>,
-    /// Finished after their callers gave up. Without them, a key that takes longer than a caller waits would
-    /// never be made, however often it is asked for.
+    /// RSA keys that were finished after their request timed out, kept for the next request.
+    /// Otherwise a key that takes longer than the timeout could never be created.
     spares: Mutex<BTreeMap<Algorithm, Key>>,
 }
 
@@ -34,7 +34,7 @@ impl Generator {
         if algorithm.family() != Family::Rsa {
             return Key::generate(algorithm).map_err(internal);
         }
-        let busy = || Error::RateLimited("too many RSA keys are being made: try again".into());
+        let busy = || Error::RateLimited("too many RSA keys are being generated: try again".into());
         let turn = timeout(TURN_WAIT, Arc::clone(&self.turns).acquire_owned()).await;
         let turn = turn.map_err(|_| busy())?;
         if let Some(spare) = self.spares().remove(&algorithm) {

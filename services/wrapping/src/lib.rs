@@ -1,7 +1,7 @@
-//! Key bytes into and out of the wrapped form that the state holds.
+//! Converts key material to and from the wrapped form that is stored in the replicated state.
 //!
-//! This is the only place where a blob, the place that it is bound to and the slot meet. Keys, re-wraps
-//! and the cluster's CA all come through here.
+//! All wrapping under the KEK goes through this crate: callers' keys, rewrapping after a KEK
+//! rotation, and the cluster's CA key.
 #![forbid(unsafe_code)]
 
 mod blob;
@@ -14,18 +14,20 @@ use pipeline::Error;
 pub use blob::{Bound, kek, public_key, rewrap, unwrap, wrap};
 pub use unwrapper::Unwrapper;
 
-/// For a failure of cryptography that is no fault of the caller.
+/// Converts a cryptographic failure that is not the caller's fault into an internal error.
 #[expect(clippy::needless_pass_by_value, reason = "it is what `map_err` gives")]
 pub fn internal(error: crypto::CryptoError) -> Error {
     Error::Internal(error.to_string())
 }
 
-/// What a caller is told when the slot did not do something. The log has the reason.
+/// Logs the cause of an HSM failure, and returns a generic error for the caller.
 #[expect(clippy::needless_pass_by_value, reason = "it is what `map_err` gives")]
 pub fn unserved(error: HsmError) -> Error {
     match error {
         HsmError::Integrity => {
-            tracing::error!("a wrapped key does not open under its KEK: the record is damaged");
+            tracing::error!(
+                "a wrapped key failed authentication under its KEK: the record is damaged"
+            );
             Error::Internal("a wrapped key is damaged".into())
         }
         HsmError::NoSuchKek(_)
@@ -37,7 +39,7 @@ pub fn unserved(error: HsmError) -> Error {
         | HsmError::Deadline(_)
         | HsmError::Device(_)
         | HsmError::Closed => {
-            tracing::warn!(%error, "the slot can not serve");
+            tracing::warn!(%error, "an HSM operation failed");
             Error::HsmUnavailable
         }
     }

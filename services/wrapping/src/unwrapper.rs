@@ -1,7 +1,7 @@
-//! This node's slot, and whether it holds the KEKs that a leader needs.
+//! This node's HSM slot, and whether it holds the KEKs that a leader needs.
 //!
-//! The slot itself is not asked before every use. The cluster's reconciler asks it, and tells here what
-//! it found.
+//! The cluster service's KEK reconciler checks the HSM and reports the result here, so requests do
+//! not have to query it.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,7 +16,7 @@ use pipeline::Error;
 use crate::generator::Generator;
 use crate::{Bound, blob, internal};
 
-/// Clones are the same one.
+/// Wraps and unwraps keys in this node's HSM. Clones share the same state.
 #[derive(Clone, Debug)]
 pub struct Unwrapper(Arc<Inner>);
 
@@ -44,28 +44,30 @@ impl Unwrapper {
         self.0.slot.health().borrow().is_healthy()
     }
 
-    /// Tells what the slot holds: the active KEK, and all that blobs are still under.
+    /// Records whether the HSM holds the active KEK, and whether it holds every KEK that is still
+    /// in use.
     pub fn tell(&self, holds_active: bool, holds_all: bool) {
         self.0.holds_active.store(holds_active, Ordering::Relaxed);
         self.0.holds_all.store(holds_all, Ordering::Relaxed);
     }
 
-    /// Whether a use or a change that needs the KEK can be served here.
+    /// Whether this node's HSM is healthy and holds the active KEK.
     pub fn can_unwrap(&self) -> bool {
         self.0.holds_active.load(Ordering::Relaxed) && self.is_healthy()
     }
 
-    /// Whether the slot holds every KEK that a leader needs.
+    /// Whether the HSM holds every KEK under which keys are still wrapped.
     pub fn holds_all(&self) -> bool {
         self.0.holds_all.load(Ordering::Relaxed)
     }
 
-    /// Refuses before the slot is asked in vain.
+    /// Fails early if the HSM is unhealthy or lacks the active KEK.
     pub fn check(&self) -> Result<(), Error> {
         if self.can_unwrap() { Ok(()) } else { Err(Error::HsmUnavailable) }
     }
 
-    /// Makes a key, wrapped under an epoch of the KEK: a symmetric one in the slot, a pair in memory.
+    /// Generates a key and wraps it under the KEK of `epoch`. Symmetric keys come from the HSM; key
+    /// pairs are generated in memory.
     pub async fn make(&self, epoch: &KekEpoch, bound: &Bound) -> Result<Wrapped, Error> {
         self.check()?;
         if bound.algorithm.has_public_key() {
@@ -74,12 +76,12 @@ impl Unwrapper {
         blob::make(&self.0.slot, epoch, bound).await
     }
 
-    /// In memory. It never blocks the thread for long.
+    /// Generates an unwrapped key in memory, without blocking the async runtime for long.
     pub async fn generate(&self, algorithm: Algorithm) -> Result<Key, Error> {
         self.0.generator.generate(algorithm).await
     }
 
-    /// With its public key, if it has one.
+    /// Wraps a key under the KEK of `epoch`, and appends its public key if it has one.
     pub async fn wrap(&self, epoch: &KekEpoch, bound: &Bound, key: Key) -> Result<Wrapped, Error> {
         self.check()?;
         let public = bound.algorithm.has_public_key().then(|| key.public()).transpose();
@@ -88,7 +90,8 @@ impl Unwrapper {
         blob::wrap_with(&self.0.slot, epoch, bound, key.into_stored(), public).await
     }
 
-    /// Unwraps a key, if the blob stands where it was made to stand.
+    /// Unwraps a key in the HSM. Fails if it was wrapped for a different key, version or
+    /// attributes.
     pub async fn unwrap(&self, bound: &Bound, wrapped: &Wrapped) -> Result<SecretBytes, Error> {
         blob::unwrap(&self.0.slot, bound, wrapped).await
     }

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use crypto::backup::{Encrypting, Recipient};
 use model_types::{NodeId, Time};
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use raft_store::archive;
 use raft_store::backup::RealFiles;
 use serde::{Deserialize, Serialize};
@@ -27,6 +27,7 @@ use tokio::time::Instant;
 use super::folder::{Folder, Hashed};
 use super::stream::{BUILD, Backups, not_exported};
 use crate::condition::{Condition, Setting};
+use crate::handles::Handles;
 use crate::lock::lock;
 use crate::messenger::Messenger;
 use crate::metrics::{BACKUP_FAILURES, BACKUP_INTERVAL, BACKUP_LAST_VERIFIED, BACKUP_SECONDS};
@@ -68,7 +69,7 @@ pub(crate) struct ScheduledBackups(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    lane: Lane,
+    handles: Handles,
     messenger: Messenger,
     condition: Condition,
     backups: Backups,
@@ -78,18 +79,18 @@ struct Inner {
 
 impl ScheduledBackups {
     pub(crate) fn new(
-        lane: Lane,
+        handles: Handles,
         messenger: Messenger,
         condition: Condition,
         backups: Backups,
     ) -> Self {
         let (schedule, status) = (OnceLock::new(), Mutex::default());
-        Self(Arc::new(Inner { lane, messenger, condition, backups, schedule, status }))
+        Self(Arc::new(Inner { handles, messenger, condition, backups, schedule, status }))
     }
 
     /// Told once, before the loops begin.
     pub(crate) fn configure(&self, schedule: Schedule) {
-        let lineage = self.0.lane.lineage();
+        let lineage = self.0.handles.local.lineage();
         let folder = Folder { files: &RealFiles, path: &schedule.folder, lineage };
         let made = folder.made().unwrap_or_default();
         let last = made.into_iter().map(|(verified, _)| verified).max();
@@ -107,7 +108,7 @@ impl ScheduledBackups {
     pub(crate) async fn keep(self) {
         loop {
             tokio::time::sleep(LOOK).await;
-            if self.0.lane.is_leader() && !self.0.condition.is_draining() {
+            if self.0.handles.local.is_leader() && !self.0.condition.is_draining() {
                 self.have_made().await;
             }
         }
@@ -138,7 +139,7 @@ impl ScheduledBackups {
     }
 
     async fn statuses(&self) -> Vec<(NodeId, BackupStatus)> {
-        let mut told = vec![(self.0.lane.node_id(), self.status())];
+        let mut told = vec![(self.0.handles.local.node_id(), self.status())];
         for (node, reply) in self.0.messenger.ask_others(|| Message::BackupStatus, FAN_OUT).await {
             if let Ok(Reply::BackupStatus(status)) = reply {
                 told.push((node, status));
@@ -148,8 +149,8 @@ impl ScheduledBackups {
     }
 
     async fn have_made(&self) {
-        let (told, me) = (self.statuses().await, self.0.lane.node_id());
-        let Some(node) = next(self.0.lane.now(), me, &told) else { return };
+        let (told, me) = (self.statuses().await, self.0.handles.local.node_id());
+        let Some(node) = next(self.0.handles.local.now(), me, &told) else { return };
         let begun = if node == me {
             self.begin()
         } else {
@@ -182,7 +183,7 @@ impl ScheduledBackups {
                 Err(error) => {
                     tracing::error!(%error, "a scheduled backup failed");
                     BACKUP_FAILURES.inc();
-                    status.failed = Some((backups.0.lane.now(), error.to_string()));
+                    status.failed = Some((backups.0.handles.local.now(), error.to_string()));
                 }
             }
         });
@@ -193,14 +194,15 @@ impl ScheduledBackups {
         let _running = self.0.backups.begin()?;
         let began = Instant::now();
         self.0.messenger.follow(began + CATCH_UP).await?;
-        let export = self.0.lane.replica().export(began + BUILD).await;
+        let export = self.0.handles.replica.export(began + BUILD).await;
         let export = export.map_err(|error| not_exported(&error))?;
-        let (lane, condition) = (self.0.lane.clone(), self.0.condition.clone());
+        let (handles, condition) = (self.0.handles.clone(), self.0.condition.clone());
         let path = schedule.folder.clone();
         let log =
-            lane.replica().read(|view| model::view::audit_log(view))?.filter(|_| schedule.audit);
+            handles.local.read(|view| model::view::audit_log(view))?.filter(|_| schedule.audit);
         let written = tokio::task::spawn_blocking(move || {
-            let (lineage, node, index) = (lane.lineage(), lane.node_id(), export.index());
+            let (lineage, node, index) =
+                (handles.local.lineage(), handles.local.node_id(), export.index());
             let folder = Folder { files: &RealFiles, path: &schedule.folder, lineage };
             let encrypted = |target: &mut Hashed, fill: Fill<'_>| {
                 let target = Stopping { target, stop: || condition.is_draining() };
@@ -211,7 +213,7 @@ impl ScheduledBackups {
             let added = panics::contain(|| {
                 // First, so that a backup that is there has its leaves. It is made without them too.
                 if let Some(log) = log {
-                    let files = lane.replica().audit();
+                    let files = handles.replica.audit();
                     let archived = folder.archive(
                         &files,
                         (log.cluster, node),
@@ -225,7 +227,7 @@ impl ScheduledBackups {
                     );
                     condition.warnings().tell(Setting::BackupAudit, archived);
                 }
-                folder.add(lane.seams(), index, node, schedule.keep, |target| {
+                folder.add(handles.local.seams(), index, node, schedule.keep, |target| {
                     encrypted(target, Box::new(|mut to| export.copy_to(&mut to).map(drop)))
                 })
             });

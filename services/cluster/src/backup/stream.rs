@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crypto::backup::{Encrypting, Recipient};
 use model_types::limits::BACKUP_RECIPIENTS_MAX;
-use pipeline::{Error, Invocation, Lane, MakeBackup};
+use pipeline::{Error, Invocation, MakeBackup};
 use raft_store::SnapshotError;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use transport::Bytes;
 
 use crate::condition::Condition;
+use crate::handles::Handles;
 use crate::messenger::Messenger;
 use crate::metrics::{BACKUP_STREAMS, Download};
 
@@ -39,7 +40,7 @@ const PIECES: usize = 4;
 
 #[derive(Clone, Debug)]
 pub struct Backups {
-    lane: Lane,
+    handles: Handles,
     messenger: Messenger,
     condition: Condition,
     /// As many may be under way as it has permits.
@@ -58,8 +59,8 @@ pub struct Backup {
 }
 
 impl Backups {
-    pub(crate) fn new(lane: Lane, messenger: Messenger, condition: Condition) -> Self {
-        Self { lane, messenger, condition, running: Arc::new(Semaphore::new(AT_ONCE)) }
+    pub(crate) fn new(handles: Handles, messenger: Messenger, condition: Condition) -> Self {
+        Self { handles, messenger, condition, running: Arc::new(Semaphore::new(AT_ONCE)) }
     }
 
     /// Begins a backup for these recipients: `age1...`, or raw X25519 keys in base64.
@@ -70,13 +71,19 @@ impl Backups {
     ) -> Result<Backup, Error> {
         // What this node then knows is as fresh as the leader's, so it decides.
         self.messenger.follow(invocation.deadline).await?;
-        let by = self.lane.admit_here::<MakeBackup>(invocation)?.spend().principal.clone();
+        let by = self
+            .handles
+            .requests
+            .authorize_locally::<MakeBackup>(invocation)?
+            .spend()
+            .principal
+            .clone();
         let request_id = invocation.request_id.clone();
         let recipients = parsed(recipients)?;
         let place = self.begin()?;
         let export = self
-            .lane
-            .replica()
+            .handles
+            .replica
             .export(Instant::now() + BUILD)
             .await
             .map_err(|error| not_exported(&error))?;
@@ -116,7 +123,8 @@ impl Backups {
 
     /// One more is under way until what is returned is dropped.
     pub(crate) fn begin(&self) -> Result<OwnedSemaphorePermit, Error> {
-        let full = |_| Error::RateLimited(format!("{AT_ONCE} backups are under way on this node"));
+        let full =
+            |_| Error::RateLimited(format!("{AT_ONCE} backups are under way on this node").into());
         Arc::clone(&self.running).try_acquire_owned().map_err(full)
     }
 }
@@ -131,13 +139,18 @@ pub(crate) fn not_exported(error: &SnapshotError) -> Error {
 
 fn parsed(recipients: &[String]) -> Result<Vec<Recipient>, Error> {
     if recipients.is_empty() || recipients.len() > BACKUP_RECIPIENTS_MAX {
-        return Err(Error::Invalid(format!(
-            "`recipients`: expected 1 to {BACKUP_RECIPIENTS_MAX}, got {}",
-            recipients.len()
-        )));
+        return Err(Error::Invalid(
+            format!(
+                "`recipients`: expected 1 to {BACKUP_RECIPIENTS_MAX}, got {}",
+                recipients.len()
+            )
+            .into(),
+        ));
     }
     let parse = |(at, text): (usize, &String)| {
-        text.trim().parse().map_err(|error| Error::Invalid(format!("`recipients[{at}]`: {error}")))
+        text.trim()
+            .parse()
+            .map_err(|error| Error::Invalid(format!("`recipients[{at}]`: {error}").into()))
     };
     recipients.iter().enumerate().map(parse).collect()
 }

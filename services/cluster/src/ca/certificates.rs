@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use model::{CertificateNames, view};
 use model_types::{Namespace, NodeId, Time};
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use rcgen::{KeyPair, PKCS_ECDSA_P256_SHA256};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -24,6 +24,7 @@ use super::authority;
 use super::names::wanted;
 use super::vetting::Vetting;
 use crate::condition::{Condition, Setting};
+use crate::handles::Handles;
 use crate::messenger::{Leader, Messenger, PATIENCE};
 use crate::protocol::{Message, Reply, unexpected};
 
@@ -54,7 +55,7 @@ impl std::fmt::Debug for Issued {
 
 #[derive(Clone, Debug)]
 pub struct Certificates {
-    lane: Lane,
+    handles: Handles,
     unwrapper: Unwrapper,
     messenger: Messenger,
     condition: Condition,
@@ -64,13 +65,13 @@ pub struct Certificates {
 
 impl Certificates {
     pub(crate) fn new(
-        lane: Lane,
+        handles: Handles,
         unwrapper: Unwrapper,
         messenger: Messenger,
         condition: Condition,
         vetting: Vetting,
     ) -> Self {
-        Self { lane, unwrapper, messenger, condition, vetting, issued: watch::Sender::new(None) }
+        Self { handles, unwrapper, messenger, condition, vetting, issued: watch::Sender::new(None) }
     }
 
     /// Each certificate that was issued to this node; it has to be put into service.
@@ -91,7 +92,7 @@ impl Certificates {
         // For names that are missing it asks when operators have listed others, and ever more rarely.
         let (mut allowed, mut again, mut pause) = (None, Instant::now(), LOOK);
         loop {
-            let time = self.lane.now().0 / 1000;
+            let time = self.handles.local.now().0 / 1000;
             let is_lacking = issued.as_deref().is_some_and(|pem| self.warn_of_missing_names(pem));
             let allowed_now = self.allowed();
             let may_get_more = is_lacking && (allowed != allowed_now || again <= Instant::now());
@@ -106,7 +107,7 @@ impl Certificates {
                     self.warn_of_missing_names(&fresh.chain_pem);
                     due = renewal_at(&fresh.chain_pem).unwrap_or(0);
                     issued = Some(fresh.chain_pem.clone());
-                    if due <= self.lane.now().0 / 1000 {
+                    if due <= self.handles.local.now().0 / 1000 {
                         tracing::error!("the cluster issued a certificate that is due already");
                         tokio::time::sleep(MISTAKEN).await;
                     }
@@ -124,12 +125,12 @@ impl Certificates {
     }
 
     fn allowed(&self) -> Option<CertificateNames> {
-        self.lane.replica().read(|view| view::certificate_names(view)).ok().flatten()
+        self.handles.local.read(|view| view::certificate_names(view)).ok().flatten()
     }
 
     /// Returns whether any are missing.
     fn warn_of_missing_names(&self, chain_pem: &str) -> bool {
-        let (node, has) = (self.lane.node(), names_in(chain_pem).unwrap_or_default());
+        let (node, has) = (self.handles.local.node(), names_in(chain_pem).unwrap_or_default());
         let mut missing = wanted(&node.name, &node.api_address, &self.vetting.naming.configured);
         missing.retain(|name| !has.contains(name));
         let why = format!(
@@ -145,12 +146,12 @@ impl Certificates {
 
     /// Told at the start: callers see no certificate of the cluster but the one that was kept.
     pub(crate) fn expect(&self, current_pem: Option<&str>) {
-        self.condition.certify(current_pem.is_some_and(|pem| holds(pem, self.lane.now())));
+        self.condition.certify(current_pem.is_some_and(|pem| holds(pem, self.handles.local.now())));
     }
 
     /// Whether this chain is not of the CA that issues now, as far as this node's state tells.
     fn is_of_another_authority(&self, chain_pem: Option<&str>) -> bool {
-        let current = self.lane.replica().read(|view| view::authority(view)).ok().flatten();
+        let current = self.handles.local.read(|view| view::authority(view)).ok().flatten();
         match (chain_pem, current) {
             (Some(chain), Some(current)) => !chain.ends_with(&current.certificate_pem),
             (None, _) | (_, None) => false,
@@ -162,7 +163,7 @@ impl Certificates {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(failed)?;
         let (spki, names) = (key.subject_public_key_info(), names.to_vec());
         let chain_pem = match self.messenger.leader()? {
-            Leader::Here => self.sign(self.lane.node_id(), &spki, &names).await?,
+            Leader::Here => self.sign(self.handles.local.node_id(), &spki, &names).await?,
             Leader::There(leader) => {
                 let message = Message::Certify { spki, names };
                 let reply = self.messenger.ask(leader, message, PATIENCE).await?;
@@ -181,9 +182,9 @@ impl Certificates {
         asked: &[String],
     ) -> Result<String, Error> {
         // A leader that lost its leadership unseen could sign for a node that was removed.
-        self.lane.replica().barrier(Instant::now() + RETRY).await?;
+        self.handles.replica.barrier(Instant::now() + RETRY).await?;
         let names = self.vetting.names_for(node, asked).await?;
-        let found = self.lane.replica().read(|view| {
+        let found = self.handles.local.read(|view| {
             let Some(authority) = view::authority(view)? else { return Ok(None) };
             let key = view::key(view, &Namespace::system(), &authority.key)?;
             let Some(key) = key else { return Ok(None) };
@@ -192,11 +193,17 @@ impl Certificates {
         })?;
         let missing = || Error::Internal("the cluster has no CA".into());
         let (authority, key, version) = found.ok_or_else(missing)?;
-        let bound = Bound::of(self.lane.lineage(), &key, version.version);
+        let bound = Bound::of(self.handles.local.lineage(), &key, version.version);
         let wrapped = version.wrapped.as_ref().ok_or_else(missing)?;
         let secret = self.unwrapper.unwrap(&bound, wrapped).await?;
-        authority::issue(&authority.certificate_pem, &secret, &names, spki, self.lane.now())
-            .map_err(|error| Error::Internal(error.to_string()))
+        authority::issue(
+            &authority.certificate_pem,
+            &secret,
+            &names,
+            spki,
+            self.handles.local.now(),
+        )
+        .map_err(|error| Error::Internal(error.to_string()))
     }
 }
 

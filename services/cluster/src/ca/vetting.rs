@@ -8,11 +8,12 @@ use std::time::Duration;
 use model::{BeginCertificateNames, CertificateNames, Member, SAFEGUARDS_FORMAT, view};
 use model_types::NodeId;
 use model_types::host::canonical;
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use tokio::time::{Instant, sleep, timeout};
 use transport::BoxFuture;
 
 use super::names::{self, is_allowed, is_host_of, wanted};
+use crate::handles::Handles;
 use crate::installation::Unattended;
 use crate::messenger::PATIENCE;
 use crate::roster::Roster;
@@ -36,7 +37,7 @@ pub struct Naming {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Vetting {
-    pub(crate) lane: Lane,
+    pub(crate) handles: Handles,
     pub(crate) roster: Arc<Roster>,
     pub(crate) unattended: Unattended,
     pub(crate) whereabouts: Whereabouts,
@@ -49,9 +50,9 @@ impl Vetting {
         node: NodeId,
         asked: &[String],
     ) -> Result<Vec<String>, Error> {
-        let members = self.lane.replica().read(|view| view::present_members(view))?;
+        let members = self.handles.local.read(|view| view::present_members(view))?;
         let member = members.iter().find(|member| member.node == node);
-        let member = member.ok_or_else(|| Error::NotFound(format!("node {node}")))?;
+        let member = member.ok_or_else(|| Error::NotFound(format!("node {node}").into()))?;
         let mut names = wanted(&member.name, &member.api_address, asked);
         let Some(allowed) = self.begun().await? else {
             let has = |other: &Member, name: &str| {
@@ -76,13 +77,14 @@ impl Vetting {
             return Ok(false);
         }
         // The leader has the key of the CA in any case.
-        if *node == self.lane.node_id() {
+        if *node == self.handles.local.node_id() {
             return Ok(true);
         }
         if is_host_of(host, peer_address) {
             // Its name may be new to the DNS. Without its host it would be ready, and refused by callers.
-            let not_yet =
-                || Error::WrongState(format!("node {node} is not reached at {peer_address}"));
+            let not_yet = || {
+                Error::WrongState(format!("node {node} is not reached at {peer_address}").into())
+            };
             return self
                 .whereabouts
                 .reaches(*node, peer_address)
@@ -103,10 +105,10 @@ impl Vetting {
 
     /// The names in the state, which a leader writes down if they are missing. `None` before format 4.
     pub(crate) async fn begun(&self) -> Result<Option<CertificateNames>, Error> {
-        let replica = self.lane.replica();
-        let cluster = replica.read(|view| view::cluster(view))?;
+        let replica = &self.handles.replica;
+        let format = self.handles.local.state_format()?;
         let written = replica.read(|view| view::certificate_names(view))?;
-        if written.is_some() || cluster.is_none_or(|cluster| cluster.format < SAFEGUARDS_FORMAT) {
+        if written.is_some() || format < SAFEGUARDS_FORMAT {
             return Ok(written);
         }
         let signed =
@@ -119,7 +121,7 @@ impl Vetting {
             }
         };
         let first = names::first(&given, &replica.read(|view| view::present_members(view))?);
-        self.lane.change_cluster(BeginCertificateNames(first), Instant::now() + PATIENCE).await?;
+        self.handles.system.commit(BeginCertificateNames(first), Instant::now() + PATIENCE).await?;
         Ok(replica.read(|view| view::certificate_names(view))?)
     }
 }

@@ -16,6 +16,7 @@ use super::greeting::greet;
 use super::stillborn::{is_lost, is_untouched};
 use super::unattended::Unattended;
 use crate::condition::Condition;
+use crate::handles::Handles;
 use crate::protocol::Stage;
 use crate::roster::{Peer, Roster};
 
@@ -29,7 +30,7 @@ const SHUT_OUT: &str = "this node was removed, and nobody lets it in again witho
 
 #[derive(Clone, Debug)]
 pub struct Outcasts {
-    lane: pipeline::Lane,
+    handles: Handles,
     unwrapper: Unwrapper,
     peers: Peers,
     roster: Arc<Roster>,
@@ -48,14 +49,14 @@ pub enum Outcast {
 
 impl Outcasts {
     pub(crate) fn new(
-        lane: pipeline::Lane,
+        handles: Handles,
         unwrapper: Unwrapper,
         peers: Peers,
         roster: Arc<Roster>,
         condition: Condition,
         unattended: Unattended,
     ) -> Self {
-        Self { lane, unwrapper, peers, roster, condition, unattended }
+        Self { handles, unwrapper, peers, roster, condition, unattended }
     }
 
     /// Ends when this node is sure that it is no member any more, and may join anew.
@@ -69,20 +70,24 @@ impl Outcasts {
     }
 
     async fn look(&self) -> Option<Outcast> {
-        let own =
-            self.lane.replica().read(|view| view::member(view, self.lane.node_id())).ok().flatten();
+        let own = self
+            .handles
+            .local
+            .read(|view| view::member(view, self.handles.local.node_id()))
+            .ok()
+            .flatten();
         let knows = own.is_some_and(|own| own.standing == Standing::Removed);
         // Whoever follows a leader is a member.
         if !knows
             && self.condition.can_serve()
-            && self.lane.replica().barrier(Instant::now() + ANSWERS).await.is_ok()
+            && self.handles.replica.barrier(Instant::now() + ANSWERS).await.is_ok()
         {
             self.condition.show_removed(None);
             return None;
         }
         let peers = self.roster.peers();
         let others: Vec<_> =
-            peers.into_iter().filter(|(node, _)| *node != self.lane.node_id()).collect();
+            peers.into_iter().filter(|(node, _)| *node != self.handles.local.node_id()).collect();
         let Some(installation) = self.unattended.installation() else {
             let disowned = knows || self.disowned_by(&others).await > others.len() / 2;
             self.condition.show_removed(disowned.then_some(REMOVED));
@@ -132,14 +137,14 @@ impl Outcasts {
     }
 
     async fn own_spki(&self) -> Option<Vec<u8>> {
-        let name = &self.lane.node().name;
+        let name = &self.handles.local.node().name;
         Some(self.unwrapper.slot().node_keys(name).await.ok()?.identity_spki)
     }
 
     /// `empty` are members at whose places a node answers that its volume never belonged to a cluster.
     fn came_to_nothing(&self, empty: &BTreeSet<NodeId>) -> Result<bool, Error> {
         let Some(expected) = self.unattended.expected_names() else { return Ok(false) };
-        let replica = self.lane.replica();
+        let replica = &self.handles.replica;
         let halves = replica.status().voters;
         Ok(replica.read(|view| is_untouched(view))? && is_lost(&halves, expected.len(), empty))
     }

@@ -10,11 +10,12 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use model::{Member, SetStanding, Standing, view};
 use model_types::{NodeId, TokenId};
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use tokio::time::Instant;
 use trust::{GrantStatement, Signature, Voucher};
 
 use super::unattended::Unattended;
+use crate::handles::Handles;
 use crate::members::{Loss, loses};
 use crate::messenger::Messenger;
 use crate::protocol::{Errand, Message, Phase, Reply, ScalingErrand};
@@ -26,7 +27,7 @@ const ANSWERS: Duration = Duration::from_secs(2);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Scaling {
-    pub(crate) lane: Lane,
+    pub(crate) handles: Handles,
     pub(crate) messenger: Messenger,
     pub(crate) surveyor: Surveyor,
     pub(crate) unattended: Unattended,
@@ -44,7 +45,7 @@ impl Scaling {
     pub(crate) async fn keep(self) {
         loop {
             tokio::time::sleep(LOOK).await;
-            if self.lane.is_leader()
+            if self.handles.local.is_leader()
                 && let Err(error) = self.remove_unexpected().await
             {
                 tracing::debug!(%error, "who is not expected any more is looked at again");
@@ -74,11 +75,11 @@ impl Scaling {
             }
             // Removal disconnects the member, and changing the voters may need its acknowledgement.
             if absence == Absence::Draining {
-                let removed = self.lane.replica().remove(node, Instant::now() + PATIENCE).await;
-                removed.map_err(|error| Error::WrongState(error.to_string()))?;
+                let removed = self.handles.replica.remove(node, Instant::now() + PATIENCE).await;
+                removed.map_err(|error| Error::WrongState(error.to_string().into()))?;
             }
             let change = SetStanding { node, standing: Standing::Removed };
-            self.lane.change_cluster(change, Instant::now() + PATIENCE).await?;
+            self.handles.system.commit(change, Instant::now() + PATIENCE).await?;
             tracing::info!(%node, name, "it is not expected any more: removed");
             // The others are judged by what is left.
             break;
@@ -89,10 +90,10 @@ impl Scaling {
     /// The members to remove, in order.
     async fn removable(&self) -> Result<Vec<(Absence, Member)>, Error> {
         let Some(expected) = self.unattended.expected_names() else { return Ok(Vec::new()) };
-        let members = self.lane.replica().read(|view| view::present_members(view))?;
+        let members = self.handles.local.read(|view| view::present_members(view))?;
         let (total, token) = (members.len(), self.unattended.token());
         let unexpected = members.into_iter().filter(|member| {
-            member.node != self.lane.node_id()
+            member.node != self.handles.local.node_id()
                 && !expected.contains(&member.name)
                 && came_by(token, &member.signatures)
         });
@@ -105,7 +106,7 @@ impl Scaling {
         let ask = || Errand::Scaling(ScalingErrand::Expected);
         let mut files: Vec<(NodeId, Vec<String>)> =
             self.messenger.errand_to_others(ask, FAN_OUT).await;
-        files.push((self.lane.node_id(), expected));
+        files.push((self.handles.local.node_id(), expected));
         // Kubernetes does not update the files of a terminating pod, so those do not count.
         files.retain(|(node, _)| leaving.iter().all(|(_, member)| member.node != *node));
         let remaining = total - leaving.len();

@@ -200,7 +200,7 @@ impl Installation {
         pinned: &Pinned,
         grant: &AdmissionGrant,
         statement: &GrantStatement,
-    ) -> [Change; 2] {
+    ) -> (CreateJoinToken, GrantJoins) {
         let shown = self.shown(pinned.lineage, &pinned.operators.digest());
         let token = CreateJoinToken {
             id: statement.token,
@@ -213,7 +213,7 @@ impl Installation {
             ttl: Span(statement.expires_at.0.saturating_sub(self.seams.now().0)),
         };
         let grant = GrantJoins { token: statement.token, grant: grant.clone() };
-        [token.into(), grant.into()]
+        (token, grant)
     }
 }
 
@@ -227,6 +227,7 @@ impl Charter {
     }
 
     pub(crate) fn admits(&self, installation: &Installation) -> [Change; 2] {
-        installation.admit_by(&self.pinned, &self.grant, &self.statement)
+        let (token, grant) = installation.admit_by(&self.pinned, &self.grant, &self.statement);
+        [token.into(), grant.into()]
     }
 }

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crypto::sign::{GRANT, OPERATORS};
 use model::{ClaimFirstToken, ReplaceFirstToken, RotateOperators, view};
 use model_types::{ClusterId, Lineage, NodeId};
-use pipeline::{Error, Lane, Minted, mint};
+use pipeline::{Error, Minted, mint};
 use tokio::time::Instant;
 use trust::{
     AdmissionGrant, KitStatement, Operators, OperatorsLink, OperatorsStatement, Pinned, Signature,
@@ -17,6 +17,7 @@ use zeroize::Zeroizing;
 
 use super::shared::Installation;
 use super::unattended::Unattended;
+use crate::handles::Handles;
 use crate::messenger::{Leader, Messenger};
 use crate::protocol::{ConditionErrand, Errand, TakeoverErrand};
 use crate::roster::Roster;
@@ -28,7 +29,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(Clone, Debug)]
 pub struct Takeover {
-    lane: Lane,
+    handles: Handles,
     roster: Arc<Roster>,
     messenger: Messenger,
     unattended: Unattended,
@@ -74,28 +75,29 @@ pub struct Signed {
 
 impl Takeover {
     pub(crate) fn new(
-        lane: Lane,
+        handles: Handles,
         roster: Arc<Roster>,
         messenger: Messenger,
         unattended: Unattended,
     ) -> Self {
-        Self { lane, roster, messenger, unattended }
+        Self { handles, roster, messenger, unattended }
     }
 
     /// `None` where a person founded the cluster.
     pub async fn stewardship(&self) -> Result<Option<Stewardship>, Error> {
         self.messenger.follow(Instant::now() + RETRY_LIMIT).await?;
-        if self.lane.replica().read(|view| view::founding(view))?.is_none() {
+        if self.handles.local.read(|view| view::founding(view))?.is_none() {
             return Ok(None);
         }
         let operators = self.roster.pinned().operators.clone();
-        let of_nobody =
-            |installation: &Installation| installation.made(self.lane.lineage(), &operators);
-        let members = self.lane.replica().read(|view| view::present_members(view))?;
+        let of_nobody = |installation: &Installation| {
+            installation.made(self.handles.local.lineage(), &operators)
+        };
+        let members = self.handles.local.read(|view| view::present_members(view))?;
         let mut missing = self.unattended.expected_names().unwrap_or_default();
         let request = || Errand::Condition(ConditionErrand::Settled);
         let settled = self.messenger.errand_to_others(request, FAN_OUT).await;
-        let serves = |node| node == self.lane.node_id() || settled.contains(&(node, true));
+        let serves = |node| node == self.handles.local.node_id() || settled.contains(&(node, true));
         missing.retain(|name| {
             !members.iter().any(|member| member.name == *name && serves(member.node))
         });
@@ -110,7 +112,7 @@ impl Takeover {
     /// The token with every duty, made anew: the one before is good no more. Refused once it was used.
     pub async fn first_token(&self) -> Result<Zeroizing<String>, Error> {
         across_elections(|| async {
-            let Minted { id, text, digest } = mint(self.lane.seams(), "sr", "")?;
+            let Minted { id, text, digest } = mint(self.handles.local.seams(), "sr", "")?;
             self.tell_leader(TakeoverErrand::FirstToken { id, digest }).await?;
             Ok(text)
         })
@@ -118,12 +120,12 @@ impl Takeover {
     }
 
     pub fn introduction(&self) -> Result<Introduction, Error> {
-        self.lane.replica().read(|view| {
+        self.handles.local.read(|view| {
             let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
             let mut members = view::present_members(view)?;
-            members.sort_by_key(|member| member.node != self.lane.node_id());
+            members.sort_by_key(|member| member.node != self.handles.local.node_id());
             Ok(Introduction {
-                node: self.lane.node_id(),
+                node: self.handles.local.node_id(),
                 cluster: cluster.id,
                 lineage: cluster.lineage,
                 ca: view::trusted_authorities(view)?.concat(),
@@ -135,7 +137,7 @@ impl Takeover {
     /// What has to be signed so that `after` are the operators. With `renew` the expected members are
     /// admitted without a person again, where that was over.
     pub async fn prepare(&self, after: Operators, renew: bool) -> Result<Unsigned, Error> {
-        after.check().map_err(|error| Error::Invalid(error.to_string()))?;
+        after.check().map_err(|error| Error::Invalid(error.to_string().into()))?;
         let none = || Error::WrongState("a person founded this cluster".into());
         let Stewardship { made, operators, admits, .. } =
             self.stewardship().await?.ok_or_else(none)?;
@@ -145,7 +147,7 @@ impl Takeover {
             let why = "that operator key is none of this cluster's operators";
             return Err(Error::Invalid(why.into()));
         }
-        let statement = self.lane.replica().read(|view| {
+        let statement = self.handles.local.read(|view| {
             let members = view::present_members(view)?.into_iter();
             let members = members
                 .map(|member| OperatorsStatement::vouch(Statement::VOUCHED, &member.statement));
@@ -154,7 +156,7 @@ impl Takeover {
                 .map(|kit| OperatorsStatement::vouch(KitStatement::VOUCHED, &kit.statement));
             let number = u32::try_from(view::operators_links(view)?.len()).unwrap_or(u32::MAX);
             Ok::<_, Error>(OperatorsStatement {
-                lineage: self.lane.lineage(),
+                lineage: self.handles.local.lineage(),
                 number: number.saturating_add(1),
                 before: operators,
                 after,
@@ -164,7 +166,8 @@ impl Takeover {
         let signs_grant = renew || (changes && admits);
         Ok(Unsigned {
             operators: changes.then(|| statement.to_bytes()),
-            grant: signs_grant.then(|| installation.statement(self.lane.lineage()).to_bytes()),
+            grant: signs_grant
+                .then(|| installation.statement(self.handles.local.lineage()).to_bytes()),
         })
     }
 
@@ -177,8 +180,8 @@ impl Takeover {
             None => None,
             Some(statement) => {
                 let read: OperatorsStatement = trust::decode(&statement)
-                    .map_err(|error| Error::Invalid(format!("the statement: {error}")))?;
-                let made = installation.operator(self.lane.lineage());
+                    .map_err(|error| Error::Invalid(format!("the statement: {error}").into()))?;
+                let made = installation.operator(self.handles.local.lineage());
                 let by_made = Signature {
                     by: made.public().0,
                     bytes: made.sign(OPERATORS, &statement).to_vec(),
@@ -219,19 +222,19 @@ impl Takeover {
         let until = Instant::now() + PATIENCE;
         match errand {
             TakeoverErrand::FirstToken { id, digest } => {
-                self.lane.change_cluster(ReplaceFirstToken { id, digest }, until).await?;
+                self.handles.system.commit(ReplaceFirstToken { id, digest }, until).await?;
             }
             TakeoverErrand::TakeOver { link, grant } => {
-                self.lane.replica().barrier(until).await?;
+                self.handles.replica.barrier(until).await?;
                 let mut pinned = self.roster.pinned().as_ref().clone();
-                let applied = self.lane.replica().read(|view| view::operators_links(view))?;
+                let applied = self.handles.local.read(|view| view::operators_links(view))?;
                 if let Some(link) = link.filter(|link| applied.last() != Some(link)) {
                     let Pinned { lineage, number, operators, .. } = &pinned;
                     trust::verify_link(*lineage, *number, operators, &link)
-                        .map_err(|refused| Error::Invalid(refused.to_string()))?;
+                        .map_err(|refused| Error::Invalid(refused.to_string().into()))?;
                     (pinned, _) = pinned.after(std::slice::from_ref(&link));
                     let change = RotateOperators { link };
-                    self.lane.change_cluster(change, until).await?;
+                    self.handles.system.commit(change, until).await?;
                     tracing::info!("operators took over from the key that was made on the spot");
                 }
                 if let Some(grant) = grant {
@@ -254,26 +257,26 @@ impl Takeover {
             .ok_or_else(|| Error::Internal("no [bootstrap] here".into()))?;
         let statement = pinned
             .verify_grant(grant)
-            .map_err(|refused| Error::Invalid(format!("the grant: {refused}")))?;
+            .map_err(|refused| Error::Invalid(format!("the grant: {refused}").into()))?;
         if statement != installation.statement(pinned.lineage) {
             return Err(Error::Invalid(
                 "the grant has other bounds than the installation's".into(),
             ));
         }
         self.unattended.end_grant(until).await?;
-        for change in installation.admit_by(pinned, grant, &statement) {
-            self.lane.change_cluster(change, until).await?;
-        }
+        let (token, grant) = installation.admit_by(pinned, grant, &statement);
+        self.handles.system.commit(token, until).await?;
+        self.handles.system.commit(grant, until).await?;
         Ok(())
     }
 
     /// Marks the first token as used when somebody uses it: it is handed out no more.
     pub(crate) async fn claim_first_token(self) {
         loop {
-            self.lane.first_token_used().await;
+            self.handles.system.first_token_used().await;
             let until = Instant::now() + PATIENCE;
             // Its next use tries again.
-            if let Err(error) = self.lane.change_cluster(ClaimFirstToken, until).await {
+            if let Err(error) = self.handles.system.commit(ClaimFirstToken, until).await {
                 tracing::debug!(%error, "the first token is not marked as used yet");
             }
         }

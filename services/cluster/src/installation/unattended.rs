@@ -6,13 +6,14 @@ use std::time::Duration;
 use crypto::installation::UNTIL_REVOKED_MS;
 use model::{Member, Reject, RevokeJoinToken, Standing, view};
 use model_types::{Lineage, Time, TokenId};
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use transport::Peers;
 use trust::{GrantStatement, Statement};
 
 use super::shared::{Installation, installation_token};
+use crate::handles::Handles;
 use crate::roster::Roster;
 
 /// For one node to answer at the address that is configured for it.
@@ -20,7 +21,7 @@ const DIAL: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Debug)]
 pub struct Unattended {
-    lane: Lane,
+    handles: Handles,
     peers: Peers,
     roster: Arc<Roster>,
     installation: Arc<OnceLock<Arc<Installation>>>,
@@ -45,8 +46,8 @@ pub struct Granted {
 }
 
 impl Unattended {
-    pub(crate) fn new(lane: Lane, peers: Peers, roster: Arc<Roster>) -> Self {
-        Self { lane, peers, roster, installation: Arc::default() }
+    pub(crate) fn new(handles: Handles, peers: Peers, roster: Arc<Roster>) -> Self {
+        Self { handles, peers, roster, installation: Arc::default() }
     }
 
     /// Told once, at the start of a node that is configured for it.
@@ -60,7 +61,7 @@ impl Unattended {
 
     /// The id of the installation's join token, whether there is one or not.
     pub(crate) fn token(&self) -> TokenId {
-        installation_token(self.lane.lineage())
+        installation_token(self.handles.local.lineage())
     }
 
     /// The names of the expected members, or none where no installation is configured.
@@ -69,17 +70,17 @@ impl Unattended {
     }
 
     pub(crate) fn lineage(&self) -> Lineage {
-        self.lane.lineage()
+        self.handles.local.lineage()
     }
 
     /// The identity key that the other members know this node by.
     pub(crate) fn own_identity(&self) -> Option<Vec<u8>> {
-        Some(self.roster.peer(self.lane.node_id())?.statement.identity)
+        Some(self.roster.peer(self.handles.local.node_id())?.statement.identity)
     }
 
     /// Whether the node of this identity key was a member and is none any more.
     pub(crate) fn was_removed(&self, identity: &[u8]) -> Result<bool, Error> {
-        let members = self.lane.replica().read(|view| view::members(view))?;
+        let members = self.handles.local.read(|view| view::members(view))?;
         let of_it = |member: &&Member| {
             trust::decode::<Statement>(&member.statement)
                 .is_ok_and(|statement| statement.identity == identity)
@@ -94,8 +95,8 @@ impl Unattended {
         let Some(installation) = self.installation() else { return Ok(None) };
         let id = self.token();
         let pinned = self.roster.pinned();
-        self.lane.replica().read(|view| {
-            let now = self.lane.now().max(view::now(view)?);
+        self.handles.local.read(|view| {
+            let now = self.handles.local.now().max(view::now(view)?);
             let token = view::join_token(view, id)?.filter(|token| token.expires_at > now);
             let Some((token, grant)) = token.zip(view::grant(view, id)?) else { return Ok(None) };
             // Other operators took over, and signed nothing yet.
@@ -143,7 +144,7 @@ impl Unattended {
             .installation()
             .is_some_and(|installation| installation.made(pinned.lineage, &pinned.operators));
         let admits = self.admits()?.is_some();
-        self.lane.replica().read(|view| {
+        self.handles.local.read(|view| {
             let founding = view::founding(view)?;
             let token = view::join_token(view, id)?.filter(|_| admits);
             if founding.is_none() && token.is_none() {
@@ -166,10 +167,10 @@ impl Unattended {
     /// From here on nobody is admitted without a person.
     pub(crate) async fn end_grant(&self, until: Instant) -> Result<bool, Error> {
         let id = self.token();
-        if self.lane.replica().read(|view| view::join_token(view, id))?.is_none() {
+        if self.handles.local.read(|view| view::join_token(view, id))?.is_none() {
             return Ok(false);
         }
-        match self.lane.tell_cluster(RevokeJoinToken { id }, until).await? {
+        match self.handles.system.propose(RevokeJoinToken { id }, until).await? {
             Ok(()) => Ok(true),
             Err(Reject::NotFound(_)) => Ok(false),
             Err(reject) => Err(reject.into()),

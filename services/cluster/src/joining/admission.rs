@@ -7,17 +7,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use model::{
-    AdmitGranted, Application, ApplyToJoin, Asks, Change, ENROLMENT_FORMAT, Join, JoinStatus,
-    KekEpoch, Member, Reject, RequestJoin, Standing, view,
+    AdmitGranted, Application, ApplyToJoin, ENROLMENT_FORMAT, Join, JoinStatus, KekEpoch, Member,
+    Reject, RequestJoin, Standing, view,
 };
 use model_types::{NodeId, NodeName};
-use pipeline::{Error, Lane};
+use pipeline::{Error, SystemChange};
 use tokio::time::Instant;
 use trust::{AdmissionGrant, Signature, Statement, Voucher};
 
 use super::challenge::{Asker, Challenges};
 use super::places::Places;
 use super::ticket::Ticket;
+use crate::handles::Handles;
 use crate::installation::Unattended;
 use crate::protocol::{Admission, Apply, Ask, JoinAnswer, JoinRequest, Proof, Vouched};
 use crate::roster::Roster;
@@ -26,7 +27,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Admissions {
-    pub(crate) lane: Lane,
+    pub(crate) handles: Handles,
     pub(crate) roster: Arc<Roster>,
     pub(crate) unattended: Unattended,
     pub(crate) challenges: Challenges,
@@ -121,7 +122,7 @@ impl Admissions {
         let ticket = Ticket::parse(&ask.token).ok_or(Error::Forbidden)?;
         let digest = crypto::sha256(ask.token.as_bytes());
         let until = Instant::now() + PATIENCE;
-        self.lane.replica().barrier(until).await?;
+        self.handles.replica.barrier(until).await?;
         let known = self.known(&ticket, &digest, ask)?;
         // Under the installation's grant a place is given to who answers at the place's own address.
         let unattended = ticket.id == self.unattended.token();
@@ -157,7 +158,7 @@ impl Admissions {
             self.places.may_go(replaced).await?;
         }
         let asker = Asker {
-            lineage: self.lane.lineage(),
+            lineage: self.handles.local.lineage(),
             name: &ask.name,
             enrolment: &ask.enrolment,
             identity: &ask.identity,
@@ -185,13 +186,13 @@ impl Admissions {
             peer_address: ask.peer_address.clone(),
             zone: ask.zone.clone(),
             replaces,
-            proved_to: self.lane.node_id(),
+            proved_to: self.handles.local.node_id(),
         });
         self.asked(change, known.grant, until).await
     }
 
     fn known(&self, ticket: &Ticket, digest: &[u8; 32], ask: &Ask) -> Result<Known, Error> {
-        self.lane.replica().read(|view| {
+        self.handles.local.read(|view| {
             let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
             let removed: Vec<NodeId> = view::members(view)?
                 .into_iter()
@@ -258,9 +259,9 @@ impl Admissions {
         until: Instant,
     ) -> Result<JoinAnswer, Error>
     where
-        C: Asks<Receipt = Join> + Into<Change> + Clone,
+        C: SystemChange<Receipt = Join>,
     {
-        let join = self.lane.change_cluster(change, until).await?;
+        let join = self.handles.system.commit(change, until).await?;
         match join.status {
             JoinStatus::AwaitingApproval => Ok(awaits(join, grant)),
             JoinStatus::Approved => self.admission(join.node),
@@ -280,11 +281,14 @@ impl Admissions {
         if same_slot || asked.replaces() {
             return Ok(Some(namesake.node));
         }
-        Err(Error::AlreadyExists(format!(
-            "the node {} is member {} with another slot, whose place is taken with `--replace` \
+        Err(Error::AlreadyExists(
+            format!(
+                "the node {} is member {} with another slot, whose place is taken with `--replace` \
              only: it",
-            ask.name, namesake.node
-        )))
+                ask.name, namesake.node
+            )
+            .into(),
+        ))
     }
 
     async fn awaiting(
@@ -306,32 +310,32 @@ impl Admissions {
             .roster
             .pinned()
             .verify_grant(grant)
-            .map_err(|refused| Error::Invalid(format!("the grant: {refused}")))?
+            .map_err(|refused| Error::Invalid(format!("the grant: {refused}").into()))?
             .key;
         let voucher = Voucher { grant: grant.clone(), signature: signature.clone() };
         let signatures = vec![Signature { by, bytes: trust::encode(&voucher) }];
         self.roster
             .pinned()
             .verify_member(node, &statement, &signatures)
-            .map_err(|refused| Error::Invalid(refused.to_string()))?;
-        self.lane.change_cluster(AdmitGranted { node, statement, signatures }, until).await?;
+            .map_err(|refused| Error::Invalid(refused.to_string().into()))?;
+        self.handles.system.commit(AdmitGranted { node, statement, signatures }, until).await?;
         self.admission(node)
     }
 
     /// Whoever took a KEK has run: it may have voted and acknowledged entries, and would come back
     /// under its id with an empty log.
     fn has_run(&self, node: NodeId) -> Result<bool, Error> {
-        let votes = self.lane.replica().status().voters.iter().any(|half| half.contains(&node));
+        let votes = self.handles.replica.status().voters.iter().any(|half| half.contains(&node));
         let took = |epoch: &KekEpoch| epoch.acknowledged.contains(&node);
         let present = |member: &Member| member.standing != Standing::Removed;
-        self.lane.replica().read(|view| {
+        self.handles.local.read(|view| {
             let present = view::member(view, node)?.as_ref().is_some_and(present);
             Ok(present && (votes || view::epochs(view)?.iter().any(took)))
         })
     }
 
     fn admission(&self, node: NodeId) -> Result<JoinAnswer, Error> {
-        self.lane.replica().read(|view| {
+        self.handles.local.read(|view| {
             let cluster = view::cluster(view)?.ok_or(Error::NotLeader { leader: None })?;
             let members = view::present_members(view)?;
             if !members.iter().any(|member| member.node == node) {
@@ -357,5 +361,7 @@ fn awaits(join: Join, grant: Option<AdmissionGrant>) -> JoinAnswer {
 
 /// Operators read both when they approve. The configuration of a node has the same rule.
 fn check_name(what: &str, name: &str) -> Result<(), Error> {
-    NodeName::new(name).map(drop).map_err(|why| Error::Invalid(format!("a node's {what} {why}")))
+    NodeName::new(name)
+        .map(drop)
+        .map_err(|why| Error::Invalid(format!("a node's {what} {why}").into()))
 }

@@ -4,31 +4,33 @@ use std::sync::Arc;
 
 use model::{ApproveJoin, Enrolment, Join, Member, view};
 use model_types::NodeId;
-use pipeline::{ChangeCluster, Changed, Error, Invocation, Lane, ReadCluster, Seen};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, ReadCluster, Seen};
 use trust::signature::MEMBER;
 
 use super::places::Places;
+use crate::handles::Handles;
 use crate::roster::Roster;
 use crate::unsigned::unsigned;
 
 #[derive(Clone, Debug)]
 pub struct Approvals {
-    lane: Lane,
+    handles: Handles,
     roster: Arc<Roster>,
     places: Places,
 }
 
 impl Approvals {
-    pub(crate) fn new(lane: Lane, roster: Arc<Roster>, places: Places) -> Self {
-        Self { lane, roster, places }
+    pub(crate) fn new(handles: Handles, roster: Arc<Roster>, places: Places) -> Self {
+        Self { handles, roster, places }
     }
 
     pub async fn list(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
     ) -> Result<Seen<Vec<(Join, Option<Enrolment>)>>, Error> {
-        self.lane
-            .look::<ReadCluster, _>(invocation, |view| {
+        self.handles
+            .requests
+            .read::<ReadCluster, _>(invocation, |view| {
                 let joins = view::joins(view)?.into_iter();
                 let with = |join: Join| {
                     let enrolment = view::enrolment(view, join.node)?;
@@ -43,16 +45,17 @@ impl Approvals {
     /// one after another. They are verified before anything is proposed, and by every node after it.
     pub async fn approve(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         node: NodeId,
         statement: Vec<u8>,
         signatures: &[u8],
     ) -> Result<Changed<Member>, Error> {
         let (permit, _) = self
-            .lane
-            .facts::<ChangeCluster, _>(invocation, |view| {
+            .handles
+            .requests
+            .decide::<ChangeCluster, _>(invocation, |view| {
                 view::join(view, node)?
-                    .ok_or_else(|| Error::NotFound(format!("the join of node {node}")))
+                    .ok_or_else(|| Error::NotFound(format!("the join of node {node}").into()))
             })
             .await?;
         let signatures =
@@ -65,6 +68,6 @@ impl Approvals {
             self.places.may_go(replaced).await?;
         }
         let change = ApproveJoin { node, statement, signatures };
-        self.lane.commit(invocation, permit, change).await
+        self.handles.requests.commit(invocation, permit, change).await
     }
 }

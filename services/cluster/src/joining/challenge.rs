@@ -12,11 +12,12 @@ use std::time::Duration;
 use crypto::{Sealed, SecretBytes};
 use hsm::{HsmError, KekId, Slot};
 use model_types::Lineage;
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use serde::Serialize;
 use tokio::time::Instant;
 use wrapping::unserved;
 
+use crate::handles::Handles;
 use crate::lock::lock;
 use crate::protocol::Challenge;
 use crate::roster::Roster;
@@ -39,7 +40,7 @@ pub(crate) struct Asker<'a> {
 /// The challenges that this node made as leader. Clones remember the same.
 #[derive(Clone, Debug)]
 pub(crate) struct Challenges {
-    lane: Lane,
+    handles: Handles,
     slot: Slot,
     roster: Arc<Roster>,
     open: Arc<Mutex<Open>>,
@@ -57,16 +58,16 @@ struct Made {
 }
 
 impl Challenges {
-    pub(crate) fn new(lane: Lane, slot: Slot, roster: Arc<Roster>) -> Self {
-        Self { lane, slot, roster, open: Arc::default() }
+    pub(crate) fn new(handles: Handles, slot: Slot, roster: Arc<Roster>) -> Self {
+        Self { handles, slot, roster, open: Arc::default() }
     }
 
     pub(crate) async fn make(&self, asker: &Asker<'_>) -> Result<Challenge, Error> {
         // Before the slot works for it, and when it is made.
         drop(self.room()?);
-        let own = self.roster.peer(self.lane.node_id());
+        let own = self.roster.peer(self.handles.local.node_id());
         let own = own.ok_or(Error::NotLeader { leader: None })?.statement.enrolment;
-        let id = self.lane.seams().id()?;
+        let id = self.handles.local.seams().id()?;
         let recipients = vec![asker.enrolment.to_vec(), own];
         let made = self.slot.make_epoch(KekId(id), recipients).await.map_err(unserved)?;
         let [share, own]: [Vec<u8>; 2] = made.shares.try_into().map_err(|_| {

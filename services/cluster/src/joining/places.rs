@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use model::{Standing, view};
 use model_types::NodeId;
-use pipeline::{Error, Lane};
+use pipeline::Error;
 
+use crate::handles::Handles;
 use crate::members::loses;
 use crate::messenger::Messenger;
 use crate::protocol::Message;
@@ -19,7 +20,7 @@ const ANSWERS: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug)]
 pub(crate) struct Places {
-    pub(crate) lane: Lane,
+    pub(crate) handles: Handles,
     pub(crate) messenger: Messenger,
     pub(crate) surveyor: Surveyor,
 }
@@ -27,23 +28,23 @@ pub(crate) struct Places {
 impl Places {
     /// Whether a member's place may be taken: it is silent, and nothing gets worse without it.
     pub(crate) async fn may_go(&self, node: NodeId) -> Result<(), Error> {
-        let answers = node == self.lane.node_id()
+        let answers = node == self.handles.local.node_id()
             || self.messenger.call(node, &Message::Clock, ANSWERS).await.is_ok();
         if answers {
-            return Err(Error::WrongState(format!(
-                "node {node} answers still: stop it first, then take its place"
-            )));
+            return Err(Error::WrongState(
+                format!("node {node} answers still: stop it first, then take its place").into(),
+            ));
         }
         let survey = self.surveyor.survey().await?;
         match loses(&survey.halves, node) {
-            Some(why) => Err(Error::WrongState(format!("node {node} is needed: {why}"))),
+            Some(why) => Err(Error::WrongState(format!("node {node} is needed: {why}").into())),
             None => Ok(()),
         }
     }
 
     /// The member that goes when this node comes, if it is there still.
     pub(crate) fn replaced_by(&self, node: NodeId) -> Result<Option<NodeId>, Error> {
-        self.lane.replica().read(|view| {
+        self.handles.local.read(|view| {
             let enrolment = view::enrolment(view, node)?;
             let Some(replaced) = enrolment.and_then(|enrolment| enrolment.replaces) else {
                 return Ok(None);

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use model::{Member, view};
 use model_types::NodeId;
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use transport::{Caller, Refusal};
 use trust::{OperatorsLink, Statement};
 
 use super::admission::Admissions;
 use super::verifier::{Brought, Verifier};
+use crate::handles::Handles;
 use crate::installation::{Unattended, greeted};
 use crate::messenger::{Leader, Messenger, PATIENCE};
 use crate::protocol::{JoinAnswer, JoinRequest, Message, Reply, SignedDelegation, unexpected};
@@ -21,7 +22,7 @@ const BROUGHT_MAX: usize = 128;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Reception {
-    pub(crate) lane: Lane,
+    pub(crate) handles: Handles,
     pub(crate) roster: Arc<Roster>,
     pub(crate) messenger: Messenger,
     pub(crate) admissions: Admissions,
@@ -65,7 +66,7 @@ impl Reception {
     }
 
     fn presence(&self) -> JoinAnswer {
-        match self.lane.replica().read(|view| view::member(view, self.lane.node_id())) {
+        match self.handles.local.read(|view| view::member(view, self.handles.local.node_id())) {
             Ok(Some(member)) => JoinAnswer::Presence {
                 operators: self.roster.pinned().operators.clone(),
                 member: Box::new(Member {
@@ -81,14 +82,14 @@ impl Reception {
     }
 
     fn operators_links(&self) -> JoinAnswer {
-        match self.lane.replica().read(|view| view::operators_links(view)) {
+        match self.handles.local.read(|view| view::operators_links(view)) {
             Ok(links) => JoinAnswer::Operators { links },
             Err(broken) => JoinAnswer::Unavailable(broken.to_string()),
         }
     }
 
     fn format(&self) -> JoinAnswer {
-        match self.lane.replica().read(|view| view::cluster(view)) {
+        match self.handles.local.read(|view| view::cluster(view)) {
             Ok(Some(cluster)) => JoinAnswer::Format { current: cluster.format },
             Ok(None) => JoinAnswer::Unavailable("this node does not know the cluster yet".into()),
             Err(broken) => JoinAnswer::Unavailable(broken.to_string()),
@@ -96,7 +97,8 @@ impl Reception {
     }
 
     fn exchange_delegates(&self, theirs: Option<&SignedDelegation>) -> JoinAnswer {
-        let believed = theirs.map_or(Ok(()), |it| self.roster.believe(it, self.lane.now()));
+        let believed =
+            theirs.map_or(Ok(()), |it| self.roster.believe(it, self.handles.local.now()));
         match believed {
             Ok(()) => JoinAnswer::Delegate(self.roster.delegates().signed().map(Box::new)),
             Err(why) => JoinAnswer::Refused(why.to_string()),

@@ -6,12 +6,13 @@ use crypto::sign::GRANT;
 use model::{CreateJoinToken, GrantJoins, JoinToken, RevokeJoinToken, view};
 use model_types::limits::JOIN_TOKEN_USES_MAX;
 use model_types::{MemberRole, Span, TokenId};
-use pipeline::{ChangeCluster, Changed, Error, Invocation, Lane, Minted, ReadCluster, Seen, mint};
+use pipeline::{ChangeCluster, Changed, Error, Invocation, Minted, ReadCluster, Seen, mint};
 use serde::{Deserialize, Serialize};
 use trust::AdmissionGrant;
 use zeroize::Zeroizing;
 
 use super::ticket::token_tail;
+use crate::handles::Handles;
 use crate::roster::Roster;
 use crate::unsigned::unsigned;
 
@@ -19,7 +20,7 @@ const TTL_MAX: Span = Span::from_hours(24 * 7);
 
 #[derive(Clone, Debug)]
 pub struct JoinTokens {
-    lane: Lane,
+    handles: Handles,
     roster: Arc<Roster>,
 }
 
@@ -35,37 +36,40 @@ pub struct NewJoinToken {
 }
 
 impl JoinTokens {
-    pub(crate) fn new(lane: Lane, roster: Arc<Roster>) -> Self {
-        Self { lane, roster }
+    pub(crate) fn new(handles: Handles, roster: Arc<Roster>) -> Self {
+        Self { handles, roster }
     }
 
     /// A token with which a node may ask to join: `sj.<id>.<secret>.<lineage>.<operators>`.
     pub async fn create(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         new: NewJoinToken,
     ) -> Result<Changed<(JoinToken, Zeroizing<String>)>, Error> {
-        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         if new.uses == 0 || new.uses > JOIN_TOKEN_USES_MAX {
-            return Err(Error::Invalid(format!("`uses` must be from 1 to {JOIN_TOKEN_USES_MAX}")));
+            return Err(Error::Invalid(
+                format!("`uses` must be from 1 to {JOIN_TOKEN_USES_MAX}").into(),
+            ));
         }
         if new.ttl == Span(0) || new.ttl > TTL_MAX {
             return Err(Error::Invalid("`ttl` must be at most 168h, and not nothing".into()));
         }
         let Minted { id, text, digest } =
-            mint(self.lane.seams(), "sj", &token_tail(&self.roster.pinned()))?;
+            mint(self.handles.local.seams(), "sj", &token_tail(&self.roster.pinned()))?;
         let NewJoinToken { name, name_pattern, zone, role, uses, ttl } = new;
         let new = CreateJoinToken { id, digest, name, name_pattern, zone, role, uses, ttl };
-        let made = self.lane.commit(invocation, permit, new).await?;
+        let made = self.handles.requests.commit(invocation, permit, new).await?;
         Ok(made.map(|token| (token, text)))
     }
 
     pub async fn list(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
     ) -> Result<Seen<Vec<(JoinToken, bool)>>, Error> {
-        self.lane
-            .look::<ReadCluster, _>(invocation, |view| {
+        self.handles
+            .requests
+            .read::<ReadCluster, _>(invocation, |view| {
                 let tokens = view::join_tokens(view)?.into_iter();
                 let granted = |token: JoinToken| {
                     let granted = view::grant(view, token.id)?.is_some();
@@ -80,12 +84,12 @@ impl JoinTokens {
     /// over the grant's statement, 64 bytes each, one after another.
     pub async fn grant(
         &self,
-        invocation: &Invocation,
+        invocation: &mut Invocation,
         token: TokenId,
         statement: Vec<u8>,
         signatures: &[u8],
     ) -> Result<Changed<()>, Error> {
-        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
         let pinned = self.roster.pinned();
         let signatures = trust::attribute(&pinned.operators.keys, GRANT, &statement, signatures);
         let grant = AdmissionGrant { statement, signatures };
@@ -93,12 +97,16 @@ impl JoinTokens {
             tracing::warn!(%token, %refused, "a grant is not signed as it must be");
             return Err(unsigned(&refused));
         }
-        self.lane.commit(invocation, permit, GrantJoins { token, grant }).await
+        self.handles.requests.commit(invocation, permit, GrantJoins { token, grant }).await
     }
 
     /// From here on nobody asks with it, and nobody is admitted by its grant.
-    pub async fn revoke(&self, invocation: &Invocation, id: TokenId) -> Result<Changed<()>, Error> {
-        let permit = self.lane.admit::<ChangeCluster>(invocation).await?;
-        self.lane.commit(invocation, permit, RevokeJoinToken { id }).await
+    pub async fn revoke(
+        &self,
+        invocation: &mut Invocation,
+        id: TokenId,
+    ) -> Result<Changed<()>, Error> {
+        let permit = self.handles.requests.authorize::<ChangeCluster>(invocation).await?;
+        self.handles.requests.commit(invocation, permit, RevokeJoinToken { id }).await
     }
 }

@@ -11,7 +11,7 @@ use super::renewal::{Renewal, next_keys};
 /// stay on the list.
 pub(crate) async fn rotate(renewal: &Renewal, node: NodeId, until: Instant) -> Result<(), Error> {
     let rate = renewal.pace.rate()?;
-    let (exposure, keys, epoch) = renewal.lane.replica().read(|view| {
+    let (exposure, keys, epoch) = renewal.handles.local.read(|view| {
         let exposures = view::exposures(view)?;
         let exposure = exposures.into_iter().find(|exposure| exposure.node == node);
         let after = exposure.as_ref().and_then(|exposure| exposure.rotation.upto);

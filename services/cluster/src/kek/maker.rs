@@ -4,24 +4,25 @@ use std::collections::BTreeMap;
 
 use model::{KekEpoch, NewEpoch, ProposeEpoch, ProposeEscrowedEpoch};
 use model_types::{Epoch, KekId, KitId, NodeId};
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use tokio::time::Instant;
 use wrapping::{Unwrapper, unserved};
 
 use super::facts::Facts;
+use crate::handles::Handles;
 
 /// The KEK wrapped to each recovery kit.
 pub(crate) type Escrow = BTreeMap<KitId, Vec<u8>>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Maker {
-    lane: Lane,
+    handles: Handles,
     unwrapper: Unwrapper,
 }
 
 impl Maker {
-    pub(crate) fn new(lane: Lane, unwrapper: Unwrapper) -> Self {
-        Self { lane, unwrapper }
+    pub(crate) fn new(handles: Handles, unwrapper: Unwrapper) -> Self {
+        Self { handles, unwrapper }
     }
 
     /// Makes a KEK, wraps it to every member and every recovery kit that is believed, and answers what
@@ -30,7 +31,7 @@ impl Maker {
     pub(crate) async fn make(&self, facts: &Facts) -> Result<(NewEpoch, Escrow), Error> {
         let (nodes, mut keys): (Vec<NodeId>, Vec<Vec<u8>>) = facts.recipients().into_iter().unzip();
         keys.extend(facts.believed_kits.values().map(|kit| kit.public.clone()));
-        let (expected, kek) = (keys.len(), KekId(self.lane.seams().id()?));
+        let (expected, kek) = (keys.len(), KekId(self.handles.local.seams().id()?));
         let made =
             self.unwrapper.slot().make_epoch(hsm::KekId(kek.0), keys).await.map_err(unserved)?;
         if made.shares.len() != expected {
@@ -42,7 +43,7 @@ impl Maker {
             kek,
             shares: nodes.into_iter().zip(shares.by_ref()).collect(),
             canary: made.canary,
-            made_by: self.lane.node_id(),
+            made_by: self.handles.local.node_id(),
         };
         let escrow: BTreeMap<_, _> = facts.believed_kits.keys().copied().zip(shares).collect();
         Ok((epoch, escrow))
@@ -51,9 +52,9 @@ impl Maker {
     pub(crate) async fn propose(&self, facts: &Facts, until: Instant) -> Result<KekEpoch, Error> {
         let (epoch, escrow) = self.make(facts).await?;
         let epoch = if escrow.is_empty() {
-            self.lane.change_cluster(ProposeEpoch(epoch), until).await?
+            self.handles.system.commit(ProposeEpoch(epoch), until).await?
         } else {
-            self.lane.change_cluster(ProposeEscrowedEpoch { epoch, escrow }, until).await?
+            self.handles.system.commit(ProposeEscrowedEpoch { epoch, escrow }, until).await?
         };
         let (members, kits) = (facts.recipients().len(), facts.believed_kits.len());
         tracing::info!(epoch = epoch.epoch.0, members, kits, "a new KEK is distributed");

@@ -9,7 +9,7 @@ use model::{
     view,
 };
 use model_types::{Epoch, KekId, KitId, Time};
-use pipeline::{Error, Lane, NodeInfo};
+use pipeline::{Error, NodeInfo};
 use tokio::time::Instant;
 use wrapping::Unwrapper;
 
@@ -18,6 +18,7 @@ use super::damaged::Damaged;
 use super::facts::{Facts, Raft, Under};
 use super::{believed, outgoing};
 use crate::formats::Formats;
+use crate::handles::Handles;
 use crate::lock::lock;
 use crate::roster::Roster;
 
@@ -27,7 +28,7 @@ pub(crate) struct Observer(Arc<Inner>);
 
 #[derive(Debug)]
 struct Inner {
-    lane: Lane,
+    handles: Handles,
     unwrapper: Unwrapper,
     roster: Arc<Roster>,
     formats: Formats,
@@ -57,20 +58,20 @@ struct Found {
 
 impl Observer {
     pub(crate) fn new(
-        lane: Lane,
+        handles: Handles,
         unwrapper: Unwrapper,
         roster: Arc<Roster>,
         formats: Formats,
         damaged: Damaged,
     ) -> Self {
         let (held, canary, kits) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Self(Arc::new(Inner { lane, unwrapper, roster, formats, damaged, held, canary, kits }))
+        Self(Arc::new(Inner { handles, unwrapper, roster, formats, damaged, held, canary, kits }))
     }
 
     /// `None` while there is no cluster in the state.
     pub(crate) async fn gather(&self) -> Result<Option<Facts>, Error> {
         let Some(found) = self.0.find()? else { return Ok(None) };
-        let Inner { lane, unwrapper, roster, .. } = &*self.0;
+        let Inner { handles, unwrapper, roster, .. } = &*self.0;
         let slot_healthy = unwrapper.is_healthy();
         let held = self.0.held(&found.epochs, slot_healthy).await;
         let pinned = roster.pinned();
@@ -82,7 +83,7 @@ impl Observer {
             .collect();
         let alone = roster.peers().len() == 1;
         let is_confirmed = alone || roster.locations().is_own_confirmed();
-        let status = lane.replica().status();
+        let status = handles.replica.status();
         let raft = Raft {
             voters: status.voters.iter().flatten().copied().collect(),
             learners: status.learners,
@@ -91,14 +92,14 @@ impl Observer {
             committed: status.commit_index,
         };
         let facts = Facts {
-            me: lane.node_id(),
-            leads: lane.is_leader(),
+            me: handles.local.node_id(),
+            leads: handles.local.is_leader(),
             slot_healthy,
             cluster: found.cluster,
             epochs: found.epochs,
             under: found.under,
             moved: is_confirmed
-                && found.members.iter().any(|member| is_elsewhere(lane.node(), member)),
+                && found.members.iter().any(|member| is_elsewhere(handles.local.node(), member)),
             members: found.members,
             statements,
             held,
@@ -140,7 +141,7 @@ impl Inner {
     /// What the state says, `None` while there is no cluster in it.
     fn find(&self) -> Result<Option<Found>, Error> {
         let damaged = self.damaged.all();
-        self.lane.replica().read(|view| {
+        self.handles.local.read(|view| {
             let Some(cluster) = view::cluster(view)? else { return Ok(None) };
             let epochs = view::epochs(view)?;
             let mut under = BTreeMap::new();

@@ -5,9 +5,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use model::view;
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use tokio::time::Instant;
 
+use crate::handles::Handles;
 use crate::lock::lock;
 
 /// Blobs moved by one command. Applying it keeps others waiting for some milliseconds.
@@ -18,19 +19,19 @@ const BATCHES_PER_SECOND: usize = 10;
 /// Clones share the limit.
 #[derive(Clone, Debug)]
 pub(crate) struct Pace {
-    lane: Lane,
+    handles: Handles,
     /// When the next blobs may be wrapped.
     next: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Pace {
-    pub(crate) fn new(lane: Lane) -> Self {
-        Self { lane, next: Arc::default() }
+    pub(crate) fn new(handles: Handles) -> Self {
+        Self { handles, next: Arc::default() }
     }
 
     /// Blobs a second; 0 where there is no limit.
     pub(crate) fn rate(&self) -> Result<u32, Error> {
-        Ok(self.lane.replica().read(|view| view::kek_policy(view))?.rewrap_rate)
+        Ok(self.handles.local.read(|view| view::kek_policy(view))?.rewrap_rate)
     }
 
     /// Waits until so many blobs may be wrapped, and takes their share of the time.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use model::{KekEpoch, RetireEpoch, Standing, SwitchFormat};
 use model_types::{Epoch, NodeId};
-use pipeline::{Error, Lane, NodeInfo};
+use pipeline::{Error, NodeInfo};
 use tokio::time::Instant;
 use transport::Peers;
 use wrapping::{Unwrapper, unserved};
@@ -19,6 +19,7 @@ use super::renewal::Renewal;
 use super::rewrap::Rewrapper;
 use super::steps::{Step, next_steps};
 use super::{exposures, succession};
+use crate::handles::Handles;
 use crate::leadership::Leadership;
 use crate::reporter::{Report, Reporter};
 use crate::wake::Wake;
@@ -31,7 +32,7 @@ const RETRY_MAX: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(crate) struct Reconciler {
-    pub(crate) lane: Lane,
+    pub(crate) handles: Handles,
     pub(crate) unwrapper: Unwrapper,
     pub(crate) peers: Peers,
     pub(crate) reporter: Reporter,
@@ -64,7 +65,7 @@ impl Failures {
 
 impl Reconciler {
     pub(crate) async fn keep(self) {
-        let mut leader = self.lane.watch_leader();
+        let mut leader = self.handles.local.watch_leader();
         let mut failures = Failures::default();
         let mut known = BTreeSet::new();
         loop {
@@ -127,7 +128,7 @@ impl Reconciler {
     }
 
     async fn perform(&self, facts: &Facts, step: Step) -> Result<(), Error> {
-        let (replica, until) = (self.lane.replica(), Instant::now() + LIMIT);
+        let (replica, until) = (&self.handles.replica, Instant::now() + LIMIT);
         let epoch = |number: Epoch| {
             facts.epoch(number).ok_or_else(|| Error::Internal(format!("no epoch {number}")))
         };
@@ -147,7 +148,7 @@ impl Reconciler {
                 changed(removed)
             }
             Step::SwitchFormat(to) => {
-                self.lane.change_cluster(SwitchFormat { to }, until).await?;
+                self.handles.system.commit(SwitchFormat { to }, until).await?;
                 tracing::info!(format = to, "the state is of a newer format");
                 Ok(())
             }
@@ -172,7 +173,7 @@ impl Reconciler {
             }
             Step::Rewrap(number) => self.rewrapper.turn(epoch(number)?, until).await,
             Step::Retire(number) => {
-                self.lane.change_cluster(RetireEpoch { epoch: number }, until).await?;
+                self.handles.system.commit(RetireEpoch { epoch: number }, until).await?;
                 tracing::info!(epoch = number.0, "nothing is wrapped under it any more");
                 Ok(())
             }
@@ -182,18 +183,18 @@ impl Reconciler {
     }
 
     async fn say_where(&self) -> Result<(), Error> {
-        let NodeInfo { api_address, peer_address, zone, .. } = self.lane.node().clone();
+        let NodeInfo { api_address, peer_address, zone, .. } = self.handles.local.node().clone();
         self.reporter.tell(Report::Moved { api_address, peer_address, zone }).await?;
         self.observer.settled(|facts| !facts.moved).await
     }
 
     async fn accept(&self, epoch: &KekEpoch) -> Result<(), Error> {
-        let share = epoch.shares.get(&self.lane.node_id()).cloned().unwrap_or_default();
+        let share = epoch.shares.get(&self.handles.local.node_id()).cloned().unwrap_or_default();
         let (slot, kek) = (self.unwrapper.slot(), hsm::KekId(epoch.kek.0));
         slot.accept_share(kek, share, epoch.canary.clone()).await.map_err(unserved)?;
         self.observer.note(epoch.kek, true);
         tracing::info!(epoch = epoch.epoch.0, "the slot holds the KEK");
-        if epoch.acknowledged.contains(&self.lane.node_id()) {
+        if epoch.acknowledged.contains(&self.handles.local.node_id()) {
             return Ok(());
         }
         self.acknowledge(epoch.epoch).await
@@ -202,7 +203,7 @@ impl Reconciler {
     /// Acknowledges the epoch and waits until that is applied here, so that the next pass does not repeat it.
     async fn acknowledge(&self, epoch: Epoch) -> Result<(), Error> {
         self.reporter.tell(Report::Acknowledged(epoch)).await?;
-        let me = self.lane.node_id();
+        let me = self.handles.local.node_id();
         let acknowledged = |epoch: &KekEpoch| epoch.acknowledged.contains(&me);
         self.observer.settled(|facts| facts.epoch(epoch).is_none_or(acknowledged)).await
     }
@@ -212,7 +213,7 @@ impl Reconciler {
         self.observer.note(epoch.kek, false);
         tracing::info!(epoch = epoch.epoch.0, "the slot destroyed the KEK");
         self.reporter.tell(Report::Forgot(epoch.epoch)).await?;
-        let (me, number) = (self.lane.node_id(), epoch.epoch);
+        let (me, number) = (self.handles.local.node_id(), epoch.epoch);
         let forgotten = |epoch: &KekEpoch| epoch.forgotten.contains(&me);
         self.observer.settled(|facts| facts.epoch(number).is_none_or(forgotten)).await
     }

@@ -4,19 +4,20 @@
 //! of the cluster itself are left as they are: what they signed would be void. So are those whose
 //! callers a new version would break: see [`Key::is_left_to_owner`].
 
-use model::{Asks, Change, KekEpoch, Key, NextVersion, ReceiptOf, Records, Reject, view};
+use model::{KekEpoch, Key, NextVersion, Records, Reject, view};
 use model_types::{Family, KeyId, Namespace};
-use pipeline::{Error, Lane};
+use pipeline::{Error, SystemChange};
 use tokio::time::Instant;
 use wrapping::{Bound, Unwrapper};
 
 use super::pace::{Pace, batch};
+use crate::handles::Handles;
 
 const BATCH: usize = 64;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Renewal {
-    pub(crate) lane: Lane,
+    pub(crate) handles: Handles,
     unwrapper: Unwrapper,
     pub(crate) pace: Pace,
 }
@@ -41,8 +42,8 @@ pub(crate) fn next_keys(
 }
 
 impl Renewal {
-    pub(crate) fn new(lane: Lane, unwrapper: Unwrapper, pace: Pace) -> Self {
-        Self { lane, unwrapper, pace }
+    pub(crate) fn new(handles: Handles, unwrapper: Unwrapper, pace: Pace) -> Self {
+        Self { handles, unwrapper, pace }
     }
 
     /// Wraps the next version of each of these keys that is rotated.
@@ -60,7 +61,7 @@ impl Renewal {
         self.pace.take(rate, keys.len()).await;
         let mut items = Vec::with_capacity(keys.len());
         for key in keys {
-            let next = Bound::of(self.lane.lineage(), &key, key.latest().next());
+            let next = Bound::of(self.handles.local.lineage(), &key, key.latest().next());
             let wrapped = self.unwrapper.make(epoch, &next).await?;
             items.push(NextVersion { key: key.id, from: key.latest(), wrapped });
         }
@@ -69,15 +70,12 @@ impl Renewal {
 
     /// Whether they were taken. Where a newer epoch was activated they are not, and made anew at the
     /// next look.
-    pub(crate) async fn give_next_versions<C>(
+    pub(crate) async fn give_next_versions<C: SystemChange>(
         &self,
         change: C,
         until: Instant,
-    ) -> Result<bool, Error>
-    where
-        C: Asks<Receipt: ReceiptOf> + Into<Change>,
-    {
-        match self.lane.propose_as_cluster(change, until).await? {
+    ) -> Result<bool, Error> {
+        match self.handles.system.propose_once(change, until).await? {
             Ok(_) => Ok(true),
             Err(Reject::StaleEpoch { .. }) => Ok(false),
             Err(reject) => Err(reject.into()),

@@ -7,13 +7,14 @@ use std::time::Duration;
 
 use model::{KekEpoch, Reject, Rewrap, RewrappedVersion, Wrapped, view};
 use model_types::{Epoch, KeyId, Version};
-use pipeline::{Error, Lane};
+use pipeline::Error;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 use wrapping::{Bound, Unwrapper};
 
 use super::damaged::Damaged;
 use super::pace::{Pace, batch};
+use crate::handles::Handles;
 use crate::metrics::KEK_REWRAPPED;
 
 const TURN: Duration = Duration::from_millis(250);
@@ -26,7 +27,7 @@ const COMMITS: usize = 2;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Rewrapper {
-    lane: Lane,
+    handles: Handles,
     unwrapper: Unwrapper,
     pace: Pace,
     damaged: Damaged,
@@ -39,8 +40,13 @@ type Found = (Bound, Wrapped);
 type Page = (KekEpoch, Vec<Found>, Option<(KeyId, Version)>);
 
 impl Rewrapper {
-    pub(crate) fn new(lane: Lane, unwrapper: Unwrapper, pace: Pace, damaged: Damaged) -> Self {
-        Self { lane, unwrapper, pace, damaged }
+    pub(crate) fn new(
+        handles: Handles,
+        unwrapper: Unwrapper,
+        pace: Pace,
+        damaged: Damaged,
+    ) -> Self {
+        Self { handles, unwrapper, pace, damaged }
     }
 
     /// Moves versions to the active epoch for one turn. Compare and set: what a caller changed
@@ -77,7 +83,7 @@ impl Rewrapper {
         limit: usize,
     ) -> Result<Page, Error> {
         let damaged = self.damaged.all();
-        self.lane.replica().read(|view| {
+        self.handles.local.read(|view| {
             let active = pipeline::active_epoch(view)?;
             let listed = view::under(view, from.epoch, after, limit)?;
             let last = listed.last().copied();
@@ -91,7 +97,10 @@ impl Rewrapper {
                 if let (Some(key), Some(held)) = (key, held)
                     && let Some(wrapped) = &held.wrapped
                 {
-                    found.push((Bound::of(self.lane.lineage(), &key, version), wrapped.clone()));
+                    found.push((
+                        Bound::of(self.handles.local.lineage(), &key, version),
+                        wrapped.clone(),
+                    ));
                 }
             }
             Ok((active, found, last))
@@ -137,7 +146,7 @@ impl Rewrapper {
         if items.is_empty() {
             return Ok(());
         }
-        match self.lane.tell_cluster(Rewrap { from, items }, until).await? {
+        match self.handles.system.propose(Rewrap { from, items }, until).await? {
             Ok(moved) => {
                 KEK_REWRAPPED.add(moved.into());
                 Ok(())

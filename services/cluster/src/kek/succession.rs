@@ -15,7 +15,7 @@ use crate::metrics::{SUCCESSION_KEYS, SUCCESSION_KEYS_ROTATED};
 /// new KEK, and what they signed stays valid.
 pub(crate) async fn rotate(renewal: &Renewal, until: Instant) -> Result<(), Error> {
     let rate = renewal.pace.rate()?;
-    let (last, keys, epoch) = renewal.lane.replica().read(|view| {
+    let (last, keys, epoch) = renewal.handles.local.read(|view| {
         let last = view::successions(view)?.pop();
         let after = last.as_ref().and_then(|last| last.rotation.upto);
         let keys = next_keys(view, after, rate)?;

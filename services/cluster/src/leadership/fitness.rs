@@ -7,11 +7,11 @@
 
 use std::time::Duration;
 
-use pipeline::Lane;
 use tokio::time::Instant;
 use wrapping::Unwrapper;
 
 use crate::condition::Condition;
+use crate::handles::Handles;
 use crate::leadership::Leadership;
 use crate::metrics::CARETAKER;
 
@@ -26,7 +26,7 @@ const GUESS_AGAIN: Duration = Duration::from_secs(10);
 /// Keeps this node from leading while it is not fit to.
 #[derive(Debug)]
 pub(crate) struct Fitness {
-    lane: Lane,
+    handles: Handles,
     unwrapper: Unwrapper,
     condition: Condition,
     leadership: Leadership,
@@ -73,20 +73,20 @@ struct Remembered {
 
 impl Fitness {
     pub(crate) fn new(
-        lane: Lane,
+        handles: Handles,
         unwrapper: Unwrapper,
         condition: Condition,
         leadership: Leadership,
         caretaker_after: Duration,
     ) -> Self {
-        Self { lane, unwrapper, condition, leadership, caretaker_after }
+        Self { handles, unwrapper, condition, leadership, caretaker_after }
     }
 
     pub(crate) async fn keep(self) {
         let mut health = self.unwrapper.slot().health();
         let mut remembered = Remembered::default();
         loop {
-            self.lane.learn_recent_uses().await;
+            self.handles.system.learn_recent_uses().await;
             self.look(&mut remembered).await;
             tokio::select! {
                 () = tokio::time::sleep(LOOK) => {}
@@ -97,8 +97,8 @@ impl Fitness {
 
     async fn look(&self, remembered: &mut Remembered) {
         let now = Instant::now();
-        let (fit, leader) = (self.condition.is_fit(), self.lane.leader());
-        let leads = leader == Some(self.lane.node_id());
+        let (fit, leader) = (self.condition.is_fit(), self.handles.local.leader());
+        let leads = leader == Some(self.handles.local.node_id());
         let since = |before: Option<Instant>, over: bool| (!over).then(|| before.unwrap_or(now));
         remembered.unfit_since = since(remembered.unfit_since, fit);
         remembered.leaderless_since = since(remembered.leaderless_since, leader.is_some());
@@ -109,7 +109,7 @@ impl Fitness {
             caretaker_after: self.caretaker_after,
         });
         if remembered.may_campaign != Some(decision.may_campaign) {
-            self.lane.replica().may_campaign(decision.may_campaign);
+            self.handles.replica.may_campaign(decision.may_campaign);
             tracing::info!(may_campaign = decision.may_campaign, fit, "who may lead");
             remembered.may_campaign = Some(decision.may_campaign);
         }

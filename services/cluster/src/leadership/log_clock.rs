@@ -11,12 +11,13 @@ use std::time::Duration;
 
 use model::{AcknowledgeEpoch, Reject, Standing, Tick, view};
 use model_types::{KeyId, MemberRole, NodeId, Time, Version};
-use pipeline::{Error, Kept, Lane};
+use pipeline::{Error, Kept};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::Leadership;
 use crate::condition::{Setting, Warnings};
+use crate::handles::Handles;
 use crate::messenger::Messenger;
 use crate::protocol::{Message, Reply};
 
@@ -31,7 +32,7 @@ const LOGGED: usize = 100;
 
 #[derive(Debug)]
 pub(crate) struct LogClock {
-    lane: Lane,
+    handles: Handles,
     messenger: Messenger,
     leadership: Leadership,
     warnings: Warnings,
@@ -39,19 +40,21 @@ pub(crate) struct LogClock {
 
 impl LogClock {
     pub(crate) fn new(
-        lane: Lane,
+        handles: Handles,
         messenger: Messenger,
         leadership: Leadership,
         warnings: Warnings,
     ) -> Self {
-        Self { lane, messenger, leadership, warnings }
+        Self { handles, messenger, leadership, warnings }
     }
 
     pub(crate) async fn keep(self) {
-        let mut leader = self.lane.watch_leader();
+        let mut leader = self.handles.local.watch_leader();
         let mut ticked: Option<(u64, Instant)> = None;
         loop {
-            let term = leader.borrow_and_update().filter(|(_, node)| *node == self.lane.node_id());
+            let term = leader
+                .borrow_and_update()
+                .filter(|(_, node)| *node == self.handles.local.node_id());
             let mut pause = LOOK;
             if let Some((term, _)) = term {
                 let fresh =
@@ -68,7 +71,7 @@ impl LogClock {
                         Err(error) => tracing::debug!(%error, "no tick"),
                     }
                 }
-                if self.leadership.clocks.is_wrong(self.lane.node_id()) {
+                if self.leadership.clocks.is_wrong(self.handles.local.node_id()) {
                     self.leadership.hand_over_to_right_clock().await;
                 }
             } else {
@@ -78,9 +81,9 @@ impl LogClock {
             tokio::select! {
                 _ = leader.changed() => {}
                 // A proposal was refused because the log's time is far behind.
-                () = self.lane.log_time().is_needed() => {
+                () = self.handles.system.log_time().is_needed() => {
                     let outcome = self.tick(Instant::now() + LIMIT).await;
-                    self.lane.log_time().tell(outcome);
+                    self.handles.system.log_time().tell(outcome);
                 }
                 () = tokio::time::sleep(pause) => {}
             }
@@ -91,7 +94,7 @@ impl LogClock {
     async fn tick(&self, until: Instant) -> Result<Kept, Error> {
         let readings = self.readings().await?;
         self.compare(&readings);
-        match self.lane.propose_as_cluster(Tick { readings }, until).await? {
+        match self.handles.system.propose_once(Tick { readings }, until).await? {
             // Without a cluster in the state there is no time to move.
             Ok(()) | Err(Reject::Uninitialised) => Ok(Kept::Up),
             Err(Reject::ClockUnwitnessed) => self.nudge(until).await,
@@ -102,9 +105,9 @@ impl LogClock {
     /// Too few clocks answer. Any command moves the log's time by up to a minute, so one that changes
     /// nothing else keeps it from falling so far behind that no command is taken any more.
     async fn nudge(&self, until: Instant) -> Result<Kept, Error> {
-        let epoch = self.lane.replica().read(|view| pipeline::active_epoch(view))?.epoch;
-        let change = AcknowledgeEpoch { epoch, node: self.lane.node_id() };
-        match self.lane.propose_as_cluster(change, until).await? {
+        let epoch = self.handles.local.read(|view| pipeline::active_epoch(view))?.epoch;
+        let change = AcknowledgeEpoch { epoch, node: self.handles.local.node_id() };
+        match self.handles.system.propose_once(change, until).await? {
             Ok(_) => Ok(Kept::Up),
             Err(Reject::ClockAhead { .. }) => Ok(Kept::Behind),
             Err(reject) => Err(reject.into()),
@@ -113,18 +116,19 @@ impl LogClock {
 
     /// The clocks of the members that vote, as far as they answer.
     async fn readings(&self) -> Result<BTreeMap<NodeId, Time>, Error> {
-        let members = self.lane.replica().read(|view| view::members(view))?;
+        let members = self.handles.local.read(|view| view::members(view))?;
         let mut asked = JoinSet::new();
         for member in members {
             let votes = member.role == MemberRole::Voter && member.standing != Standing::Removed;
-            if votes && member.node != self.lane.node_id() {
+            if votes && member.node != self.handles.local.node_id() {
                 let messenger = self.messenger.clone();
                 asked.spawn(async move {
                     (member.node, messenger.call(member.node, &Message::Clock, READING).await)
                 });
             }
         }
-        let mut readings = BTreeMap::from([(self.lane.node_id(), self.lane.now())]);
+        let mut readings =
+            BTreeMap::from([(self.handles.local.node_id(), self.handles.local.now())]);
         while let Some(answer) = asked.join_next().await {
             if let Ok((node, Ok(Reply::Clock(time)))) = answer {
                 readings.insert(node, time);
@@ -136,7 +140,7 @@ impl LogClock {
     fn compare(&self, readings: &BTreeMap<NodeId, Time>) {
         let wrong = self.leadership.clocks.compare(readings);
         let name = |node: &NodeId| {
-            let member = self.lane.replica().read(|view| view::member(view, *node)).ok().flatten();
+            let member = self.handles.local.read(|view| view::member(view, *node)).ok().flatten();
             member.map_or_else(|| format!("node {node}"), |member| member.name)
         };
         let told = wrong.iter().map(|(node, ahead)| {
@@ -150,13 +154,13 @@ impl LogClock {
     }
 
     fn has_dates_due(&self) -> bool {
-        let now = self.lane.now();
-        self.lane.replica().read(|view| view::has_dates_due(view, now)).unwrap_or_default()
+        let now = self.handles.local.now();
+        self.handles.local.read(|view| view::has_dates_due(view, now)).unwrap_or_default()
     }
 
     fn destructions_due(&self) -> Vec<(KeyId, Option<Version>)> {
-        let now = self.lane.now();
-        let due = self.lane.replica().read(|view| view::destructions_due(view, now, LOGGED));
+        let now = self.handles.local.now();
+        let due = self.handles.local.read(|view| view::destructions_due(view, now, LOGGED));
         due.unwrap_or_default()
     }
 
@@ -164,7 +168,7 @@ impl LogClock {
     fn log_destroyed(&self, due: Vec<(KeyId, Option<Version>)>) {
         let left = self.destructions_due();
         for (key, version) in due.into_iter().filter(|due| !left.contains(due)) {
-            let found = self.lane.replica().read(|view| view::key_by_id(view, key)).ok().flatten();
+            let found = self.handles.local.read(|view| view::key_by_id(view, key)).ok().flatten();
             let name = found.map(|key| key.name.to_string());
             let version = version.map(|version| version.0);
             tracing::info!(%key, name, version, "destroyed, as it was scheduled");

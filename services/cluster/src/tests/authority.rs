@@ -6,7 +6,7 @@ impl Cluster {
     async fn trusted(&self) -> Vec<String> {
         self.leader()
             .authorities
-            .show(&self.invocation(Action::ShowCa))
+            .show(&mut self.invocation(Action::ShowCa))
             .await
             .unwrap()
             .value
@@ -44,9 +44,14 @@ async fn another_ca_is_trusted_before_it_issues_and_the_old_one_after() {
     cluster.until("the first CA issued", |cluster| cluster.issued_by(old)).await;
 
     let soon = Span(3_000);
-    cluster.leader().authorities.rotate(&cluster.invocation(Action::RotateCa), soon).await.unwrap();
+    cluster
+        .leader()
+        .authorities
+        .rotate(&mut cluster.invocation(Action::RotateCa), soon)
+        .await
+        .unwrap();
     let twice =
-        cluster.leader().authorities.rotate(&cluster.invocation(Action::RotateCa), soon).await;
+        cluster.leader().authorities.rotate(&mut cluster.invocation(Action::RotateCa), soon).await;
     assert!(matches!(twice, Err(Error::WrongState(_))), "{twice:?}");
     let announced = cluster.trusted().await;
     let [current, next] = announced.as_slice() else { panic!("{announced:?}") };
@@ -59,21 +64,26 @@ async fn another_ca_is_trusted_before_it_issues_and_the_old_one_after() {
         [next.clone(), old.clone()],
         "the old one is trusted still"
     );
-    let view =
-        cluster.leader().authorities.show(&cluster.invocation(Action::ShowCa)).await.unwrap().value;
+    let view = cluster
+        .leader()
+        .authorities
+        .show(&mut cluster.invocation(Action::ShowCa))
+        .await
+        .unwrap()
+        .value;
     assert!(view.next_issues_from.is_none() && view.former_until.is_some());
 
     cluster
         .leader()
         .authorities
-        .drop_former(&cluster.invocation(Action::DropFormerCa))
+        .drop_former(&mut cluster.invocation(Action::DropFormerCa))
         .await
         .unwrap();
     assert_eq!(cluster.trusted().await, std::slice::from_ref(next));
     cluster
         .leader()
         .authorities
-        .rotate(&cluster.invocation(Action::RotateCa), Span(0))
+        .rotate(&mut cluster.invocation(Action::RotateCa), Span(0))
         .await
         .unwrap();
     cluster.stop().await;
@@ -98,19 +108,19 @@ async fn a_member_gets_no_certificate_for_the_names_of_others() {
 
     let mut patch = ClusterSettingsPatch::default();
     patch.safeguards.certificate_names = Some(["kms.test".into()].into());
-    leader.settings.patch(&cluster.invocation(Action::UpdateSettings), patch).await.unwrap();
+    leader.settings.patch(&mut cluster.invocation(Action::UpdateSettings), patch).await.unwrap();
     assert_eq!(given().await, [own.as_str(), "kms.test"]);
 
     // It says that it is where the other one is, and its own loops do not correct that.
     cluster.nodes[&member.0].stop.send_replace(true);
-    let peer_address = cluster.nodes[&member.0].lane.node().peer_address.clone();
+    let peer_address = cluster.nodes[&member.0].handles.local.node().peer_address.clone();
     let moved = model::MoveMember {
         node: member,
         api_address: format!("{others}:8443"),
         peer_address,
         zone: None,
     };
-    leader.lane.change_cluster(moved, Instant::now() + PATIENCE).await.unwrap();
+    leader.handles.system.commit(moved, Instant::now() + PATIENCE).await.unwrap();
     assert_eq!(given().await, ["kms.test"]);
     cluster.stop().await;
 }

@@ -77,7 +77,7 @@ impl Cluster {
         let (token, text) = self
             .leader()
             .join_tokens
-            .create(&self.invocation(Action::CreateJoinToken), new)
+            .create(&mut self.invocation(Action::CreateJoinToken), new)
             .await
             .unwrap()
             .value;
@@ -95,15 +95,15 @@ impl Cluster {
             expires_at: token.expires_at,
         };
         let bytes = statement.to_bytes();
-        let (leader, invocation) = (self.leader(), self.invocation(Action::GrantJoins));
+        let (leader, mut invocation) = (self.leader(), self.invocation(Action::GrantJoins));
         let stranger = OperatorKey::generate().unwrap().sign(GRANT, &bytes);
         let refused =
-            leader.join_tokens.grant(&invocation, token.id, bytes.clone(), &stranger).await;
+            leader.join_tokens.grant(&mut invocation, token.id, bytes.clone(), &stranger).await;
         assert_eq!(refused.unwrap_err(), Error::TooFewSigners { expected: 1, found: 0 });
         let signature = self.operator.sign(GRANT, &bytes);
         leader
             .join_tokens
-            .grant(&self.invocation(Action::GrantJoins), token.id, bytes, &signature)
+            .grant(&mut self.invocation(Action::GrantJoins), token.id, bytes, &signature)
             .await
             .unwrap();
         (token.id, format!("{}.{}", text.as_str(), hex::encode(seed)))
@@ -155,7 +155,7 @@ async fn a_new_slot_takes_the_place_of_a_lost_one_when_told_to() {
     cluster
         .leader()
         .leadership
-        .transfer(&cluster.invocation(Action::TransferLeader), Some(node))
+        .transfer(&mut cluster.invocation(Action::TransferLeader), Some(node))
         .await
         .unwrap();
     cluster
@@ -202,7 +202,7 @@ async fn whoever_does_not_answer_the_challenge_is_shown_to_nobody() {
         tell(&JoinRequest::Prove(Box::new(Proof { apply: apply(), challenge, sealed }))).await
     };
     let asker = challenge::Asker {
-        lineage: leader.lane.lineage(),
+        lineage: leader.handles.local.lineage(),
         name: &name,
         enrolment: &keys.enrolment_spki,
         identity: &keys.identity_spki,
@@ -225,7 +225,7 @@ async fn whoever_does_not_answer_the_challenge_is_shown_to_nobody() {
     assert!(
         leader
             .approvals
-            .list(&cluster.invocation(Action::ListJoins))
+            .list(&mut cluster.invocation(Action::ListJoins))
             .await
             .unwrap()
             .value
@@ -236,7 +236,8 @@ async fn whoever_does_not_answer_the_challenge_is_shown_to_nobody() {
 
     let proved = prove(third.id, sealed).await;
     assert!(matches!(proved, JoinAnswer::Pending { .. }), "{proved:?}");
-    let joins = leader.approvals.list(&cluster.invocation(Action::ListJoins)).await.unwrap().value;
+    let joins =
+        leader.approvals.list(&mut cluster.invocation(Action::ListJoins)).await.unwrap().value;
     let enrolment = joins[0].1.as_ref().unwrap();
     assert_eq!((joins.len(), enrolment.proved_to), (1, NodeId(1)));
     for id in [first.id, second.id, third.id] {
@@ -291,12 +292,12 @@ async fn a_granted_token_admits_within_its_bounds() {
     let leader = cluster.leader();
     let granted = leader
         .join_tokens
-        .grant(&cluster.invocation(Action::GrantJoins), id, statement.to_bytes(), &signature)
+        .grant(&mut cluster.invocation(Action::GrantJoins), id, statement.to_bytes(), &signature)
         .await;
     assert_eq!(granted.unwrap_err(), Error::TooFewSigners { expected: 1, found: 0 });
 
     let (id, token) = cluster.granted_token("kms-*", 2).await;
-    leader.join_tokens.revoke(&cluster.invocation(Action::RevokeJoinToken), id).await.unwrap();
+    leader.join_tokens.revoke(&mut cluster.invocation(Action::RevokeJoinToken), id).await.unwrap();
     refused(cluster.ask("kms-2", &token, false).await, not_for_it);
     cluster.stop().await;
 }
@@ -321,14 +322,14 @@ async fn a_removed_member_is_refused_by_every_other_at_once() {
         transport::Roster::node(&*cluster.nodes[other].roster, &delegate.delegation.key)
     };
     for other in &others {
-        cluster.nodes[other].roster.believe(&delegate, removed.lane.now()).unwrap();
+        cluster.nodes[other].roster.believe(&delegate, removed.handles.local.now()).unwrap();
         assert_eq!(whose(other), Some(*gone));
     }
     let member = removed.replica().read(|view| view::member(view, NodeId(*gone))).unwrap().unwrap();
     let done = cluster
         .leader()
         .members
-        .remove(&cluster.invocation(Action::RemoveNode), NodeId(*gone), true)
+        .remove(&mut cluster.invocation(Action::RemoveNode), NodeId(*gone), true)
         .await
         .unwrap();
     for other in &others {

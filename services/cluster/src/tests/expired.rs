@@ -16,7 +16,11 @@ async fn tokens_leave_the_state_a_week_after_they_expired() {
         let (id, digest) = (TokenId([number; 16]), [number; 32]);
         let (name, ttl) = ("batch".to_owned(), Some(Span::from_hours(1)));
         let new = CreateToken { id, name, digest, roles: BTreeSet::new(), ttl };
-        node.lane.change_cluster(new, Instant::now() + Duration::from_secs(5)).await.unwrap();
+        node.handles
+            .system
+            .commit(UncheckedChange(new), Instant::now() + Duration::from_secs(5))
+            .await
+            .unwrap();
     };
     cluster.join_token().await;
     make(0).await;
@@ -24,14 +28,14 @@ async fn tokens_leave_the_state_a_week_after_they_expired() {
         credential: Credential::Bearer { digest: [0; 32] },
         ..cluster.invocation(Action::ShowSettings)
     };
-    assert!(node.lane.knows(&caller().credential));
+    assert!(node.handles.requests.recognizes(&caller().credential));
     for (day, are_there) in [(6, true), (8, false)] {
         node.clock.0.store(day * DAY, Ordering::Relaxed);
         // The time of the log moves with a change.
         make(day.try_into().unwrap()).await;
-        Expired::new(node.lane.clone()).sweep().await.unwrap();
-        assert_eq!(node.settings.show(&caller()).await.err(), Some(Error::Unauthenticated));
-        assert!(!node.lane.knows(&caller().credential));
+        Expired::new(node.handles.clone()).sweep().await.unwrap();
+        assert_eq!(node.settings.show(&mut caller()).await.err(), Some(Error::Unauthenticated));
+        assert!(!node.handles.requests.recognizes(&caller().credential));
         let left = node.replica().read(|view| {
             let token = view::token(view, TokenId([0; 16]))?;
             Ok::<_, Broken>((token.is_some(), !view::join_tokens(view)?.is_empty()))

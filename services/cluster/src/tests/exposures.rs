@@ -28,7 +28,7 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     let removed = cluster
         .leader()
         .members
-        .evict_lost(&cluster.invocation(Action::RemoveNode), lost, false)
+        .evict_lost(&mut cluster.invocation(Action::RemoveNode), lost, false)
         .await
         .unwrap();
     assert_eq!(removed.value.standing, Standing::Removed);
@@ -46,7 +46,7 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     let status = cluster
         .leader()
         .overview
-        .show(&cluster.invocation(Action::ShowCluster))
+        .show(&mut cluster.invocation(Action::ShowCluster))
         .await
         .unwrap()
         .value;
@@ -59,11 +59,15 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     let rotation = &exposure.exposure.rotation;
     assert_eq!((rotation.keys, rotation.passed), (72, 72));
 
-    let invocation = cluster.invocation(Action::ListExposedVersions);
+    let mut invocation = cluster.invocation(Action::ListExposedVersions);
     let (mut listed, mut after) = (BTreeSet::new(), None);
     loop {
-        let found =
-            cluster.leader().exposures.versions(&invocation, lost, page(20, after)).await.unwrap();
+        let found = cluster
+            .leader()
+            .exposures
+            .versions(&mut invocation, lost, page(20, after))
+            .await
+            .unwrap();
         let (versions, next) = found.value;
         listed.extend(versions.iter().map(|one| (one.key.name.to_string(), one.version.0)));
         after = next;
@@ -73,9 +77,14 @@ async fn what_a_lost_slot_could_open_is_rotated_and_told() {
     }
     assert_eq!(listed.len(), 72);
     assert!(listed.contains(&("k0".into(), 1)) && !listed.contains(&("k0".into(), 2)));
-    let invocation = cluster.on_key(Action::ListVersions, "k0");
-    let versions =
-        cluster.keys().versions(&invocation, &named("k0"), &page(10, None)).await.unwrap().value.0;
+    let mut invocation = cluster.on_key(Action::ListVersions, "k0");
+    let versions = cluster
+        .keys()
+        .versions(&mut invocation, &named("k0"), &page(10, None))
+        .await
+        .unwrap()
+        .value
+        .0;
     let exposed: Vec<bool> = versions.iter().map(|one| one.exposed_at.is_some()).collect();
     assert_eq!(exposed, [true, false]);
     cluster.stop().await;
@@ -90,7 +99,7 @@ async fn the_slot_of_a_node_that_left_is_lost_later() {
     cluster
         .leader()
         .members
-        .remove(&cluster.invocation(Action::RemoveNode), gone, true)
+        .remove(&mut cluster.invocation(Action::RemoveNode), gone, true)
         .await
         .unwrap();
     cluster.until("two are left", |cluster| rests(cluster, gone)).await;
@@ -98,13 +107,13 @@ async fn the_slot_of_a_node_that_left_is_lost_later() {
     cluster
         .leader()
         .members
-        .evict_lost(&cluster.invocation(Action::RemoveNode), gone, false)
+        .evict_lost(&mut cluster.invocation(Action::RemoveNode), gone, false)
         .await
         .unwrap();
     cluster
         .leader()
         .members
-        .evict_lost(&cluster.invocation(Action::RemoveNode), gone, false)
+        .evict_lost(&mut cluster.invocation(Action::RemoveNode), gone, false)
         .await
         .unwrap();
     cluster
@@ -140,7 +149,7 @@ async fn a_kek_that_wrapped_as_much_as_it_may_is_replaced() {
     let set = cluster
         .leader()
         .settings
-        .patch(&cluster.invocation(Action::UpdateSettings), patch)
+        .patch(&mut cluster.invocation(Action::UpdateSettings), patch)
         .await
         .unwrap()
         .value;
@@ -148,9 +157,10 @@ async fn a_kek_that_wrapped_as_much_as_it_may_is_replaced() {
     cluster.create_key("k").await;
     for _ in 0..100 {
         // Rotated while the KEK is being replaced, it is tried again under the new one.
+        let rotate = async |it: &mut Invocation| cluster.keys().rotate_key(it, &named("k")).await;
         cluster
-            .keys()
-            .rotate_key(&cluster.on_key(Action::RotateKey, "k"), &named("k"))
+            .leader()
+            .with_retries(cluster.on_key(Action::RotateKey, "k"), rotate)
             .await
             .unwrap();
     }

@@ -16,7 +16,8 @@ impl Cluster {
     /// Ends a node and starts it again on what it kept, reading up to this format.
     async fn restart(&mut self, id: u64, format_max: u16) {
         let node = self.nodes.remove(&id).unwrap();
-        let NodeInfo { name, api_address, peer_address, zone, .. } = node.lane.node().clone();
+        let NodeInfo { name, api_address, peer_address, zone, .. } =
+            node.handles.local.node().clone();
         let me = Newcomer {
             name: name.clone(),
             api_address,
@@ -62,8 +63,8 @@ impl Cluster {
     /// Creates keys at whichever of these leads, until it is told to end.
     fn load(&self, nodes: &[u64]) -> Load {
         let (end, done) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicU64::new(0)));
-        let clone = |node: &Node| (node.lane.clone(), node.keys.clone());
-        let lanes: Vec<_> = nodes.iter().map(|id| clone(&self.nodes[id])).collect();
+        let clone = |node: &Node| (node.handles.clone(), node.keys.clone());
+        let services: Vec<_> = nodes.iter().map(|id| clone(&self.nodes[id])).collect();
         let credential = self.invocation(Action::CreateKey);
         let work = tokio::spawn({
             let (end, done) = (Arc::clone(&end), Arc::clone(&done));
@@ -78,11 +79,11 @@ impl Cluster {
                     let operation = OperationId(operation);
                     let new = plain(&format!("load-{number}"));
                     let about = About::from(&new.name);
-                    let invocation =
+                    let mut invocation =
                         Invocation { about, operation, deadline, ..credential.clone() };
-                    let leader = lanes.iter().find(|(lane, _)| lane.is_leader());
+                    let leader = services.iter().find(|(handles, _)| handles.local.is_leader());
                     let made = match leader {
-                        Some((_, keys)) => keys.create_key(&invocation, &new).await,
+                        Some((_, keys)) => keys.create_key(&mut invocation, &new).await,
                         None => Err(Error::NotLeader { leader: None }),
                     };
                     match made {
@@ -127,7 +128,7 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     cluster
         .leader()
         .leadership
-        .transfer(&cluster.invocation(Action::TransferLeader), Some(NodeId(2)))
+        .transfer(&mut cluster.invocation(Action::TransferLeader), Some(NodeId(2)))
         .await
         .unwrap();
     cluster.until("another leads", |cluster| cluster.nodes[&2].is_leader()).await;
@@ -137,7 +138,8 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     load.more(20).await;
     let kit = DropKit { id: model_types::KitId([1; 16]) };
     let until = Instant::now() + PATIENCE;
-    let early = cluster.leader().lane.change_cluster(kit, until).await.unwrap_err();
+    let early =
+        cluster.leader().handles.system.commit(UncheckedChange(kit), until).await.unwrap_err();
     assert!(early.to_string().contains("needs format 2"), "{early}");
     // Longer than the leader takes to ask.
     tokio::time::sleep(Duration::from_millis(1_200)).await;
@@ -161,7 +163,7 @@ async fn the_format_is_switched_when_the_last_member_reads_it() {
     // There is no way back, and no way in, for who does not read it.
     let old = Newcomer { format_max: 1, ..newcomer("n4", &listener().await) };
     let slot = open_slot(cluster.dir.path(), "n4");
-    let addresses = [cluster.leader().lane.node().peer_address.clone()];
+    let addresses = [cluster.leader().handles.local.node().peer_address.clone()];
     let text = cluster.join_token().await;
     let refused = join(&slot, &text, &addresses, &old, Instant::now() + PATIENCE, |_| ()).await;
     let Err(JoinError::Refused(why)) = refused else { panic!("{refused:?}") };

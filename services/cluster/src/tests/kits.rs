@@ -21,7 +21,7 @@ impl Cluster {
         let signature = self.operator.sign(crypto::sign::KIT, &bytes);
         self.leader()
             .kits
-            .pin(&self.invocation(Action::PinRecoveryKit), bytes, &signature)
+            .pin(&mut self.invocation(Action::PinRecoveryKit), bytes, &signature)
             .await
             .map(drop)
     }
@@ -43,7 +43,7 @@ impl Cluster {
         let seen = self
             .leader()
             .kits
-            .list(&self.invocation(Action::ListRecoveryKits))
+            .list(&mut self.invocation(Action::ListRecoveryKits))
             .await
             .unwrap()
             .value;
@@ -64,7 +64,7 @@ async fn a_kit_brings_back_what_every_slot_lost() {
     let status = cluster
         .leader()
         .overview
-        .show(&cluster.invocation(Action::ShowCluster))
+        .show(&mut cluster.invocation(Action::ShowCluster))
         .await
         .unwrap()
         .value;
@@ -82,7 +82,7 @@ async fn a_kit_brings_back_what_every_slot_lost() {
     let key = cluster.leader().replica().read(|view| {
         let key = view::key(view, &Namespace::default(), "k").unwrap().unwrap();
         let held = view::version(view, key.id, key.primary).unwrap().unwrap();
-        (Bound::of(cluster.leader().lane.lineage(), &key, key.primary), held.wrapped)
+        (Bound::of(cluster.leader().handles.local.lineage(), &key, key.primary), held.wrapped)
     });
     let wrapped = key.1.expect("it has material");
     wrapping::unwrap(&slot, &key.0, &wrapped).await.expect("the key opens");
@@ -92,7 +92,7 @@ async fn a_kit_brings_back_what_every_slot_lost() {
     let before = escrowed.epoch;
     cluster.admit("n3").await;
     cluster.until_escrowed(&kit, 3).await;
-    cluster.leader().kek.rotate(&cluster.invocation(Action::RotateKek)).await.unwrap();
+    cluster.leader().kek.rotate(&mut cluster.invocation(Action::RotateKek)).await.unwrap();
     cluster.until_escrowed(&kit, 3).await;
     let [escrowed] = &cluster.escrow(&kit).await[..] else { panic!("one epoch is in use") };
     assert!(escrowed.epoch > before);
@@ -105,7 +105,7 @@ async fn a_kit_brings_back_what_every_slot_lost() {
     cluster
         .leader()
         .kits
-        .unpin(&cluster.invocation(Action::DropRecoveryKit), KitId(kit.id()))
+        .unpin(&mut cluster.invocation(Action::DropRecoveryKit), KitId(kit.id()))
         .await
         .unwrap();
     cluster
@@ -137,7 +137,7 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
         let pinned = cluster
             .leader()
             .kits
-            .pin(&cluster.invocation(Action::PinRecoveryKit), bytes.clone(), &signature)
+            .pin(&mut cluster.invocation(Action::PinRecoveryKit), bytes.clone(), &signature)
             .await;
         assert_eq!(pinned.map(drop), Err(Error::TooFewSigners { expected: 1, found: 0 }));
     }
@@ -147,7 +147,7 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
     let pinned = cluster
         .leader()
         .kits
-        .pin(&cluster.invocation(Action::PinRecoveryKit), odd.to_bytes(), &signature)
+        .pin(&mut cluster.invocation(Action::PinRecoveryKit), odd.to_bytes(), &signature)
         .await;
     assert!(matches!(pinned, Err(Error::Invalid(_))), "{pinned:?}");
 
@@ -163,12 +163,18 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
         (odd.to_bytes(), vec![signed(&cluster.operator, &odd.to_bytes())]),
     ] {
         let kit = Kit { statement, signatures, pinned_at: Time(0) };
-        cluster.leader().lane.change_cluster(PinKit { kit }, until).await.unwrap();
+        cluster
+            .leader()
+            .handles
+            .system
+            .commit(UncheckedChange(PinKit { kit }), until)
+            .await
+            .unwrap();
     }
     let before = cluster
         .leader()
         .overview
-        .show(&cluster.invocation(Action::ShowCluster))
+        .show(&mut cluster.invocation(Action::ShowCluster))
         .await
         .unwrap()
         .value;
@@ -176,7 +182,7 @@ async fn nothing_is_wrapped_to_a_kit_that_no_operator_signed_for() {
     let epoch = cluster
         .leader()
         .kek
-        .rotate(&cluster.invocation(Action::RotateKek))
+        .rotate(&mut cluster.invocation(Action::RotateKek))
         .await
         .unwrap()
         .value

@@ -21,7 +21,12 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
 
     // A cordoned node leads no more, though its slot is well.
     let second = cluster.leader().node_id();
-    cluster.leader().members.cordon(&cluster.invocation(Action::CordonNode), second).await.unwrap();
+    cluster
+        .leader()
+        .members
+        .cordon(&mut cluster.invocation(Action::CordonNode), second)
+        .await
+        .unwrap();
     cluster
         .until("the third leads", |cluster| {
             let leader = cluster.nodes.values().find(|node| node.is_leader());
@@ -44,7 +49,7 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
     assert!(used.is_err());
     cluster
         .keys()
-        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
+        .step_key(&mut cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
         .await
         .unwrap();
 
@@ -59,7 +64,7 @@ async fn a_leader_whose_slot_dies_hands_over_and_the_last_one_takes_care() {
         .await;
     cluster
         .keys()
-        .step_key(&cluster.on_key(Action::EnableKey, "k"), &named("k"), model::Step::Enable)
+        .step_key(&mut cluster.on_key(Action::EnableKey, "k"), &named("k"), model::Step::Enable)
         .await
         .unwrap();
     cluster.decrypts("k", &ciphertext).await.unwrap();
@@ -95,7 +100,7 @@ async fn members_without_slots_reach_each_other_and_one_takes_care() {
         .await;
     cluster
         .keys()
-        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
+        .step_key(&mut cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
         .await
         .unwrap();
     cluster.stop().await;
@@ -107,7 +112,7 @@ async fn a_costly_use_that_is_cancelled_holds_up_no_batch() {
     let cluster = Cluster::of_three().await;
     cluster.create_key("k").await;
     let ciphertext = cluster.encrypt("k").await;
-    assert_eq!(cluster.leader().lane.give_way().now_or_never(), None);
+    assert_eq!(cluster.leader().operations.yield_before_slow_work().now_or_never(), None);
     for _ in 0..20 {
         cluster.decrypts("k", &ciphertext).await.unwrap();
     }

@@ -47,7 +47,7 @@ async fn a_caretaker_leads_after_the_last_healthy_leader_died() {
         .await;
     cluster
         .keys()
-        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
+        .step_key(&mut cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
         .await
         .unwrap();
     cluster.stop().await;
@@ -83,7 +83,7 @@ async fn followers_hold_a_connection_before_they_need_it() {
     cluster.until("a caretaker leads", |cluster| cluster.nodes.values().any(Node::is_leader)).await;
     cluster
         .keys()
-        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
+        .step_key(&mut cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
         .await
         .unwrap();
     cluster.stop().await;
@@ -101,12 +101,12 @@ async fn a_revocation_does_not_wait_for_clocks() {
     }
     cluster
         .keys()
-        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
+        .step_key(&mut cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
         .await
         .unwrap();
     cluster
         .keys()
-        .step_key(&cluster.on_key(Action::EnableKey, "k"), &named("k"), model::Step::Enable)
+        .step_key(&mut cluster.on_key(Action::EnableKey, "k"), &named("k"), model::Step::Enable)
         .await
         .unwrap();
     cluster.stop().await;
@@ -122,7 +122,7 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
         cluster
             .leader()
             .members
-            .cordon(&cluster.invocation(Action::CordonNode), node)
+            .cordon(&mut cluster.invocation(Action::CordonNode), node)
             .await
             .unwrap();
     }
@@ -132,7 +132,7 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
     cluster.nodes[&wrong.0].clock.0.store(300_000, Ordering::Relaxed);
     cluster
         .keys()
-        .step_key(&cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
+        .step_key(&mut cluster.on_key(Action::DisableKey, "k"), &named("k"), model::Step::Disable)
         .await
         .unwrap();
     assert_eq!(cluster.leader().node_id(), wrong);
@@ -143,7 +143,7 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
     cluster
         .leader()
         .members
-        .uncordon(&cluster.invocation(Action::UncordonNode), others[0])
+        .uncordon(&mut cluster.invocation(Action::UncordonNode), others[0])
         .await
         .unwrap();
     cluster
@@ -153,7 +153,7 @@ async fn a_leader_whose_clock_is_wrong_takes_changes_and_hands_over() {
         .await;
     cluster
         .keys()
-        .step_key(&cluster.on_key(Action::EnableKey, "k"), &named("k"), model::Step::Enable)
+        .step_key(&mut cluster.on_key(Action::EnableKey, "k"), &named("k"), model::Step::Enable)
         .await
         .unwrap();
     cluster.stop().await;
@@ -186,7 +186,7 @@ async fn who_was_let_go_is_known_to_the_next_leader() {
     let shown = cluster
         .node(last)
         .overview
-        .show(&cluster.invocation(Action::ShowCluster))
+        .show(&mut cluster.invocation(Action::ShowCluster))
         .await
         .unwrap()
         .value

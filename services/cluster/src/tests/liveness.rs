@@ -88,10 +88,10 @@ impl Cluster {
         loop {
             let mut last = Error::NotLeader { leader: None };
             for node in self.nodes.values().filter(|node| node.is_leader()) {
-                let invocation =
+                let mut invocation =
                     Invocation { deadline: Instant::now() + bound / 4, ..self.on_key(action, "k") };
                 let done =
-                    node.keys.step_key(&invocation, &named("k"), step.clone()).await.map(drop);
+                    node.keys.step_key(&mut invocation, &named("k"), step.clone()).await.map(drop);
                 match done {
                     Ok(()) => return Ok(began.elapsed()),
                     Err(error) => last = error,

@@ -15,7 +15,7 @@ async fn three_nodes_join_and_each_can_open_what_another_wrapped() {
     let status = cluster
         .leader()
         .overview
-        .show(&cluster.invocation(Action::ShowCluster))
+        .show(&mut cluster.invocation(Action::ShowCluster))
         .await
         .unwrap()
         .value;
@@ -28,7 +28,7 @@ async fn three_nodes_join_and_each_can_open_what_another_wrapped() {
         cluster
             .leader()
             .leadership
-            .transfer(&cluster.invocation(Action::TransferLeader), Some(to))
+            .transfer(&mut cluster.invocation(Action::TransferLeader), Some(to))
             .await
             .unwrap();
         cluster
@@ -56,14 +56,19 @@ async fn a_rotation_and_a_removal_leave_no_blob_and_no_share_behind() {
     let before = cluster
         .leader()
         .overview
-        .show(&cluster.invocation(Action::ShowCluster))
+        .show(&mut cluster.invocation(Action::ShowCluster))
         .await
         .unwrap()
         .value
         .kek
         .epoch;
-    let epoch =
-        cluster.leader().kek.rotate(&cluster.invocation(Action::RotateKek)).await.unwrap().value;
+    let epoch = cluster
+        .leader()
+        .kek
+        .rotate(&mut cluster.invocation(Action::RotateKek))
+        .await
+        .unwrap()
+        .value;
     assert_eq!(epoch.epoch.0, before.0 + 1);
     cluster
         .until("the rotation is over", |cluster| {
@@ -77,15 +82,16 @@ async fn a_rotation_and_a_removal_leave_no_blob_and_no_share_behind() {
     cluster.decrypts("k69", &ciphertext).await.unwrap();
 
     let gone = NodeId(if cluster.leader().node_id() == NodeId(3) { 2 } else { 3 });
-    let invocation = cluster.invocation(Action::RemoveNode);
-    let refused = cluster.leader().members.remove(&invocation, gone, false).await.unwrap_err();
+    let mut invocation = cluster.invocation(Action::RemoveNode);
+    let refused = cluster.leader().members.remove(&mut invocation, gone, false).await.unwrap_err();
     assert!(matches!(refused, Error::WrongState(_)), "{refused:?}");
-    let unknown = cluster.leader().members.remove(&invocation, NodeId(9), true).await.unwrap_err();
+    let unknown =
+        cluster.leader().members.remove(&mut invocation, NodeId(9), true).await.unwrap_err();
     assert!(matches!(unknown, Error::NotFound(_)), "{unknown:?}");
     let removed = cluster
         .leader()
         .members
-        .remove(&cluster.invocation(Action::RemoveNode), gone, true)
+        .remove(&mut cluster.invocation(Action::RemoveNode), gone, true)
         .await
         .unwrap();
     assert_eq!(removed.value.standing, Standing::Removed);
@@ -120,8 +126,8 @@ async fn a_node_that_was_away_is_met_by_a_leader_it_does_not_know() {
     let mut cluster = Cluster::of_three().await;
     let away = NodeId(3);
     if cluster.leader().node_id() == away {
-        let invocation = cluster.invocation(Action::TransferLeader);
-        cluster.leader().leadership.transfer(&invocation, Some(NodeId(1))).await.unwrap();
+        let mut invocation = cluster.invocation(Action::TransferLeader);
+        cluster.leader().leadership.transfer(&mut invocation, Some(NodeId(1))).await.unwrap();
         cluster.until("another leads", |cluster| cluster.nodes[&1].is_leader()).await;
     }
     let stopped = cluster.stop_node(away).await;
@@ -138,7 +144,7 @@ async fn a_node_that_was_away_is_met_by_a_leader_it_does_not_know() {
     cluster
         .leader()
         .leadership
-        .transfer(&cluster.invocation(Action::TransferLeader), Some(newest))
+        .transfer(&mut cluster.invocation(Action::TransferLeader), Some(newest))
         .await
         .unwrap();
     cluster.until("it leads", |cluster| cluster.nodes[&newest.0].is_leader()).await;
@@ -155,10 +161,10 @@ async fn who_ran_before_does_not_come_back_with_an_empty_directory() {
     let follows = |(id, _): &(&u64, &String)| !cluster.nodes[*id].is_leader();
     let (id, ticket) = cluster.tickets.iter().find(follows).unwrap();
     let node = &cluster.nodes[id];
-    let NodeInfo { name, api_address, peer_address, .. } = node.lane.node().clone();
+    let NodeInfo { name, api_address, peer_address, .. } = node.handles.local.node().clone();
     let format_max = model::FORMAT;
     let me = Newcomer { name, api_address, peer_address, zone: None, format_max, replace: false };
-    let addresses = [cluster.leader().lane.node().peer_address.clone()];
+    let addresses = [cluster.leader().handles.local.node().peer_address.clone()];
     let deadline = Instant::now() + PATIENCE;
     let again = join(&node.slot, ticket, &addresses, &me, deadline, |_| ()).await;
     let Err(JoinError::Refused(why)) = again else { panic!("{again:?}") };
@@ -167,14 +173,15 @@ async fn who_ran_before_does_not_come_back_with_an_empty_directory() {
     let idempotency = Some(pipeline::IdempotencyKey { key: "k".into(), fingerprint: [1; 32] });
     let once = Invocation { idempotency, ..cluster.invocation(Action::RemoveNode) };
     let again = Invocation { operation: OperationId([7; 16]), ..once.clone() };
-    for (invocation, replayed) in [(&once, false), (&again, true)] {
-        let removed = cluster.leader().members.remove(invocation, NodeId(*id), true).await.unwrap();
+    for (mut invocation, replayed) in [(once, false), (again, true)] {
+        let removed =
+            cluster.leader().members.remove(&mut invocation, NodeId(*id), true).await.unwrap();
         assert_eq!(removed.replayed, replayed);
     }
     let unnamed = cluster
         .leader()
         .members
-        .remove(&cluster.invocation(Action::RemoveNode), NodeId(*id), true)
+        .remove(&mut cluster.invocation(Action::RemoveNode), NodeId(*id), true)
         .await;
     assert!(matches!(unnamed, Err(Error::NotFound(_))), "{unnamed:?}");
     cluster.stop().await;

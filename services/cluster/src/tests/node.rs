@@ -1,10 +1,12 @@
 //! One member, put together as the program does it.
 
 use super::*;
+use crate::handles::Handles;
 
 pub(super) struct Node {
     pub(super) services: ClusterServices,
-    pub(super) lane: pipeline::Lane,
+    pub(super) handles: Handles,
+    pub(super) operations: pipeline::CryptoOperations,
     pub(super) unwrapper: Unwrapper,
     pub(super) peers: Peers,
     pub(super) roster: Arc<Roster>,
@@ -123,12 +125,19 @@ pub(super) async fn assemble(
     };
     let (clock, is_deaf) = (Arc::<Moved>::default(), Arc::<AtomicBool>::default());
     let seams = Seams::new(clock.clone(), clock.clone());
-    let lane = pipeline::Lane::new(replica.clone(), info, roster.lineage(), seams);
+    let pipeline::Pipeline { local, requests, operations, system, .. } =
+        pipeline::Pipeline::new(replica.clone(), info, roster.lineage(), seams);
+    let handles = ClusterHandles {
+        local: local.clone(),
+        requests: requests.clone(),
+        system: system.clone(),
+        replica: replica.clone(),
+    };
     let unwrapper = Unwrapper::new(slot.clone());
     let cache = CacheOptions { keys: 100, ..CacheOptions::default() };
-    let keys = Keys::new(lane.clone(), unwrapper.clone(), cache);
+    let keys = Keys::new(local, requests, operations.clone(), system, unwrapper.clone(), cache);
     let services = ClusterServices::new(
-        lane.clone(),
+        handles.clone(),
         unwrapper.clone(),
         peers.clone(),
         Arc::clone(&roster),
@@ -157,7 +166,8 @@ pub(super) async fn assemble(
     });
     Ok(Node {
         services,
-        lane,
+        handles: Arc::new(handles),
+        operations,
         unwrapper,
         peers,
         roster,
@@ -196,20 +206,37 @@ impl std::ops::Deref for Node {
 }
 
 impl Node {
+    /// Calls a service of this node, and retries after a conflict as the gateway would.
+    pub(super) async fn with_retries<T>(
+        &self,
+        mut invocation: Invocation,
+        call: impl AsyncFn(&mut Invocation) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let requests = &self.handles.requests;
+        let mut retry = ConflictRetry::begin(&mut invocation);
+        loop {
+            match call(&mut invocation).await {
+                Err(error) if retry.should_retry(requests, &mut invocation, &error).await? => {}
+                result => return result,
+            }
+        }
+    }
+
     pub(super) fn replica(&self) -> &Replica {
-        self.lane.replica()
+        &self.handles.replica
     }
 
     pub(super) fn node_id(&self) -> NodeId {
-        self.lane.node_id()
+        self.handles.local.node_id()
     }
 
     pub(super) fn is_leader(&self) -> bool {
-        self.lane.is_leader()
+        self.handles.local.is_leader()
     }
 
     pub(super) fn to_start_again(&self) -> Stopped {
-        let NodeInfo { id, name, api_address, peer_address, .. } = self.lane.node().clone();
+        let NodeInfo { id, name, api_address, peer_address, .. } =
+            self.handles.local.node().clone();
         let format_max = model::FORMAT;
         let me =
             Newcomer { name, api_address, peer_address, zone: None, format_max, replace: false };
@@ -221,7 +248,7 @@ impl Node {
     }
 
     pub(super) fn messenger(&self) -> Messenger {
-        Messenger::new(self.lane.clone(), self.peers.clone(), self.roster.clone())
+        Messenger::new(self.handles.clone(), self.peers.clone(), self.roster.clone())
     }
 
     pub(super) async fn stop(self) {

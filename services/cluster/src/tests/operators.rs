@@ -16,7 +16,7 @@ impl Cluster {
         let view = self
             .leader()
             .operators
-            .show(&self.invocation(Action::ShowOperators))
+            .show(&mut self.invocation(Action::ShowOperators))
             .await
             .unwrap()
             .value;
@@ -40,7 +40,7 @@ impl Cluster {
         let done = self
             .leader()
             .operators
-            .rotate(&self.invocation(Action::RotateOperators), bytes, &signatures)
+            .rotate(&mut self.invocation(Action::RotateOperators), bytes, &signatures)
             .await;
         done.map(|_| ())
     }
@@ -98,7 +98,7 @@ async fn operators_hand_over_and_pins_move_along_signed_links_only() {
                 let joins = cluster
                     .leader()
                     .approvals
-                    .list(&cluster.invocation(Action::ListJoins))
+                    .list(&mut cluster.invocation(Action::ListJoins))
                     .await
                     .unwrap()
                     .value;
@@ -108,14 +108,16 @@ async fn operators_hand_over_and_pins_move_along_signed_links_only() {
                 tokio::time::sleep(Duration::from_millis(20)).await;
             };
             let bytes = join.statement.to_bytes();
-            let (leader, invocation) = (cluster.leader(), cluster.invocation(Action::ApproveJoin));
+            let (leader, mut invocation) =
+                (cluster.leader(), cluster.invocation(Action::ApproveJoin));
             let one = a.sign(MEMBER, &bytes).to_vec();
-            let few = leader.approvals.approve(&invocation, join.node, bytes.clone(), &one).await;
+            let few =
+                leader.approvals.approve(&mut invocation, join.node, bytes.clone(), &one).await;
             assert_eq!(few.unwrap_err(), Error::TooFewSigners { expected: 2, found: 1 });
             let both = [a.sign(MEMBER, &bytes), c.sign(MEMBER, &bytes)].concat();
             leader
                 .approvals
-                .approve(&cluster.invocation(Action::ApproveJoin), join.node, bytes, &both)
+                .approve(&mut cluster.invocation(Action::ApproveJoin), join.node, bytes, &both)
                 .await
                 .unwrap();
         };

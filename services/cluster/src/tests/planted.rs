@@ -33,7 +33,7 @@ async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
     let epoch = cluster
         .leader()
         .kek
-        .rotate(&cluster.invocation(Action::RotateKek))
+        .rotate(&mut cluster.invocation(Action::RotateKek))
         .await
         .unwrap()
         .value
@@ -76,7 +76,7 @@ async fn a_member_planted_in_the_state_is_nobody_to_every_node() {
             let shared = epochs.iter().any(|epoch| epoch.shares.contains_key(&node));
             assert!(!shared, "{name}: node {id} knows of a share for it");
 
-            let address = &one.lane.node().peer_address;
+            let address = &one.handles.local.node().peer_address;
             for lane in [Lane::Raft, Lane::Forward] {
                 let deadline = Instant::now() + Duration::from_secs(5);
                 let called = peers.call(*id, address, lane, Bytes::from_static(b"x"), deadline);
@@ -119,7 +119,7 @@ impl Cluster {
             peer_address: me.peer_address.clone(),
             zone: None,
         };
-        let join = self.leader().lane.change_cluster(asks, until).await.expect("it may ask");
+        let join = self.leader().handles.system.commit(asks, until).await.expect("it may ask");
         let statement = join.statement.to_bytes();
         let sign = |key: &OperatorKey, bytes: &[u8]| trust::Signature {
             by: self.operator.public().0,
@@ -139,7 +139,7 @@ impl Cluster {
             }
         };
         let approves = ApproveJoin { node: join.node, statement, signatures };
-        self.leader().lane.change_cluster(approves, until).await.unwrap();
+        self.leader().handles.system.commit(UncheckedChange(approves), until).await.unwrap();
         join.node
     }
 }

@@ -1,24 +1,24 @@
-//! What is refused before anything is done.
+//! Validation of request fields.
 
 use crypto::CryptoError;
 use model::{Key, LifePatch, Records, view};
 use model_types::limits::{BATCH_MAX, DESCRIPTION_MAX};
 use model_types::text::is_plain;
 use model_types::{Algorithm, Label, Purpose, Scheme, Span};
-use pipeline::Error;
+use pipeline::{Error, ErrorDetail};
 
 pub(super) fn description(description: &str) -> Result<(), Error> {
     length("description", description.len(), DESCRIPTION_MAX)?;
     if !is_plain(description) {
-        let why =
-            "`description` has a control or invisible character: allowed are line feeds and tabs";
-        return Err(Error::Invalid(why.into()));
+        let why = "`description` must not contain a control or invisible character, except line feeds \
+             and tabs";
+        return Err(Error::invalid_field("description", why));
     }
     Ok(())
 }
 
 pub(super) fn labels(count: usize) -> Result<(), Error> {
-    Label::check_count(count).map_err(|error| Error::Invalid(error.to_string()))
+    Label::check_count(count).map_err(|error| Error::invalid_field("labels", error.to_string()))
 }
 
 pub(super) fn purpose(algorithm: Algorithm, purpose: Purpose) -> Result<(), Error> {
@@ -27,7 +27,10 @@ pub(super) fn purpose(algorithm: Algorithm, purpose: Purpose) -> Result<(), Erro
     }
     let all: Vec<_> = algorithm.purposes().iter().map(|it| it.as_str()).collect();
     let all = all.join(" or ");
-    Err(Error::Invalid(format!("`purpose`: a key of {algorithm} is for {all}, not {purpose}")))
+    Err(Error::invalid_field(
+        "purpose",
+        format!("`purpose` must be {all} for {algorithm} keys, not {purpose}"),
+    ))
 }
 
 pub(super) fn rotation(
@@ -36,7 +39,10 @@ pub(super) fn rotation(
     life: &LifePatch,
 ) -> Result<(), Error> {
     if life.retire_after.value() == Some(Span(0)) {
-        return Err(Error::Invalid("`rotation.retire_after` must be more than 0s".into()));
+        return Err(Error::invalid_field(
+            "rotation.retire_after",
+            "`rotation.retire_after` must be more than 0s",
+        ));
     }
     let Some(period) = period else { return Ok(()) };
     let least = view::key_settings(records)?.min_rotation_period(view::is_development(records)?);
@@ -45,15 +51,18 @@ pub(super) fn rotation(
             seconds if seconds % 3_600 == 0 => format!("{}h", seconds / 3_600),
             seconds => format!("{seconds}s"),
         };
-        return Err(Error::Invalid(format!("`rotation.period` must be at least {least}")));
+        return Err(Error::invalid_field(
+            "rotation.period",
+            format!("`rotation.period` must be at least {least}"),
+        ));
     }
     Ok(())
 }
 
 pub(super) fn draft(records: &impl Records, algorithm: Algorithm) -> Result<(), Error> {
     if algorithm.is_draft() && !view::key_settings(records)?.draft_algorithms {
-        let why = "follows a draft, and is off until the setting `draft_algorithms` allows it";
-        return Err(Error::Invalid(format!("{algorithm} {why}")));
+        let why = "is based on a draft standard: enable the setting `draft_algorithms` to use it";
+        return Err(Error::invalid_field("algorithm", format!("{algorithm} {why}")));
     }
     Ok(())
 }
@@ -62,17 +71,27 @@ pub(super) fn batch(items: usize) -> Result<(), Error> {
     if (1..=BATCH_MAX).contains(&items) {
         return Ok(());
     }
-    Err(Error::Invalid(format!("`batch` has {items} items, from 1 to {BATCH_MAX} are allowed")))
+    let message = format!("`batch` has {items} items, from 1 to {BATCH_MAX} are allowed");
+    Err(if items == 0 {
+        Error::invalid_field("batch", message)
+    } else {
+        over_limit("batch", BATCH_MAX, message)
+    })
 }
 
 pub(super) fn length(what: &str, got: usize, most: usize) -> Result<(), Error> {
     if got <= most {
         return Ok(());
     }
-    Err(Error::Invalid(format!("`{what}` has {got} bytes, at most {most} are allowed")))
+    Err(over_limit(what, most, format!("`{what}` has {got} bytes, at most {most} are allowed")))
 }
 
-/// The one that was asked for, or the default, among those that a key has.
+pub(super) fn over_limit(field: &str, max: usize, message: String) -> Error {
+    Error::Invalid(message.into())
+        .with_detail(ErrorDetail::FieldLimit { name: field.into(), max: max as u64 })
+}
+
+/// Returns the requested option if the key supports it, or the key's default if none was requested.
 pub(super) fn one_of<T: Copy + PartialEq + std::fmt::Display>(
     field: &str,
     key: &Key,
@@ -83,11 +102,14 @@ pub(super) fn one_of<T: Copy + PartialEq + std::fmt::Display>(
     found.ok_or_else(|| {
         let all: Vec<_> = has.iter().map(T::to_string).collect();
         let all = if all.is_empty() { "none".into() } else { all.join(", ") };
-        Error::UnsupportedForKey(format!("`{field}`: for this, {} takes {all}", key.algorithm))
+        Error::UnsupportedForKey(format!(
+            "`{field}`: for this operation, {} supports {all}",
+            key.algorithm
+        ))
     })
 }
 
-/// `None` for a symmetric key.
+/// Selects the RSA encryption scheme. Returns `None` for a symmetric key.
 pub(super) fn encryption_scheme(
     key: &Key,
     asked: Option<Scheme>,
@@ -98,15 +120,16 @@ pub(super) fn encryption_scheme(
         return Ok(None);
     }
     if !has.is_empty() && !aad.is_empty() {
-        return Err(Error::UnsupportedForKey("`aad`: RSA takes none".into()));
+        return Err(Error::UnsupportedForKey("`aad` must be empty for RSA keys".into()));
     }
     one_of("scheme", key, has, asked).map(Some)
 }
 
-/// What does not fit into a key is the caller's fault; all else is ours.
+/// Reports input that is too long for the key as the caller's error, and any other failure as
+/// internal.
 pub(super) fn failed(error: CryptoError) -> Error {
     if matches!(error, CryptoError::TooLong { .. }) {
-        Error::Invalid(error.to_string())
+        Error::Invalid(error.to_string().into())
     } else {
         wrapping::internal(error)
     }

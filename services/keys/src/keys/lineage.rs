@@ -1,11 +1,12 @@
-//! The key of the lineage. It stands wrapped in the state, so it outlives epochs, and every cluster that is
-//! restored from this one has it.
+//! The lineage key: an internal root key for key backups and import fingerprints. It is stored
+//! wrapped in the state, so it survives KEK rotation and is shared by every cluster restored from
+//! this one.
 
 use crypto::SecretBytes;
 use crypto::key::Key;
 use model::{LIFE_FORMAT, Reject, view};
 use model_types::{Algorithm, KeyId, KeyName, Namespace, Purpose};
-use pipeline::{Error, active_epoch};
+use pipeline::{CreateSystemKey, Error, active_epoch, state_format};
 use tokio::time::Instant;
 use wrapping::{Bound, internal};
 
@@ -13,7 +14,7 @@ use super::{Keys, NewKey};
 
 const NAME: &str = "lineage";
 
-/// What is derived from it: a key for each job.
+/// The unwrapped internal root key, from which a separate subkey is derived for each purpose.
 pub(super) struct LineageKey(Key);
 
 impl LineageKey {
@@ -21,29 +22,31 @@ impl LineageKey {
         self.0.derive(label.as_bytes(), 32).map_err(internal)
     }
 
-    /// Bound to the key, so that it does not show which keys have the same material.
+    /// An HMAC of imported key material. It depends on the key id, so it does not reveal which keys
+    /// share material.
     pub(super) fn fingerprint(&self, id: KeyId, material: &Key) -> Result<[u8; 32], Error> {
         let key = Key::new(Algorithm::HmacSha256, self.derive(&format!("fingerprint {id}"))?);
         let mac = material.stored().expose(|bytes| key.mac(bytes)).map_err(internal)?;
         Ok(mac.try_into().expect("SHA-256 has 32 bytes"))
     }
 
-    /// Encrypts the backups of keys that stay in the lineage.
+    /// The key that encrypts key backups for this cluster and for clusters restored from it.
     pub(super) fn backup_key(&self) -> Result<SecretBytes, Error> {
         self.derive("key backup")
     }
 
-    /// Opens the backups that other lineages make for this one.
+    /// The private key that decrypts key backups which unrelated clusters made for this one.
     pub(super) fn recipient(&self) -> Result<crypto::seal::Recipient, Error> {
         crypto::seal::Recipient::from_private(self.derive("backup recipient")?).map_err(internal)
     }
 }
 
 impl Keys {
-    /// Long before it is needed: a backup of the cluster must have it, to open later backups of keys.
+    /// Creates the lineage key if it is missing. This is done early, because a cluster backup must
+    /// contain the key to decrypt key backups that are made later.
     pub(super) async fn make_lineage_key(&self, until: Instant) -> Result<(), Error> {
-        let missing = self.lane.replica().read(|view| {
-            let is_known = view::cluster(view)?.is_some_and(|it| it.format >= LIFE_FORMAT);
+        let missing = self.local.read(|view| {
+            let is_known = state_format(view)? >= LIFE_FORMAT;
             let is_missing = is_known && view::key(view, &Namespace::system(), NAME)?.is_none();
             is_missing.then(|| active_epoch(view)).transpose()
         })?;
@@ -51,9 +54,9 @@ impl Keys {
         let name = KeyName::new(NAME).expect("it fits the rule");
         let plain = NewKey::plain(name, Algorithm::HmacSha256, Purpose::Derive);
         let (new, id) =
-            (NewKey { deletion_protection: true, ..plain }, KeyId(self.lane.seams().id()?));
+            (NewKey { deletion_protection: true, ..plain }, KeyId(self.local.seams().id()?));
         let key = self.made(&Namespace::system(), id, &new, &epoch, true).await?;
-        match self.lane.tell_cluster(key, until).await? {
+        match self.system.propose(CreateSystemKey(key), until).await? {
             Ok(_) | Err(Reject::AlreadyExists(_)) => Ok(()),
             Err(reject) => Err(reject.into()),
         }
@@ -61,17 +64,24 @@ impl Keys {
 
     pub(super) async fn lineage_key(&self, until: Instant) -> Result<LineageKey, Error> {
         self.make_lineage_key(until).await?;
-        let key = self.lane.replica().read(|view| view::key(view, &Namespace::system(), NAME))?;
-        let too_old = || Error::WrongState(format!("that needs format {LIFE_FORMAT} of the state"));
+        let key = self.local.read(|view| view::key(view, &Namespace::system(), NAME))?;
+        let too_old = || {
+            Error::WrongState(
+                format!(
+                    "this request needs state format {LIFE_FORMAT}: finish upgrading the cluster"
+                )
+                .into(),
+            )
+        };
         Ok(LineageKey(self.open_own(&key.ok_or_else(too_old)?).await?))
     }
 
-    /// A key of the cluster itself.
+    /// Unwraps one of the cluster's internal keys, which needs no caller's permit.
     pub(super) async fn open_own(&self, key: &model::Key) -> Result<Key, Error> {
         self.unwrapper.check()?;
-        let held = self.lane.replica().read(|view| view::version(view, key.id, key.primary))?;
+        let held = self.local.read(|view| view::version(view, key.id, key.primary))?;
         let wrapped = held.and_then(|held| held.wrapped).ok_or(Error::Cryptographic)?;
-        let bound = Bound::of(self.lane.lineage(), key, key.primary);
+        let bound = Bound::of(self.local.lineage(), key, key.primary);
         Ok(Key::new(key.algorithm, self.unwrapper.unwrap(&bound, &wrapped).await?))
     }
 }

@@ -1,4 +1,4 @@
-//! Activation, deactivation and expiry dates apply from their millisecond on.
+//! A key's activation, deactivation and expiry dates take effect at the exact millisecond.
 
 use std::sync::Mutex;
 
@@ -25,7 +25,8 @@ fn dates_apply_at_their_millisecond_with_or_without_a_tick() {
         let (root, start) = (node.root(), node.now());
         root.create_with("k", dates([1_000, 2_000, 3_000].map(|it| start.plus(Span(it))))).unwrap();
         let mut ciphertext = None;
-        // Only a tick deletes the material.
+        // An expired key is unusable at once, but only the periodic `Tick` command destroys its
+        // material.
         let expired = if has_ticks { State::Destroyed } else { State::DestructionScheduled };
         for (elapsed, state, encrypts, decrypts) in [
             (999, State::PreActive, "wrong_state", "wrong_state"),

@@ -1,7 +1,7 @@
 //! How key material enters and leaves the cluster: import, export and key backups.
 
 use crypto::seal::seal;
-use gateway::{ExportItem, ImportItem, NewKey, Recipient, Secret, SeenKey, Used, asks};
+use gateway::{ExportItem, ImportItem, NewKey, Recipient, Secret, SeenKey, Used, requests};
 use model_types::TokenRole::{Admin, User};
 use model_types::{Algorithm, Export, Operation, Origin, Purpose, Scheme, Span, State, Version};
 use pipeline::{Error, Place};
@@ -9,7 +9,8 @@ use service_fixture::{Caller, Outcome, TestNode, key_name, new_key, plaintext_of
 
 use crate::support::{DAY, HOUR, KeyRequests, start_node};
 
-/// No role includes exports, and an admin cannot grant them to its own tokens, so this takes two admins.
+/// Creates a caller who may export keys. No role allows that, and admins cannot grant it to their
+/// own tokens, so a second admin writes the policy.
 fn exporter(node: &TestNode) -> Caller<'_> {
     let [admin, exporter] = [Admin, User].map(|role| node.root().create_token(&[role]).unwrap());
     let id = exporter.id();
@@ -27,21 +28,22 @@ fn create(root: &Caller<'_>, name: &str, origin: Origin, export: Export) {
 }
 
 /// Fetches import parameters for the key `k`, and seals the material to them.
-fn prepare_import(root: &Caller<'_>, material: &[u8]) -> asks::ImportKey {
-    let request = asks::MakeImportParameters { name: key_name("k"), scheme: Scheme::HpkeX25519 };
+fn prepare_import(root: &Caller<'_>, material: &[u8]) -> requests::ImportKey {
+    let request =
+        requests::MakeImportParameters { name: key_name("k"), scheme: Scheme::HpkeX25519 };
     let parameters = root.send(&request).unwrap().value;
     let sealed = seal(&parameters.public_key, &parameters.info, material).unwrap();
     let item = ImportItem { id: parameters.id, sealed, expires_at: None, is_new_version: false };
-    asks::ImportKey { name: key_name("k"), item }
+    requests::ImportKey { name: key_name("k"), item }
 }
 
 fn import(root: &Caller<'_>, material: &[u8]) -> Result<SeenKey, Error> {
     root.send(&prepare_import(root, material)).map(|imported| imported.value)
 }
 
-fn export_request(key: &str, version: Option<Version>) -> asks::ExportKey {
+fn export_request(key: &str, version: Option<Version>) -> requests::ExportKey {
     let item = ExportItem { version, format: None, accept_compromised: false };
-    asks::ExportKey { name: key_name(key), item, recipient: None, under: None }
+    requests::ExportKey { name: key_name(key), item, recipient: None, under: None }
 }
 
 #[test]
@@ -66,7 +68,7 @@ fn an_external_key_is_usable_after_an_import_and_gets_versions_only_by_import() 
     }
 
     root.create_key(new_key("generated")).unwrap();
-    root.send(&asks::MakeImportParameters {
+    root.send(&requests::MakeImportParameters {
         name: key_name("generated"),
         scheme: Scheme::HpkeX25519,
     })
@@ -116,7 +118,8 @@ fn material_leaves_only_in_the_forms_that_the_export_setting_allows() {
     let public = crypto::seal::Recipient::generate().unwrap().public();
     let recipient = || Some(Recipient::new(public.to_vec(), &[]));
     for (export, expected) in [
-        // Plaintext, sealed, wrapped, backup for another lineage, backup for this lineage.
+        // Columns: plaintext, sealed and wrapped export, backup for another cluster, backup for
+        // this cluster.
         (Export::None, [NO, NO, NO, NO, "ok"]),
         (Export::Sealed, [NO, "ok", "ok", "ok", "ok"]),
         (Export::Plaintext, ["ok"; 5]),
@@ -124,11 +127,12 @@ fn material_leaves_only_in_the_forms_that_the_export_setting_allows() {
         let name = export.as_str();
         create(&root, name, Origin::Generated, export);
         let request = || export_request(name, None);
-        let sealed = exporter.send(&asks::ExportKey { recipient: recipient(), ..request() });
+        let sealed = exporter.send(&requests::ExportKey { recipient: recipient(), ..request() });
         let wrapped =
-            exporter.send(&asks::ExportKey { under: Some((key_name("w"), None)), ..request() });
-        let back_up =
-            |recipient| exporter.send(&asks::BackUpKey { name: key_name(name), recipient }).code();
+            exporter.send(&requests::ExportKey { under: Some((key_name("w"), None)), ..request() });
+        let back_up = |recipient| {
+            exporter.send(&requests::BackUpKey { name: key_name(name), recipient }).code()
+        };
         let plaintext = exporter.send(&request());
         let codes =
             [plaintext.code(), sealed.code(), wrapped.code(), back_up(recipient()), back_up(None)];
@@ -151,11 +155,11 @@ fn a_backup_restores_all_versions_and_counters_only_for_its_recipient() {
     here.rotate("k").unwrap();
     let second = here.encrypt("k").unwrap();
     let back_up =
-        |recipient| exporter.send(&asks::BackUpKey { name: key_name("k"), recipient }).unwrap();
+        |recipient| exporter.send(&requests::BackUpKey { name: key_name("k"), recipient }).unwrap();
     let restore = |root: &Caller<'_>, backup: &[u8]| {
-        root.send(&asks::RestoreKey { backup: backup.to_vec(), name: None })
+        root.send(&requests::RestoreKey { backup: backup.to_vec(), name: None })
     };
-    let public = there.send(&asks::ShowBackupRecipient {}).unwrap().value;
+    let public = there.send(&requests::ShowBackupRecipient {}).unwrap().value;
     let (local, remote) = (back_up(None), back_up(Some(Recipient::new(public, &[]))));
 
     restore(&there, &local).assert_code("cryptographic_failure");

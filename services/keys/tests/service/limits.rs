@@ -1,6 +1,6 @@
 //! Usage counters, and the limits that depend on them.
 
-use gateway::{EncryptItem, asks};
+use gateway::{EncryptItem, requests};
 use model::{Edit, LifePatch};
 use model_types::{Operation, Span};
 use pipeline::Error;
@@ -26,7 +26,7 @@ fn a_batch_is_served_whole_exactly_if_it_fits_both_limits() {
             let (count, length) = (1 + random.below(4), random.index(8));
             let item = |_| EncryptItem { plaintext: secret(&vec![0; length]), ..encrypt_item(b"") };
             let request =
-                asks::Encrypt { name: key_name(&name), items: (0..count).map(item).collect() };
+                requests::Encrypt { name: key_name(&name), items: (0..count).map(item).collect() };
             let after = (uses + count, bytes + count * length as u64);
             let fits = after.0 <= uses_max && after.1 <= bytes_max;
             root.dry_run().send(&request).assert_code(if fits {
@@ -83,8 +83,12 @@ fn a_recently_used_key_is_destroyed_only_with_force() {
     node.advance(Span(HOUR.0 - 1));
     assert_eq!(root.transition("waited", Operation::ScheduleDestruction), in_use);
     assert_eq!(root.transition_version("waited", 1, Operation::ScheduleDestruction), in_use);
-    root.send(&asks::ScheduleKeyDestruction { name: key_name("forced"), after: None, force: true })
-        .unwrap();
+    root.send(&requests::ScheduleKeyDestruction {
+        name: key_name("forced"),
+        after: None,
+        force: true,
+    })
+    .unwrap();
     node.advance(Span(1));
     root.transition("waited", Operation::ScheduleDestruction).unwrap();
 }

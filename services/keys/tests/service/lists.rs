@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use gateway::{KeyFilter, NewKey, asks};
+use gateway::{KeyFilter, NewKey, requests};
 use model_types::{Algorithm, KeyOrder, Operation, Span, State};
 use pipeline::Page;
 use service_fixture::{Caller, first_page, for_each_seed, key_name};
@@ -13,7 +13,7 @@ fn list(caller: &Caller<'_>, filter: &KeyFilter, size: usize) -> Vec<String> {
     let (mut names, mut page) = (Vec::new(), first_page(size));
     loop {
         let (keys, after) =
-            caller.send(&asks::ListKeys { filter: filter.clone(), page }).unwrap().value;
+            caller.send(&requests::ListKeys { filter: filter.clone(), page }).unwrap().value;
         assert!(keys.len() <= size);
         names.extend(keys.iter().map(|seen| seen.key.name.to_string()));
         if after.is_none() {
@@ -29,7 +29,7 @@ fn lists_match_a_model_while_keys_are_created_used_and_disabled() {
     let node = start_node();
     for_each_seed(4, &|random| {
         let root = node.root().create_namespace(&format!("n{}", random.seed()));
-        // In the order of creation: name, algorithm, state and last use.
+        // The expected keys in creation order, each with its name, algorithm, state and last use.
         let mut keys = Vec::new();
         for number in 0..12 {
             let (name, algorithm) =

@@ -1,6 +1,6 @@
 //! Rotation on request and on schedule, and what older versions may still do.
 
-use gateway::{DecryptItem, NewKey, ReencryptItem, asks};
+use gateway::{DecryptItem, NewKey, ReencryptItem, requests};
 use model::{Edit, LifePatch};
 use model_types::{Operation, Span, State, Version};
 use service_fixture::{Caller, Outcome, for_each_seed, key_name, new_key, single, wait_until};
@@ -32,8 +32,11 @@ fn the_primary_version_encrypts_and_every_allowed_version_decrypts() {
                     versions.push((root.encrypt(&name).unwrap().bytes, true));
                 }
                 1 if is_enabled => {
-                    root.send(&asks::SetPrimary { name: key_name(&name), version: number(chosen) })
-                        .unwrap();
+                    root.send(&requests::SetPrimary {
+                        name: key_name(&name),
+                        version: number(chosen),
+                    })
+                    .unwrap();
                     primary = chosen;
                 }
                 _ => {
@@ -66,7 +69,7 @@ fn reencryption_keeps_data_readable_when_decrypt_from_is_raised() {
     root.rotate("k").unwrap();
     let from = DecryptItem { ciphertext: old.clone(), ..DecryptItem::default() };
     let items = vec![ReencryptItem { from, to_key: None, to_aad: None }];
-    let new = single(root.send(&asks::Reencrypt { name: key_name("k"), items })).unwrap().bytes;
+    let new = single(root.send(&requests::Reencrypt { name: key_name("k"), items })).unwrap().bytes;
 
     root.update("k", LifePatch { decrypt_from: Edit::Set(Version(2)), ..LifePatch::default() })
         .unwrap();

@@ -1,6 +1,6 @@
 //! Versions that are published before they sign, and signing with a chosen version.
 
-use gateway::{NewKey, SignItem, asks};
+use gateway::{NewKey, SignItem, requests};
 use model::{Edit, LifePatch};
 use model_types::{Algorithm, Label, Operation, Purpose, Span, State, Version};
 use service_fixture::{Caller, Outcome, key_name, new_key, wait_until};
@@ -25,12 +25,12 @@ fn each_item_signs_with_its_version_if_that_version_may_sign() {
     root.create_key(published_key()).unwrap();
     root.rotate("k").unwrap();
     root.rotate("k").unwrap();
-    root.send(&asks::RotateKey { name: key_name("k"), stage: true }).unwrap();
+    root.send(&requests::RotateKey { name: key_name("k"), stage: true }).unwrap();
     root.transition_version("k", 1, Operation::Suspend).unwrap();
 
     let items = [None, Some(1), Some(2), Some(4), Some(5)]
         .map(|version| SignItem { version: version.map(Version), ..sign_item() });
-    let results = root.send(&asks::Sign { name: key_name("k"), items: items.into() }).unwrap();
+    let results = root.send(&requests::Sign { name: key_name("k"), items: items.into() }).unwrap();
     let versions: Vec<_> = results
         .iter()
         .map(|it| it.as_ref().map(|used| used.version.0).map_err(|_| it.code()))
@@ -42,7 +42,8 @@ fn each_item_signs_with_its_version_if_that_version_may_sign() {
 fn a_scheduled_rotation_publishes_first_and_retires_from_the_promotion() {
     let node = start_node();
     let root = node.root();
-    // Longer than the period, so the second promotion must not postpone the first retirement.
+    // `retire_after` exceeds the rotation period, to check that the second rotation does not
+    // postpone retiring version 1.
     let life = LifePatch { retire_after: Edit::Set(Span(DAY.0 + HOUR.0)), ..LifePatch::default() };
     root.create_key(NewKey { rotation_period: Some(DAY), life, ..published_key() }).unwrap();
     let lead = Span(9 * 60_000);
@@ -63,7 +64,7 @@ fn a_compromised_staged_version_is_not_promoted() {
     let node = start_node();
     let root = node.root();
     root.create_key(NewKey { rotation_period: Some(DAY), ..published_key() }).unwrap();
-    root.send(&asks::RotateKey { name: key_name("k"), stage: true }).unwrap();
+    root.send(&requests::RotateKey { name: key_name("k"), stage: true }).unwrap();
     root.transition_version("k", 2, Operation::Compromise).unwrap();
     node.advance(DAY);
     wait_until("another version is primary", &|| primary_and_latest(&root) == (3, 3));

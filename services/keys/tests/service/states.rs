@@ -1,6 +1,6 @@
 //! Requests in every state get the result that the table in `model_types::lifecycle` specifies.
 
-use gateway::{ClusterSettingsPatch, NewKey, asks};
+use gateway::{ClusterSettingsPatch, NewKey, requests};
 use model::{Edit, KeyPatch, KeySettingsPatch, LifePatch};
 use model_types::Operation::{
     self, Activate, CancelDestruction, Compromise, Deactivate, Disable, Enable, Process, Protect,
@@ -23,7 +23,7 @@ const TRANSITIONS: [Operation; 8] = [
     CancelDestruction,
 ];
 
-/// A use needs all of `states` to allow it.
+/// The expected result of an operation, which succeeds only if all of `states` allow it.
 fn expected(states: &[State], operation: Operation, accepts_compromised: bool) -> &'static str {
     let allows = |state: &State| match state.rule(operation) {
         Rule::Allowed => true,
@@ -43,7 +43,7 @@ fn check_uses(root: &Caller<'_>, key: &model::Key, protected: &gateway::Used, st
             assert_eq!(used.is_compromised, states.contains(&State::Compromised), "{case}");
         }
     }
-    let public_key = root.send(&asks::ShowPublicKey { name: key.name.clone(), version: None });
+    let public_key = root.send(&requests::ShowPublicKey { name: key.name.clone(), version: None });
     if key.algorithm.has_public_key() {
         assert_eq!(public_key.code(), expected(states, ShowPublicKey, false), "{case}");
     } else {
@@ -175,7 +175,7 @@ fn destruction_waits_for_its_delay_and_respects_deletion_protection() {
     root.create_key(NewKey { deletion_protection: true, ..new_key("k") }).unwrap();
     root.transition("k", ScheduleDestruction).assert_code("wrong_state");
     let patch = KeyPatch { deletion_protection: Some(false), ..KeyPatch::default() };
-    root.send(&asks::UpdateKey {
+    root.send(&requests::UpdateKey {
         name: key_name("k"),
         patch,
         life: LifePatch::default(),
@@ -184,7 +184,7 @@ fn destruction_waits_for_its_delay_and_respects_deletion_protection() {
     .unwrap();
 
     let too_soon = Span(DAY.0 - 1);
-    root.send(&asks::ScheduleKeyDestruction {
+    root.send(&requests::ScheduleKeyDestruction {
         name: key_name("k"),
         after: Some(too_soon),
         force: true,

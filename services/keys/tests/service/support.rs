@@ -1,13 +1,13 @@
 //! Shorthands for the requests of the key service.
 
-use gateway::{NewKey, Report, SeenKey, asks};
+use gateway::{NewKey, Report, SeenKey, requests};
 use model::{KeyPatch, LifePatch};
 use model_types::{Operation, Span, State, Version};
 use pipeline::Error;
 use service_fixture::{Caller, TestNode, first_page, key_name, new_key};
 
 pub(crate) const HOUR: Span = Span::from_hours(1);
-/// Also the default of the setting `min_destruction_after`.
+/// One day, which is also the default of the setting `min_destruction_after`.
 pub(crate) const DAY: Span = Span::from_hours(24);
 
 pub(crate) fn start_node() -> TestNode {
@@ -23,7 +23,7 @@ pub(crate) trait KeyRequests {
     fn version_states(&self, key: &str) -> Vec<State>;
     /// Requests a change of the key's state, and returns the new state.
     fn transition(&self, key: &str, operation: Operation) -> Result<State, Error>;
-    /// The same for one version.
+    /// Requests a change of one key version's state, and returns the new state.
     fn transition_version(
         &self,
         key: &str,
@@ -38,7 +38,7 @@ impl KeyRequests for Caller<'_> {
     }
 
     fn update(&self, key: &str, life: LifePatch) -> Result<SeenKey, Error> {
-        let request = asks::UpdateKey {
+        let request = requests::UpdateKey {
             name: key_name(key),
             patch: KeyPatch::default(),
             life,
@@ -52,23 +52,25 @@ impl KeyRequests for Caller<'_> {
     }
 
     fn version_states(&self, key: &str) -> Vec<State> {
-        let request = asks::ListVersions { name: key_name(key), page: first_page(100) };
+        let request = requests::ListVersions { name: key_name(key), page: first_page(100) };
         self.send(&request).unwrap().value.0.iter().map(|it| it.version.state.word()).collect()
     }
 
     fn transition(&self, key: &str, operation: Operation) -> Result<State, Error> {
         let name = key_name(key);
         let changed = match operation {
-            Operation::Activate => self.send(&asks::ActivateKey { name }),
-            Operation::Suspend => self.send(&asks::SuspendKey { name }),
-            Operation::Enable => self.send(&asks::EnableKey { name }),
-            Operation::Disable => self.send(&asks::DisableKey { name }),
-            Operation::Deactivate => self.send(&asks::DeactivateKey { name }),
-            Operation::Compromise => self.send(&asks::CompromiseKey { name, report: report() }),
-            Operation::ScheduleDestruction => {
-                self.send(&asks::ScheduleKeyDestruction { name, after: Some(DAY), force: false })
-            }
-            Operation::CancelDestruction => self.send(&asks::CancelKeyDestruction { name }),
+            Operation::Activate => self.send(&requests::ActivateKey { name }),
+            Operation::Suspend => self.send(&requests::SuspendKey { name }),
+            Operation::Enable => self.send(&requests::EnableKey { name }),
+            Operation::Disable => self.send(&requests::DisableKey { name }),
+            Operation::Deactivate => self.send(&requests::DeactivateKey { name }),
+            Operation::Compromise => self.send(&requests::CompromiseKey { name, report: report() }),
+            Operation::ScheduleDestruction => self.send(&requests::ScheduleKeyDestruction {
+                name,
+                after: Some(DAY),
+                force: false,
+            }),
+            Operation::CancelDestruction => self.send(&requests::CancelKeyDestruction { name }),
             Operation::Protect
             | Operation::Process
             | Operation::ShowPublicKey
@@ -87,20 +89,25 @@ impl KeyRequests for Caller<'_> {
     ) -> Result<State, Error> {
         let (name, version) = (key_name(key), Version(version));
         let changed = match operation {
-            Operation::Activate => self.send(&asks::ActivateVersion { name, version }),
-            Operation::Suspend => self.send(&asks::SuspendVersion { name, version }),
-            Operation::Enable => self.send(&asks::EnableVersion { name, version }),
-            Operation::Disable => self.send(&asks::DisableVersion { name, version }),
-            Operation::Deactivate => self.send(&asks::DeactivateVersion { name, version }),
+            Operation::Activate => self.send(&requests::ActivateVersion { name, version }),
+            Operation::Suspend => self.send(&requests::SuspendVersion { name, version }),
+            Operation::Enable => self.send(&requests::EnableVersion { name, version }),
+            Operation::Disable => self.send(&requests::DisableVersion { name, version }),
+            Operation::Deactivate => self.send(&requests::DeactivateVersion { name, version }),
             Operation::Compromise => {
-                self.send(&asks::CompromiseVersion { name, version, report: report() })
+                self.send(&requests::CompromiseVersion { name, version, report: report() })
             }
             Operation::ScheduleDestruction => {
                 let after = Some(DAY);
-                self.send(&asks::ScheduleVersionDestruction { name, version, after, force: false })
+                self.send(&requests::ScheduleVersionDestruction {
+                    name,
+                    version,
+                    after,
+                    force: false,
+                })
             }
             Operation::CancelDestruction => {
-                self.send(&asks::CancelVersionDestruction { name, version })
+                self.send(&requests::CancelVersionDestruction { name, version })
             }
             Operation::Protect
             | Operation::Process

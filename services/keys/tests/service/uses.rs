@@ -1,42 +1,45 @@
-//! One protecting use for each purpose, and the request that processes its result.
+//! For each key purpose, a pair of operations such as encrypt and decrypt, or sign and verify.
 
 use crypto::key::Key;
 use gateway::{
     AgreeItem, DecapsulateItem, DecryptItem, DeriveItem, MacItem, SignItem, Signable, UnwrapItem,
-    Used, VerifyItem, VerifyMacItem, WrapItem, asks,
+    Used, VerifyItem, VerifyMacItem, WrapItem, requests,
 };
 use model_types::Purpose;
 use pipeline::Error;
 use service_fixture::{Caller, PLAINTEXT, plaintext_of, secret, single};
 
-/// Uses the primary version of the key for its purpose.
+/// Encrypts, signs or otherwise uses the key's primary version, according to the key's purpose.
 pub(crate) fn protect(caller: &Caller<'_>, key: &model::Key) -> Result<Used, Error> {
     let name = key.name.clone();
     match key.purpose {
         Purpose::EncryptDecrypt | Purpose::SignAndEncrypt => caller.encrypt(name.as_str()),
-        Purpose::SignVerify => single(caller.send(&asks::Sign { name, items: vec![sign_item()] })),
+        Purpose::SignVerify => {
+            single(caller.send(&requests::Sign { name, items: vec![sign_item()] }))
+        }
         Purpose::Mac => {
             let items = vec![MacItem { message: PLAINTEXT.to_vec(), version: None }];
-            single(caller.send(&asks::Mac { name, items }))
+            single(caller.send(&requests::Mac { name, items }))
         }
         Purpose::Wrap => {
             let item = WrapItem { material: secret(PLAINTEXT), scheme: None };
-            caller.send(&asks::Wrap { name, item })
+            caller.send(&requests::Wrap { name, item })
         }
-        Purpose::Encapsulate => caller.send(&asks::Encapsulate { name, recipient: None }),
+        Purpose::Encapsulate => caller.send(&requests::Encapsulate { name, recipient: None }),
         Purpose::KeyAgreement => {
             let public_key = Key::generate(key.algorithm).unwrap().public().unwrap().spki();
             let item = AgreeItem { public_key, version: None };
-            caller.send(&asks::Agree { name, item, recipient: None })
+            caller.send(&requests::Agree { name, item, recipient: None })
         }
         Purpose::Derive => {
             let item = DeriveItem { context: PLAINTEXT.to_vec(), bits: 256, version: None };
-            caller.send(&asks::Derive { name, item, recipient: None })
+            caller.send(&requests::Derive { name, item, recipient: None })
         }
     }
 }
 
-/// Processes a result of [`protect`] and checks the output. Returns `None` if the purpose has no such use.
+/// Decrypts or verifies a result of [`protect`] and checks the output. Returns `None` if the key's
+/// purpose has no such operation.
 pub(crate) fn process(
     caller: &Caller<'_>,
     key: &model::Key,
@@ -50,27 +53,27 @@ pub(crate) fn process(
         Purpose::EncryptDecrypt | Purpose::SignAndEncrypt => {
             let item =
                 DecryptItem { ciphertext: bytes, accept_compromised, ..DecryptItem::default() };
-            let request = asks::Decrypt { name, items: vec![item], recipients: Vec::new() };
+            let request = requests::Decrypt { name, items: vec![item], recipients: Vec::new() };
             single(caller.send(&request)).inspect(is_plaintext)
         }
         Purpose::SignVerify => {
             let item =
                 VerifyItem { signed: sign_item(), signature: bytes, version, accept_compromised };
-            single(caller.send(&asks::Verify { name, items: vec![item] })).inspect(is_valid)
+            single(caller.send(&requests::Verify { name, items: vec![item] })).inspect(is_valid)
         }
         Purpose::Mac => {
             let message = PLAINTEXT.to_vec();
             let item = VerifyMacItem { message, mac: bytes, version, accept_compromised };
-            single(caller.send(&asks::VerifyMac { name, items: vec![item] })).inspect(is_valid)
+            single(caller.send(&requests::VerifyMac { name, items: vec![item] })).inspect(is_valid)
         }
         Purpose::Wrap => {
             let item = UnwrapItem { wrapped: bytes, scheme: None, version, accept_compromised };
-            caller.send(&asks::Unwrap { name, item, recipient: None }).inspect(is_plaintext)
+            caller.send(&requests::Unwrap { name, item, recipient: None }).inspect(is_plaintext)
         }
         Purpose::Encapsulate => {
             let version = Some(protected.version);
             let item = DecapsulateItem { ciphertext: bytes, version, accept_compromised };
-            let result = caller.send(&asks::Decapsulate { name, item, recipient: None });
+            let result = caller.send(&requests::Decapsulate { name, item, recipient: None });
             result.inspect(|used| assert_eq!(plaintext_of(used), plaintext_of(protected)))
         }
         Purpose::KeyAgreement | Purpose::Derive => return None,

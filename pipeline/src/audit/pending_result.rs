@@ -1,0 +1,55 @@
+//! The result of a cryptographic operation, withheld until its audit record is committed.
+
+use model::VersionUse;
+use model_types::{KeyId, Version};
+
+use crate::Error;
+
+/// The per-item results of a cryptographic operation, with usage counts for its audit record. Only
+/// `CryptoOperations::perform` can take the results out.
+#[derive(Debug)]
+pub struct Held<T> {
+    pub(crate) items: Vec<Result<T, Error>>,
+    /// Usage counts for each key version, in the order in which the batch first used them.
+    pub(crate) versions: Vec<VersionUse>,
+}
+
+impl<T> Held<T> {
+    pub fn for_items(items: usize) -> Self {
+        Self { items: Vec::with_capacity(items), versions: Vec::new() }
+    }
+
+    /// Adds the result of one batch item. `from` is the key version that decrypted or verified the
+    /// input, and `to` is the version that encrypted or signed the output.
+    pub fn push(
+        &mut self,
+        result: Result<T, Error>,
+        from: Option<(KeyId, Version)>,
+        to: Option<(KeyId, Version)>,
+        bytes: usize,
+    ) {
+        let bytes = result.as_ref().map_or(0, |_| u32::try_from(bytes).unwrap_or(u32::MAX));
+        for id @ (key, version) in from.filter(|_| from != to).into_iter().chain(to) {
+            let used = match self.versions.iter().position(|used| (used.key, used.version) == id) {
+                Some(at) => &mut self.versions[at],
+                None => self.versions.push_mut(VersionUse {
+                    key,
+                    version,
+                    items: 0,
+                    failed: 0,
+                    protected: 0,
+                    bytes: 0,
+                    protected_bytes: 0,
+                }),
+            };
+            used.items += 1;
+            used.failed += u16::from(result.is_err());
+            used.bytes = used.bytes.saturating_add(bytes);
+            if result.is_ok() && to == Some(id) {
+                used.protected += 1;
+                used.protected_bytes = used.protected_bytes.saturating_add(bytes);
+            }
+        }
+        self.items.push(result);
+    }
+}

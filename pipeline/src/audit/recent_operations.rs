@@ -1,0 +1,180 @@
+//! Remembers which attempts of recent operations were audited, so that a retry is recognized.
+//!
+//! Every replica derives this from the newest audit leaves; it is not replicated state. A leader
+//! that has applied an entry of its own term has applied every earlier attempt that will ever
+//! commit, so an attempt that is missing here had no effect.
+
+use std::collections::{HashMap, VecDeque};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use foldhash::fast::RandomState;
+use merkle_log::{Outcome, Stamp, bundle};
+use model_types::OperationId;
+use raft_store::{AuditFiles, Subscriber};
+use tokio::time::Instant;
+
+/// What the audit log says about the earlier attempts of one operation.
+#[derive(Clone, Copy, Debug, Default, Eq, PartialEq)]
+pub(crate) struct Fate {
+    /// The highest attempt number that has an audit leaf, or 0 if there is none.
+    pub(crate) attempt: u16,
+    /// The index of the operation's latest successful audit leaf, or 0 if there is none. Leaf 0
+    /// always records the start of the log.
+    pub(crate) released: u64,
+}
+
+#[derive(Debug)]
+pub(crate) struct Recent(Mutex<Window>);
+
+#[derive(Debug)]
+struct Window {
+    /// One entry per audit leaf, oldest first: operation id, outcome, and `clock` when it was
+    /// added. Only half of the id is stored, so a match must be confirmed against the leaf.
+    order: VecDeque<(u64, Fate, u64)>,
+    /// How many entries of `order` have been added to the hash index. Only a leader does lookups,
+    /// so followers never build the index.
+    indexed: usize,
+    fates: HashMap<u64, Fate, RandomState>,
+    /// Elapsed milliseconds as summed by [`Stamp::step`], and the timestamp of the latest audit
+    /// leaf.
+    clock: (u64, u64),
+    /// Set at startup and when a snapshot is installed, because recent audit leaves may then be
+    /// missing.
+    gap: Option<Instant>,
+}
+
+impl Default for Recent {
+    fn default() -> Self {
+        Self(Mutex::new(Window {
+            order: VecDeque::new(),
+            indexed: 0,
+            fates: HashMap::default(),
+            clock: (0, 0),
+            gap: Some(Instant::now()),
+        }))
+    }
+}
+
+impl Recent {
+    pub(crate) fn fate(&self, operation: OperationId) -> Fate {
+        let Window { order, indexed, fates, .. } = &mut *self.window();
+        for (operation, told, _) in order.range(*indexed..) {
+            let fate = fates.entry(*operation).or_default();
+            *fate = Fate {
+                attempt: fate.attempt.max(told.attempt),
+                released: fate.released.max(told.released),
+            };
+        }
+        *indexed = order.len();
+        fates.get(&half(operation.0)).copied().unwrap_or_default()
+    }
+
+    /// Whether every operation that could still be retried is known. Missing leaves stop mattering
+    /// once the retry window has passed.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.window().gap.is_none_or(|since| since.elapsed() > Duration::from_millis(Stamp::WINDOW))
+    }
+
+    /// Loads the operations within the retry window from the audit files, if the files are
+    /// readable.
+    pub(crate) fn fill(&self, files: &AuditFiles) {
+        let gap = self.window().gap;
+        let (mut covered, mut later) = (0, None);
+        for stretch in files.stretches(files.kept()).rev() {
+            let Ok(stretch) = stretch else { return };
+            let stamps: Vec<_> = stretch
+                .leaves()
+                .filter_map(|(index, leaf)| Some((index, Stamp::of(leaf).ok()?)))
+                .collect();
+            let mut window = self.window();
+            for (index, stamp) in stamps.into_iter().rev() {
+                covered += later.replace(stamp.at).map_or(0, |later| Stamp::step(stamp.at, later));
+                window.note(index, &stamp);
+            }
+            if covered > Stamp::WINDOW {
+                break;
+            }
+        }
+        self.window().gap.take_if(|since| Some(*since) == gap);
+    }
+
+    fn window(&self) -> MutexGuard<'_, Window> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Subscriber for Recent {
+    fn appended(&self, first: u64, leaves: &[u8]) {
+        let mut window = self.window();
+        for (index, leaf) in (first..).zip(bundle::leaves(leaves)) {
+            if let Ok(stamp) = Stamp::of(leaf) {
+                window.clock = (window.clock.0 + Stamp::step(window.clock.1, stamp.at), stamp.at);
+                window.note(index, &stamp);
+            }
+        }
+        window.forget();
+    }
+
+    fn replaced(&self) {
+        self.window().gap = Some(Instant::now());
+    }
+}
+
+impl Window {
+    /// Adds an audit leaf to the window. Leaves may be added in any order and more than once.
+    fn note(&mut self, index: u64, stamp: &Stamp) {
+        let is_released = stamp.outcome == Outcome::Released;
+        if is_released || (stamp.attempt > 1 && stamp.outcome != Outcome::Superseded) {
+            let fate =
+                Fate { attempt: stamp.attempt, released: if is_released { index } else { 0 } };
+            self.order.push_back((half(stamp.operation), fate, self.clock.0));
+        }
+    }
+
+    fn forget(&mut self) {
+        while let Some((operation, ..)) =
+            self.order.pop_front_if(|(.., at)| *at + Stamp::WINDOW < self.clock.0)
+        {
+            if self.indexed > 0 {
+                self.indexed -= 1;
+                self.fates.remove(&operation);
+            }
+        }
+        if self.order.capacity() > 8 * self.order.len().max(1_024) {
+            self.order.shrink_to_fit();
+            self.fates.shrink_to_fit();
+        }
+    }
+}
+
+fn half(operation: [u8; 16]) -> u64 {
+    u64::from_be_bytes(operation.as_chunks().0[0])
+}
+
+#[cfg(test)]
+mod tests {
+    use merkle_log::Leaf;
+
+    use super::*;
+
+    fn leaf(operation: u8, attempt: u16, at: u64, outcome: Outcome) -> Vec<u8> {
+        let stamp = Stamp { operation: [operation; 16], attempt, at, outcome, ..Stamp::default() };
+        let mut bundle = Vec::new();
+        Leaf { stamp, ..Leaf::default() }.push_to(&mut bundle);
+        bundle
+    }
+
+    #[test]
+    fn an_operation_is_known_for_the_window_however_the_clock_jumps() {
+        let recent = Recent::default();
+        let attempts = [(1, Outcome::Released), (2, Outcome::Failed), (3, Outcome::Superseded)];
+        recent
+            .appended(5, &attempts.map(|(attempt, outcome)| leaf(1, attempt, 0, outcome)).concat());
+        for hour in 1..=21 {
+            assert_eq!(recent.fate(OperationId([1; 16])), Fate { attempt: 2, released: 5 });
+            recent.appended(7 + hour, &leaf(2, 1, hour * 3_600_000, Outcome::Noted));
+        }
+        assert_eq!(recent.fate(OperationId([1; 16])), Fate::default());
+    }
+}

@@ -1,0 +1,27 @@
+//! HMAC tags that replace callers' sensitive text in audit records. The audit service holds the
+//! key, because this crate has no access to key material.
+
+use std::sync::{Arc, PoisonError, RwLock};
+
+use merkle_log::Tag;
+
+/// Computes the HMAC tag of a text for the audit log.
+pub trait Tagger: Send + Sync {
+    fn tag(&self, text: &[u8]) -> Tag;
+}
+
+/// Holds the tagger once the audit key is unwrapped. Until then text is recorded as untagged,
+/// because a revocation must never wait for the HSM.
+#[derive(Default)]
+pub(crate) struct Tags(RwLock<Option<Arc<dyn Tagger>>>);
+
+impl Tags {
+    pub(crate) fn set(&self, tagger: Arc<dyn Tagger>) {
+        *self.0.write().unwrap_or_else(PoisonError::into_inner) = Some(tagger);
+    }
+
+    pub(crate) fn of(&self, text: &[u8]) -> Tag {
+        let tagger = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        tagger.as_ref().map_or(Tag::Untagged, |tagger| tagger.tag(text))
+    }
+}

@@ -1,0 +1,73 @@
+//! The credentials that a caller can present.
+
+use std::fmt;
+use std::sync::Arc;
+
+use identity::Identity;
+use model_types::{Name, Revision};
+use sha2::{Digest, Sha256};
+use zeroize::Zeroizing;
+
+/// A credential as presented, before authentication. Its `Debug` output hides the contents.
+#[derive(Clone, PartialEq)]
+pub enum Credential {
+    None,
+    /// The SHA-256 digest of an API token. The state stores only this digest.
+    Bearer {
+        digest: [u8; 32],
+    },
+    Jwt {
+        digest: [u8; 32],
+        text: Arc<Zeroizing<Vec<u8>>>,
+    },
+    /// A client certificate followed by its intermediates, in DER.
+    Certificates {
+        chain: Vec<Vec<u8>>,
+    },
+    /// The digest of a machine identity's secret. Accepted only for login.
+    Secret {
+        digest: [u8; 32],
+    },
+    /// The result of a Kubernetes `TokenReview`, valid for this revision of the issuer. Accepted
+    /// only for login.
+    Reviewed {
+        issuer: Name,
+        revision: Revision,
+        digests: Vec<[u8; 32]>,
+        identity: Arc<Identity>,
+    },
+}
+
+impl Credential {
+    pub fn bearer(text: &[u8]) -> Self {
+        let digest = Sha256::digest(text).into();
+        if identity::is_jwt(text) {
+            Self::Jwt { digest, text: Arc::new(text.to_vec().into()) }
+        } else {
+            Self::Bearer { digest }
+        }
+    }
+
+    pub fn secret(text: &[u8]) -> Self {
+        Self::Secret { digest: Sha256::digest(text).into() }
+    }
+}
+
+impl fmt::Debug for Credential {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::None => "None",
+            Self::Bearer { .. } => "Bearer(..)",
+            Self::Jwt { .. } => "Jwt(..)",
+            Self::Certificates { .. } => "Certificates(..)",
+            Self::Secret { .. } => "Secret(..)",
+            Self::Reviewed { .. } => "Reviewed(..)",
+        })
+    }
+}
+
+/// The digests under which a credential may have been revoked. ECDSA signatures are malleable, so
+/// `twin` is the same credential with the other valid signature.
+pub fn digests(shown: &[u8], twin: Option<&[u8]>) -> Vec<[u8; 32]> {
+    [shown].into_iter().chain(twin).map(|it| Sha256::digest(it).into()).collect()
+}

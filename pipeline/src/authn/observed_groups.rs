@@ -1,0 +1,41 @@
+//! Buffers the group claims that the leader sees in credentials, until they are stored in the
+//! state.
+//!
+//! The cluster has no directory of group members. These observations are the only source for
+//! `explain`, `who-can` and policy tests.
+
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use model::Principal;
+
+use crate::authn::caller::Verified;
+
+const WAITING_MAX: usize = 10_000;
+
+/// The most recently seen groups of each principal, waiting to be stored.
+#[derive(Debug, Default)]
+pub struct Sightings(Mutex<BTreeMap<Principal, Vec<String>>>);
+
+impl Sightings {
+    /// Remembers a credential's groups, once per credential and only on the leader.
+    pub(crate) fn note(&self, verified: &Verified, leads: impl FnOnce() -> bool) {
+        if verified.is_sighted.load(Relaxed) || !leads() {
+            return;
+        }
+        let mut waiting = self.waiting();
+        if waiting.len() < WAITING_MAX {
+            waiting.insert(verified.principal.clone(), verified.identity.groups.clone());
+            verified.is_sighted.store(true, Relaxed);
+        }
+    }
+
+    pub fn take(&self) -> BTreeMap<Principal, Vec<String>> {
+        std::mem::take(&mut self.waiting())
+    }
+
+    fn waiting(&self) -> MutexGuard<'_, BTreeMap<Principal, Vec<String>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,124 @@
+//! The kinds of permits: which permissions each requires, and which changes it can commit.
+
+use model_types::{Right, RightGroup};
+
+mod sealed {
+    pub trait Sealed {}
+}
+
+/// A marker type for a kind of permit. The trait is sealed, so this file lists all kinds.
+pub trait Verb: sealed::Sealed {
+    /// The permission groups for which this kind of permit is issued.
+    const GROUPS: &'static [RightGroup];
+    /// Whether this kind of permit can commit a change.
+    const CHANGES: bool;
+
+    /// Whether this kind of permit matches an action's permission. A mismatch is a bug in the
+    /// service.
+    fn covers(right: Option<Right>) -> bool {
+        right.map_or(Self::GROUPS.is_empty(), |right| right.is_in(Self::GROUPS))
+    }
+}
+
+macro_rules! verbs {
+    ($($(#[$doc:meta])* $verb:ident, changes = $changes:literal: $($group:ident)|*;)*) => {
+        $(
+            $(#[$doc])*
+            #[derive(Debug)]
+            pub enum $verb {}
+
+            impl sealed::Sealed for $verb {}
+
+            impl Verb for $verb {
+                const GROUPS: &'static [RightGroup] = &[$(RightGroup::$group),*];
+                const CHANGES: bool = $changes;
+            }
+        )*
+    };
+}
+
+verbs! {
+    /// Proves only that the caller is authenticated.
+    BeKnown, changes = false: ;
+    ReadKeys, changes = false: ReadKeys;
+    ChangeKeys, changes = true: ManageKeys | RevokeKeys;
+    /// Allows unwrapping keys and running cryptographic operations with them.
+    UseKeys, changes = false: UseKeys;
+    /// Allows taking key material out of the cluster, whether in plaintext or encrypted.
+    ExportKeys, changes = false: ExportKeys;
+    /// Allows generating random bytes and hashing, neither of which uses a key.
+    DrawRandom, changes = false: UseKeys;
+    ReadAccess, changes = false: ReadAccess;
+    ChangeAccess, changes = true: ManageAccess | RevokeAccess;
+    ReadCluster, changes = false: ReadCluster;
+    /// Allows reading the copies of the KEK that are encrypted to recovery kits.
+    ReadEscrow, changes = false: RunCluster;
+    ChangeCluster, changes = true: RunCluster | ManageAudit;
+    MakeBackup, changes = false: RunCluster;
+    ReadAudit, changes = false: ReadAuditLog;
+    /// Allows reading audit sinks and witnesses. This needs a management permission, because their
+    /// URLs often contain credentials.
+    ReadSinks, changes = false: ManageAudit;
+}
+
+/// The kinds of permits that allow unwrapping key material.
+pub trait Unwraps: Verb {}
+
+impl Unwraps for UseKeys {}
+impl Unwraps for ExportKeys {}
+
+/// The kinds of permits that a service can request directly. Permits for cryptographic operations
+/// come only from `CryptoOperations::perform`.
+pub trait Direct: Verb {}
+
+impl Direct for BeKnown {}
+impl Direct for ReadKeys {}
+impl Direct for ChangeKeys {}
+impl Direct for ReadAccess {}
+impl Direct for ChangeAccess {}
+impl Direct for ReadCluster {}
+impl Direct for ReadEscrow {}
+impl Direct for ChangeCluster {}
+impl Direct for MakeBackup {}
+impl Direct for ReadAudit {}
+impl Direct for ReadSinks {}
+
+/// Implemented by the kinds of permits that can commit the changes in `Group`.
+pub trait Permits<Group>: Verb {}
+
+macro_rules! permits {
+    ($($verb:ident: $($group:ident)|+;)*) => {
+        $($(impl Permits<model::$group> for $verb {})+)*
+    };
+}
+
+permits! {
+    ChangeKeys: KeyChange;
+    ChangeAccess: AccessChange | NamespaceChange | PolicyChange | IssuerChange;
+    ChangeCluster: KekChange | MemberChange | JoinChange | KitChange | AuthorityChange
+        | ExposureChange | ClusterChange | AuditChange | SinkChange | WitnessChange;
+}
+
+#[cfg(test)]
+mod tests {
+    use model_types::TokenRole;
+
+    use super::*;
+
+    /// Separation of duties: managing keys, using keys and operating the cluster need different
+    /// roles.
+    #[test]
+    fn no_role_has_two_duties() {
+        // Revoking access and generating random bytes are deliberately allowed to several roles.
+        let is_shared = |right: Right| right.revokes() || right == Right::DrawRandom;
+        let roles = |covers: fn(Option<Right>) -> bool| -> Vec<_> {
+            let duties = || Right::ALL.iter().filter(|it| covers(Some(**it)) && !is_shared(**it));
+            TokenRole::ALL.iter().copied().filter(|role| duties().any(|it| role.has(*it))).collect()
+        };
+        assert_eq!(roles(ChangeKeys::covers), [TokenRole::Officer]);
+        assert_eq!(roles(UseKeys::covers), [TokenRole::User]);
+        assert_eq!(roles(ExportKeys::covers), []);
+        assert_eq!(roles(ChangeCluster::covers), [TokenRole::Operator]);
+        assert_eq!(roles(ChangeAccess::covers), [TokenRole::Operator, TokenRole::Admin]);
+    }
+}

@@ -1,0 +1,71 @@
+//! Per-namespace rate limits. They are tracked in the leader's memory, so a new leader starts
+//! afresh.
+
+use std::collections::HashMap;
+use std::sync::{Mutex, PoisonError};
+
+use model::Quotas;
+use model_types::{Namespace, Right, RightGroup, Time};
+
+use crate::{Error, ErrorDetail};
+
+/// A leaky-bucket (GCRA) limiter. Each namespace has one bucket for cryptographic operations and
+/// one for changes; the value is the time, in microseconds, at which the bucket will be empty.
+#[derive(Debug, Default)]
+pub(crate) struct Rates(Mutex<HashMap<(Namespace, bool), u64>>);
+
+const SECOND: u64 = 1_000_000;
+
+impl Rates {
+    /// Charges one request to the namespace's rate limit. Bursts of up to one second's quota are
+    /// allowed.
+    pub(crate) fn take(
+        &self,
+        namespace: &Namespace,
+        quotas: Quotas,
+        right: Right,
+        now: Time,
+    ) -> Result<(), Error> {
+        let is_use = right.is_in(&[RightGroup::UseKeys, RightGroup::ExportKeys]);
+        // Requests that fix a quota or respond to an incident are exempt, so a busy tenant cannot
+        // block them.
+        let is_free = || right.outlasts_freeze() || right == Right::UpdateNamespace;
+        let (quota, name) = if is_use {
+            (quotas.uses_per_second, "uses_per_second")
+        } else {
+            (quotas.changes_per_second.filter(|_| !is_free()), "changes_per_second")
+        };
+        let Some(quota) = quota else { return Ok(()) };
+        let (now, mut all) = (now.0 * 1_000, self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let paid = all.entry((namespace.clone(), is_use)).or_default();
+        let then =
+            SECOND.checked_div(quota.into()).map(|each| (*paid).clamp(now, now + SECOND) + each);
+        *paid = then.filter(|then| *then <= now + SECOND).ok_or_else(|| {
+            Error::RateLimited(format!("the namespace has a quota of {quota} `{name}`").into())
+                .with_detail(ErrorDetail::Quota { name: name.into(), max: quota.into() })
+        })?;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quota_lets_so_many_pass_each_second_and_every_revocation() {
+        let quotas =
+            Quotas { uses_per_second: Some(10), changes_per_second: Some(0), ..Quotas::default() };
+        let rates = Rates::default();
+        let passed = |right, at| {
+            let take = |_: &u32| rates.take(&Namespace::default(), quotas, right, Time(at)).is_ok();
+            (0..100).filter(take).count()
+        };
+        assert_eq!(passed(Right::Encrypt, 5_000), 10);
+        assert_eq!(passed(Right::Decrypt, 5_500), 5);
+        assert_eq!(passed(Right::Encrypt, 60_000), 10);
+        assert_eq!(passed(Right::CreateKey, 60_000), 0);
+        assert_eq!(passed(Right::DisableKey, 60_000), 100);
+        assert_eq!(passed(Right::ShowKey, 60_000), 100);
+    }
+}

@@ -1,0 +1,57 @@
+//! A bounded cache for values derived from the state.
+//!
+//! Entries are never invalidated. The reader must compare an entry's revision with the current one.
+
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::sync::{Mutex, PoisonError};
+
+/// Approximates LRU eviction with two generations. When the young generation is full, the old one
+/// is dropped; a hit moves an entry to the young one.
+#[derive(Debug)]
+pub(crate) struct Memo<K, V> {
+    generations: Mutex<[HashMap<K, V>; 2]>,
+    most: usize,
+}
+
+impl<K: Eq + Hash, V: Clone> Memo<K, V> {
+    pub(crate) fn new(most: usize) -> Self {
+        Self { generations: Mutex::default(), most }
+    }
+
+    pub(crate) fn get(&self, key: &K) -> Option<V> {
+        let mut generations = self.generations.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(value) = generations[0].get(key) {
+            return Some(value.clone());
+        }
+        let (key, value) = generations[1].remove_entry(key)?;
+        drop(generations);
+        Some(self.put(key, value))
+    }
+
+    pub(crate) fn put(&self, key: K, value: V) -> V {
+        let [young, old] = &mut *self.generations.lock().unwrap_or_else(PoisonError::into_inner);
+        if young.len() >= self.most / 2 {
+            *old = std::mem::take(young);
+        }
+        young.insert(key, value.clone());
+        value
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_asked_for_stays_and_the_rest_goes() {
+        let memo = Memo::new(8);
+        memo.put(0, 0);
+        for number in 1..100 {
+            memo.put(number, number);
+            assert_eq!(memo.get(&0), Some(0));
+        }
+        assert_eq!(memo.get(&1), None);
+        assert!(memo.generations.lock().unwrap().iter().map(HashMap::len).sum::<usize>() <= 8);
+    }
+}

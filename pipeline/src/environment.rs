@@ -1,0 +1,82 @@
+//! The clock and the random number generator, injected so that tests can replace them.
+//!
+//! This generator is for ids and tokens. Key material comes from the HSM or from the `crypto`
+//! crate.
+
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use model_types::{OperationId, Time};
+use thiserror::Error;
+use zeroize::Zeroizing;
+
+/// A source of wall-clock time.
+pub trait Clock: Debug + Send + Sync {
+    fn now(&self) -> Time;
+}
+
+/// A cryptographically secure source of random bytes.
+pub trait Entropy: Debug + Send + Sync {
+    fn fill(&self, bytes: &mut [u8]) -> Result<(), NoEntropy>;
+}
+
+#[derive(Clone, Debug, Error, PartialEq)]
+#[error("cannot get random bytes from the operating system: {0}")]
+pub struct NoEntropy(pub String);
+
+/// The injected clock and random number generator of one node.
+#[derive(Clone, Debug)]
+pub struct Seams {
+    clock: Arc<dyn Clock>,
+    entropy: Arc<dyn Entropy>,
+}
+
+impl Seams {
+    pub fn new(clock: Arc<dyn Clock>, entropy: Arc<dyn Entropy>) -> Self {
+        Self { clock, entropy }
+    }
+
+    /// Uses the operating system's clock and random number generator.
+    pub fn system() -> Self {
+        Self::new(Arc::new(System), Arc::new(System))
+    }
+
+    pub fn now(&self) -> Time {
+        self.clock.now()
+    }
+
+    pub fn id(&self) -> Result<[u8; 16], NoEntropy> {
+        let mut id = [0; 16];
+        self.entropy.fill(&mut id)?;
+        Ok(id)
+    }
+
+    pub fn secret(&self) -> Result<Zeroizing<[u8; 32]>, NoEntropy> {
+        let mut secret = Zeroizing::new([0; 32]);
+        self.entropy.fill(secret.as_mut())?;
+        Ok(secret)
+    }
+
+    pub fn operation(&self) -> Result<OperationId, NoEntropy> {
+        self.id().map(OperationId)
+    }
+}
+
+#[derive(Debug)]
+struct System;
+
+impl Clock for System {
+    #[expect(clippy::disallowed_methods, reason = "this is where a node gets the time")]
+    fn now(&self) -> Time {
+        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        Time(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
+    }
+}
+
+impl Entropy for System {
+    #[expect(clippy::disallowed_methods, reason = "this is where a node gets randomness for ids")]
+    fn fill(&self, bytes: &mut [u8]) -> Result<(), NoEntropy> {
+        getrandom::fill(bytes).map_err(|error| NoEntropy(error.to_string()))
+    }
+}

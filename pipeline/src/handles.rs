@@ -1,0 +1,63 @@
+//! The capability handles through which services use the pipeline.
+
+pub(crate) mod local;
+pub(crate) mod operations;
+pub(crate) mod recorder;
+pub(crate) mod requests;
+pub(crate) mod system;
+
+use std::fmt;
+use std::sync::Arc;
+
+use model_types::Lineage;
+use raft_store::Replica;
+
+use crate::audit::committer::Release;
+use crate::{
+    AuditRecorder, CallerRequests, CryptoOperations, LocalState, NodeInfo, Seams, SystemChanges,
+};
+
+/// All capability handles of one node. Handles are cheap to clone, and none exposes the Raft replica.
+#[derive(Clone, Debug)]
+pub struct Pipeline {
+    pub local: LocalState,
+    pub requests: CallerRequests,
+    pub operations: CryptoOperations,
+    pub system: SystemChanges,
+    pub recorder: AuditRecorder,
+}
+
+impl Pipeline {
+    pub fn new(replica: Replica, node: NodeInfo, lineage: Lineage, seams: Seams) -> Self {
+        let committer = Release::new(replica.clone(), seams.clone(), node.id);
+        let local = LocalState::new(replica, node, lineage, seams, Arc::clone(&committer.recent));
+        let system = SystemChanges {
+            local: local.clone(),
+            committer: Arc::clone(&committer),
+            first_token: Arc::default(),
+        };
+        let requests =
+            CallerRequests { local: local.clone(), system: system.clone(), shared: Arc::default() };
+        let recorder = AuditRecorder {
+            local: local.clone(),
+            requests: requests.clone(),
+            committer,
+            counts: Arc::default(),
+        };
+        let operations = CryptoOperations { recorder: recorder.clone() };
+        Self { local, requests, operations, system, recorder }
+    }
+}
+
+/// Implements `Debug` without printing the caches and queues behind a handle.
+macro_rules! opaque_debug {
+    ($($handle:ident),+) => {$(
+        impl fmt::Debug for $handle {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.debug_struct(stringify!($handle)).finish_non_exhaustive()
+            }
+        }
+    )+};
+}
+
+opaque_debug!(LocalState, CallerRequests, CryptoOperations, SystemChanges, AuditRecorder);

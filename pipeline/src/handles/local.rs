@@ -1,0 +1,167 @@
+//! Read-only access to this node's copy of the replicated state.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use model::{KekEpoch, Records, view};
+use model_types::{Lineage, NodeId, Time};
+use raft_store::{Replica, Subscriber, View};
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::audit::recent_operations::Recent;
+use crate::{Error, NodeInfo, Seams};
+
+/// How long a leader waits for a quorum to confirm its leadership before a read.
+pub(super) const BARRIER_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Reads this node's state, identity, clock and current leader. This handle cannot commit anything.
+#[derive(Clone)]
+pub struct LocalState(Arc<Inner>);
+
+struct Inner {
+    replica: Replica,
+    node: NodeInfo,
+    lineage: Lineage,
+    seams: Seams,
+    recent: Arc<Recent>,
+    /// Caches that the audit log exists. Once started, the log is never turned off.
+    is_audited: AtomicBool,
+    /// Caches that role bindings and namespaces are enabled, which is permanent.
+    has_access: AtomicBool,
+}
+
+impl LocalState {
+    pub(super) fn new(
+        replica: Replica,
+        node: NodeInfo,
+        lineage: Lineage,
+        seams: Seams,
+        recent: Arc<Recent>,
+    ) -> Self {
+        Self(Arc::new(Inner {
+            replica,
+            node,
+            lineage,
+            seams,
+            recent,
+            is_audited: false.into(),
+            has_access: false.into(),
+        }))
+    }
+
+    pub(super) fn replica(&self) -> &Replica {
+        &self.0.replica
+    }
+
+    /// Runs `read` on one consistent view of the local state, which may lag behind the leader's.
+    pub fn read<T>(&self, read: impl FnOnce(&View<'_>) -> T) -> T {
+        self.0.replica.read(read)
+    }
+
+    /// Confirms with a quorum that this node leads, and returns a log index that covers every change
+    /// acknowledged before the call.
+    pub async fn barrier(&self) -> Result<u64, Error> {
+        Ok(self.0.replica.barrier(Instant::now() + BARRIER_TIMEOUT).await?)
+    }
+
+    /// Waits until this node has applied the Raft log up to `index`.
+    pub async fn applied(&self, index: u64, deadline: Instant) -> Result<(), Error> {
+        Ok(self.0.replica.applied(index, deadline).await?)
+    }
+
+    /// The time since this node last knew of a live leader, or `None` if it never did.
+    pub fn led_ago(&self) -> Option<Duration> {
+        self.0.replica.led_ago()
+    }
+
+    /// The version of the state format that the cluster uses, as far as this node knows.
+    pub fn state_format(&self) -> Result<u16, Error> {
+        Ok(self.read(|view| state_format(view))?)
+    }
+
+    pub fn node(&self) -> &NodeInfo {
+        &self.0.node
+    }
+
+    pub fn node_id(&self) -> NodeId {
+        self.0.node.id
+    }
+
+    pub fn lineage(&self) -> Lineage {
+        self.0.lineage
+    }
+
+    pub fn seams(&self) -> &Seams {
+        &self.0.seams
+    }
+
+    /// The current time on this node's clock.
+    pub fn now(&self) -> Time {
+        self.0.seams.now()
+    }
+
+    /// Whether role bindings and namespaces are enabled in this node's state.
+    pub fn has_access(&self) -> bool {
+        if !self.0.has_access.load(Ordering::Relaxed)
+            && self.0.replica.read(|view| matches!(view::access(view), Ok(Some(_))))
+        {
+            self.0.has_access.store(true, Ordering::Relaxed);
+        }
+        self.0.has_access.load(Ordering::Relaxed)
+    }
+
+    /// Whether this node's state has an audit log.
+    pub fn is_audited(&self) -> bool {
+        if !self.0.is_audited.load(Ordering::Relaxed)
+            && self.0.node.audit.is_some()
+            && self.0.replica.read(|view| matches!(view::audit_head(view), Ok(Some(_))))
+        {
+            self.0.is_audited.store(true, Ordering::Relaxed);
+        }
+        self.0.is_audited.load(Ordering::Relaxed)
+    }
+
+    /// Whether this node has loaded the recent cryptographic operations from the audit log. Until then
+    /// it cannot tell a retry from a new operation, so it serves none.
+    pub fn knows_recent_uses(&self) -> bool {
+        self.0.recent.is_complete()
+    }
+
+    /// Watches the current Raft term and leader.
+    pub fn watch_leader(&self) -> watch::Receiver<Option<(u64, NodeId)>> {
+        self.0.replica.watch_leader()
+    }
+
+    /// Notifies `subscriber` of every change that this node applies, whichever node proposed it.
+    pub fn subscribe(&self, subscriber: Arc<dyn Subscriber>) {
+        self.0.replica.subscribe(subscriber);
+    }
+
+    pub fn leader(&self) -> Option<NodeId> {
+        self.watch_leader().borrow().map(|(_, leader)| leader)
+    }
+
+    pub fn is_leader(&self) -> bool {
+        self.leader() == Some(self.node_id())
+    }
+
+    /// The address of a member's public API.
+    pub fn api_address(&self, node: NodeId) -> Option<String> {
+        let member = self.0.replica.read(|view| view::member(view, node)).ok().flatten();
+        member.map(|member| member.api_address)
+    }
+}
+
+/// The version of the state format in `records`. Before bootstrap, this is the oldest format.
+pub fn state_format(records: &impl Records) -> Result<u16, model::Broken> {
+    Ok(view::cluster(records)?.map_or(model::FORMAT_OLDEST, |cluster| cluster.format))
+}
+
+/// The KEK epoch under which new key material must be wrapped.
+pub fn active_epoch(records: &impl Records) -> Result<KekEpoch, Error> {
+    let cluster = view::cluster(records)?.ok_or(Error::NotLeader { leader: None })?;
+    view::epoch(records, cluster.active_epoch)?
+        .ok_or_else(|| Error::Internal("the active epoch is missing".into()))
+}

@@ -1,0 +1,189 @@
+//! Runs a cryptographic operation and withholds its result until its audit record is committed.
+
+use std::future::Future;
+use std::sync::Arc;
+
+use merkle_log::Tag;
+use model::{Basis, Intent, Verdict};
+use model_types::{Scope, Time};
+use raft_store::View;
+
+use super::recorder::new_record;
+use crate::audit::batch::Record;
+use crate::audit::committer::NOT_LEADER;
+use crate::authz::tracking_view::{Noted, Noting};
+use crate::request::progress::Conflict;
+use crate::{AuditRecorder, Caller, Error, Held, Invocation, Permit, Sight, Verb};
+
+/// The maximum number of distinct AAD values whose HMAC tags go into one audit record.
+const TAGS_MAX: usize = 64;
+
+/// What the pipeline must know about the input of a cryptographic operation.
+#[derive(Debug, Default)]
+pub struct OperationInput<'a> {
+    /// The additional authenticated data of each item in the batch.
+    pub aad: Vec<&'a [u8]>,
+    /// The approximate size of the result, which is used to limit memory.
+    pub bytes: usize,
+}
+
+/// An authorization decision on the leader's local state, which no quorum has confirmed yet.
+struct TentativeDecision<F> {
+    caller: Arc<Caller>,
+    scope: Scope,
+    read_set: Basis,
+    at: Time,
+    facts: Result<F, Error>,
+}
+
+/// Runs cryptographic operations. This is the only source of permits to use or export keys.
+#[derive(Clone)]
+pub struct CryptoOperations {
+    pub(super) recorder: AuditRecorder,
+}
+
+impl CryptoOperations {
+    /// Authorizes the request without a read barrier, runs `compute` on the data from `read`, and
+    /// commits the audit record.
+    ///
+    /// An authenticated caller gets a result, or an error, only after the state machine has validated
+    /// the decision's read set. No operation can therefore succeed after a revocation or without an
+    /// audit record. If validation fails, the result is discarded and [`Error::Superseded`] tells
+    /// [`ConflictRetry`](crate::ConflictRetry) to serve the request again.
+    pub async fn perform<V: Verb, F, T, C: Future<Output = Result<Held<T>, Error>>>(
+        &self,
+        invocation: &mut Invocation,
+        input: OperationInput<'_>,
+        read: impl Fn(&Sight<'_>) -> Result<F, Error>,
+        compute: impl FnOnce(Permit<V>, F) -> C,
+    ) -> Result<Vec<Result<T, Error>>, Error> {
+        let AuditRecorder { local, requests, committer, .. } = &self.recorder;
+        if invocation.dry_run || !requests.system.ensure_audit_log(invocation.deadline).await? {
+            let (permit, seen) =
+                requests.decide_after_barrier(invocation, &input.aad, &read).await?;
+            if invocation.dry_run {
+                return Err(Error::DryRun);
+            }
+            // During the barrier, the cluster may have switched to a state format with an audit log.
+            if !requests.system.ensure_audit_log(invocation.deadline).await? {
+                return Ok(compute(permit, seen.value).await?.items);
+            }
+        }
+        let mut decide = |view: &View<'_>| self.decide::<V, F>(view, invocation, &input.aad, &read);
+        let (term, TentativeDecision { caller, scope, read_set, at, facts }) =
+            match local.replica().read_leading(&mut decide) {
+                Some((term, Ok(decision))) => (term, decision),
+                // A deposed leader must not reject a token that is newer than its own state.
+                Some((_, Err(_))) | None => {
+                    local.barrier().await?;
+                    let (term, decision) =
+                        local.replica().read_leading(decide).ok_or(NOT_LEADER)?;
+                    (term, decision?)
+                }
+            };
+        if facts.as_ref().is_err_and(Error::denies)
+            && self.recorder.count_excess_denial(invocation, &caller)
+        {
+            // No audit record will be committed for this denial, so a read barrier must confirm it.
+            requests.decide_after_barrier::<V, F>(invocation, &input.aad, &read).await.map(drop)?;
+            invocation.progress.conflict = Some(Conflict::DenialOverturned);
+            return Err(Error::Superseded);
+        }
+        if !local.knows_recent_uses() {
+            return Err(NOT_LEADER);
+        }
+        let _reservation = committer.place(input.bytes)?;
+        let mut record = new_record(invocation, &caller, read_set, Intent::Release);
+        record.one.decided_at = Some(at);
+        let mut pending = match facts {
+            Ok(facts) => compute(Permit::new(caller, scope, None), facts).await,
+            Err(error) => Err(error),
+        };
+        record_outcome(&mut record, &mut pending)?;
+        self.tag_aad(&mut record, &input.aad);
+        let (verdict, leaf) = committer.commit(term, record, invocation.deadline).await?;
+        let result = match verdict {
+            Verdict::Stands => pending.map(|pending| pending.items),
+            Verdict::LimitReached => Err(Error::LimitReached),
+            Verdict::BoundReached => Err(Error::BoundReached),
+            Verdict::Superseded => {
+                invocation.progress.conflict = Some(Conflict::OperationReadSet);
+                return Err(Error::Superseded);
+            }
+        };
+        invocation.progress.leaf = Some(leaf);
+        result
+    }
+
+    /// Yields to other requests, and tells group commit that another audit record is on its way.
+    /// Without this call, a CPU-bound leader would look idle and commit each record separately.
+    pub async fn yield_before_slow_work(&self) {
+        self.recorder.committer.give_way().await;
+    }
+
+    fn decide<V: Verb, F>(
+        &self,
+        view: &View<'_>,
+        invocation: &mut Invocation,
+        aad: &[&[u8]],
+        read: impl Fn(&Sight<'_>) -> Result<F, Error>,
+    ) -> Result<TentativeDecision<F>, Error> {
+        let requests = &self.recorder.requests;
+        let tracking = Noting::new(view, Noted::ForUse, requests.decision_time(view)?);
+        invocation.with_progress(|invocation, progress| {
+            let mut sight = requests.authenticate(&tracking, invocation, progress)?;
+            let facts = requests.authorize_and_read::<V, F>(&mut sight, progress, aad, read);
+            let (caller, scope) = (Arc::clone(sight.caller()), sight.site().scope.clone());
+            if facts.is_ok() {
+                requests.notice_first_token(view, &caller);
+            }
+            Ok(TentativeDecision {
+                caller,
+                scope,
+                read_set: sight.basis()?,
+                at: tracking.now,
+                facts,
+            })
+        })
+    }
+
+    fn tag_aad(&self, record: &mut Record, all: &[&[u8]]) {
+        let mut distinct = Vec::new();
+        for aad in all {
+            if !aad.is_empty() && distinct.len() < TAGS_MAX && !distinct.contains(aad) {
+                distinct.push(*aad);
+            }
+        }
+        let mut tags = distinct.into_iter().map(|aad| self.recorder.tag(aad));
+        record.one.aad = tags.next();
+        let more: Vec<_> =
+            tags.filter(|tag| *tag != Tag::Untagged).map(|tag| tag.to_string()).collect();
+        if !more.is_empty() {
+            record.one.attribution.details.push(("more_aad".into(), more.join(",")));
+        }
+    }
+}
+
+/// Copies an operation's outcome into its audit record. A batch counts as successful if any item
+/// succeeded. Errors that are not audited, such as a lost leadership, are returned instead.
+fn record_outcome<T>(
+    Record { one, .. }: &mut Record,
+    pending: &mut Result<Held<T>, Error>,
+) -> Result<(), Error> {
+    let error = match pending {
+        Err(error) => Some(&*error),
+        Ok(Held { items, versions }) => {
+            one.versions = std::mem::take(versions);
+            let failed = items.iter().filter(|item| item.is_err()).count();
+            if failed > 0 && items.len() > 1 {
+                one.attribution.details.push(("failed_items".into(), failed.to_string()));
+            }
+            items.first().and_then(|item| item.as_ref().err()).filter(|_| failed == items.len())
+        }
+    };
+    if let Some(error) = error {
+        let reason = error.reason().ok_or_else(|| error.clone())?.to_owned();
+        one.intent = if error.denies() { Intent::Deny(reason) } else { Intent::Fail(reason) };
+    }
+    Ok(())
+}

@@ -1,0 +1,193 @@
+//! Ensures that the audit log accounts for every response to an authenticated caller.
+//!
+//! Changes and cryptographic operations get their audit leaves when they are committed. This module
+//! records the rest: reads, dry runs, and requests that failed before anything was proposed.
+
+use std::sync::Arc;
+
+use model::{Basis, Intent, Use, view};
+use serde::{Deserialize, Serialize};
+
+use crate::audit::batch::Record;
+use crate::audit::committer::{NOT_LEADER, Release};
+use crate::audit::plan::{AuditFallback, AuditPlan, ResponseSummary};
+use crate::{
+    BeKnown, Caller, CallerRequests, Counts, Error, Invocation, LocalState, Nature, Tagger,
+};
+
+/// The outcome of a request that the receiving node handles itself, as reported to the leader for
+/// the audit log.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub enum Ending {
+    /// The node has served the request, or will serve it if the caller is authorized.
+    Served,
+    Refused(Error),
+}
+
+/// Writes the audit records of responses, and counts the requests that get no record of their own.
+#[derive(Clone)]
+pub struct AuditRecorder {
+    pub(super) local: LocalState,
+    pub(super) requests: CallerRequests,
+    pub(super) committer: Arc<Release>,
+    pub(super) counts: Arc<Counts>,
+}
+
+impl AuditRecorder {
+    /// The counters of requests that appear in the audit log only as totals.
+    pub fn counts(&self) -> &Counts {
+        &self.counts
+    }
+
+    /// Installs the HMAC function that replaces sensitive text in audit records.
+    pub fn set_tagger(&self, tagger: Arc<dyn Tagger>) {
+        self.requests.shared.tags.set(tagger);
+    }
+
+    /// The HMAC tag that audit records contain in place of `text`.
+    pub fn tag(&self, text: &[u8]) -> merkle_log::Tag {
+        self.requests.shared.tags.of(text)
+    }
+
+    /// Records a response in the audit log, unless the request is already recorded. If this returns an
+    /// error, send that error to the caller instead of the response.
+    pub async fn record_response(
+        &self,
+        invocation: &mut Invocation,
+        kind: Nature,
+        error: Option<&Error>,
+    ) -> Result<(), Error> {
+        if error.is_some_and(|error| error.reason().is_none())
+            || invocation.progress.leaf.is_some()
+            || invocation.progress.is_counted
+            || !self.local.is_audited()
+        {
+            return Ok(());
+        }
+        // Boxed to keep the future small for the many requests that are already recorded.
+        Box::pin(self.write_record(invocation, kind, error)).await
+    }
+
+    async fn write_record(
+        &self,
+        invocation: &mut Invocation,
+        kind: Nature,
+        error: Option<&Error>,
+    ) -> Result<(), Error> {
+        let (caller, read_set) = match invocation.progress.last_decision() {
+            Some(decision) => decision,
+            None => self.authenticate(invocation).await?,
+        };
+        let Invocation { action, dry_run, stale, deadline, .. } = *invocation;
+        let response = ResponseSummary { kind, error, dry_run, stale };
+        if response.counts_toward_denial_limit() && self.count_excess_denial(invocation, &caller) {
+            return Ok(());
+        }
+        let count = |reason| {
+            self.counts.caller(caller.principal.clone(), action, reason, self.local.now());
+        };
+        let counts_reads =
+            self.local.read(|view| view::audit_settings(view)).is_ok_and(|it| it.counts_reads);
+        let intent = match response.plan(counts_reads) {
+            AuditPlan::Record(intent) => intent,
+            AuditPlan::Count(reason) => {
+                count(reason);
+                return Ok(());
+            }
+        };
+        // The request was decided after a read barrier, so its read set needs no validation.
+        let read_set = Basis { anchors: Vec::new(), ..read_set };
+        let record = new_record(invocation, &caller, read_set, intent);
+        let written = match self.local.replica().read_leading(|_| ()) {
+            None => Err(NOT_LEADER),
+            Some((term, ())) if response.is_recorded_in_background() => {
+                self.committer.note(term, record)
+            }
+            Some((term, ())) => {
+                let committed = self.committer.commit(term, record, deadline).await;
+                committed.map(|(_, leaf)| invocation.progress.leaf = Some(leaf))
+            }
+        };
+        match written.map_err(|failure| response.fallback(failure)) {
+            Ok(()) | Err(AuditFallback::LeaveToGateway) => {}
+            Err(AuditFallback::Count(reason)) => count(reason),
+            Err(AuditFallback::Fail(error)) => return Err(error),
+        }
+        Ok(())
+    }
+
+    /// Records, on the leader, a request that another node responds to. Returns a log index that covers
+    /// every change acknowledged before the call.
+    pub async fn record_remote(
+        &self,
+        invocation: &mut Invocation,
+        kind: Nature,
+        ending: &Ending,
+    ) -> Result<u64, Error> {
+        self.authenticate(invocation).await?;
+        self.requests.system.ensure_audit_log(invocation.deadline).await?;
+        let index = self.local.replica().status().applied_index;
+        match ending {
+            Ending::Refused(error) => {
+                self.record_response(invocation, kind, Some(error)).await?;
+            }
+            Ending::Served => {
+                let allowed = self.local.read(|view| {
+                    self.requests.decide_with::<BeKnown, ()>(view, invocation, |sight, _| {
+                        sight.admit(&[], |_| Ok(()))
+                    })
+                });
+                let allowed = allowed.map(drop);
+                self.record_response(invocation, kind, allowed.as_ref().err()).await?;
+                allowed?;
+                // A full disk must not block a backup, so the request is only counted then.
+                let needs_leaf = kind != Nature::Read
+                    && self.local.is_audited()
+                    && self.local.replica().has_room_for_uses();
+                if needs_leaf && invocation.progress.leaf.is_none() {
+                    return Err(Error::OutcomeUnknown);
+                }
+            }
+        }
+        Ok(index)
+    }
+
+    async fn authenticate(
+        &self,
+        invocation: &mut Invocation,
+    ) -> Result<(Arc<Caller>, Basis), Error> {
+        self.requests.read_authenticated(invocation, |_| Ok(())).await?;
+        invocation.progress.last_decision().ok_or(Error::Unauthenticated)
+    }
+
+    /// If the caller is denied too often for each denial to get an audit leaf, adds this denial to a
+    /// counter and returns `true`.
+    pub(super) fn count_excess_denial(&self, invocation: &mut Invocation, caller: &Caller) -> bool {
+        let now = self.local.now();
+        let is_counted = !self.counts.denial_has_leaf(&caller.principal, now);
+        if is_counted {
+            self.counts.caller(caller.principal.clone(), invocation.action, "forbidden", now);
+        }
+        invocation.progress.is_counted = is_counted;
+        is_counted
+    }
+}
+
+pub(super) fn new_record(
+    invocation: &Invocation,
+    caller: &Caller,
+    basis: Basis,
+    intent: Intent,
+) -> Record {
+    let one = Use {
+        operation: invocation.operation,
+        attribution: invocation.attribution(caller.recorded()),
+        basis: 0,
+        decided_at: None,
+        intent,
+        versions: Vec::new(),
+        aad: None,
+        again: None,
+    };
+    Record { basis, one }
+}

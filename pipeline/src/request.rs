@@ -1,0 +1,252 @@
+//! The metadata that accompanies every request and response, whatever the operation.
+
+pub(crate) mod precondition;
+pub(crate) mod progress;
+
+use std::net::IpAddr;
+
+use model::{Attribution, Idempotency};
+use model_types::{
+    Action, Algorithm, Export, KeyName, Level, Lineage, Namespace, NodeId, OperationId, Purpose,
+    Revision, Right, Roles, Scope,
+};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use tokio::time::Instant;
+
+use self::progress::Conflict;
+use crate::{Credential, Error, Precondition, RequestProgress};
+
+/// The attributes of a request that authorization depends on.
+#[derive(Clone, Debug, Default, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct About {
+    pub place: Place,
+    /// The algorithm, purpose and export setting of the key that the request creates.
+    pub making: Option<(Algorithm, Purpose, Export)>,
+    /// The roles that the request grants.
+    pub giving: Roles,
+    /// The response contains no plaintext secret, because secrets are encrypted to a recipient or
+    /// omitted.
+    pub is_sealed: bool,
+}
+
+/// The resource that a request targets. Namespaces and keys are relative to the request's
+/// namespace.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Serialize)]
+pub enum Place {
+    /// The cluster, or the request's namespace if the permission does not exist at cluster level.
+    #[default]
+    Cluster,
+    Namespace,
+    Key(KeyName),
+    /// The cluster if the caller has the permission cluster-wide, otherwise the request's
+    /// namespace.
+    Widest,
+}
+
+impl From<Place> for About {
+    fn from(place: Place) -> Self {
+        Self { place, ..Self::default() }
+    }
+}
+
+impl From<&Place> for About {
+    fn from(place: &Place) -> Self {
+        place.clone().into()
+    }
+}
+
+impl From<&KeyName> for About {
+    fn from(name: &KeyName) -> Self {
+        Place::Key(name.clone()).into()
+    }
+}
+
+impl About {
+    pub fn key(&self) -> Option<&KeyName> {
+        if let Place::Key(name) = &self.place { Some(name) } else { None }
+    }
+
+    #[must_use]
+    pub fn sealed(self, is_sealed: bool) -> Self {
+        Self { is_sealed, ..self }
+    }
+}
+
+impl Place {
+    /// The scope in which the permission `right` is checked for this target.
+    pub fn scope(&self, right: Right, namespace: &Namespace) -> Scope {
+        let is_asked_of = |level| right.levels().contains(&level);
+        match self {
+            _ if right.is_of_cluster() => Scope::Cluster,
+            Self::Key(name) if is_asked_of(Level::Key) => {
+                Scope::Key(namespace.clone(), name.clone())
+            }
+            Self::Cluster | Self::Widest if is_asked_of(Level::Cluster) => Scope::Cluster,
+            Self::Cluster | Self::Namespace | Self::Key(_) | Self::Widest => {
+                Scope::Namespace(namespace.clone())
+            }
+        }
+    }
+}
+
+/// A caller-chosen key that makes a repeated change return its first response.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct IdempotencyKey {
+    pub key: String,
+    /// A hash of the request, to detect that the key is reused for a different request.
+    pub fingerprint: [u8; 32],
+}
+
+/// The context of one request: everything except the operation's own arguments.
+#[derive(Clone, Debug)]
+pub struct Invocation {
+    pub action: Action,
+    pub about: About,
+    /// Starts at 1, and increases after each attempt whose outcome the gateway did not learn.
+    pub attempt: u16,
+    pub progress: RequestProgress,
+    pub credential: Credential,
+    pub request_id: String,
+    /// Assigned by the gateway and kept across retries, so that a change sent to two leaders is
+    /// applied once.
+    pub operation: OperationId,
+    pub namespace: Namespace,
+    pub deadline: Instant,
+    pub dry_run: bool,
+    pub precondition: Precondition,
+    pub idempotency: Option<IdempotencyKey>,
+    /// The caller accepts a possibly outdated read from this node's local state.
+    pub stale: bool,
+    pub origin: Origin,
+}
+
+/// Where a request came from, as reported by the node that received it.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Origin {
+    pub edge: NodeId,
+    pub source: Option<IpAddr>,
+    /// The source address was reported by a trusted proxy.
+    pub is_forwarded: bool,
+}
+
+impl Invocation {
+    /// The scope in which this request's permission is checked.
+    pub fn scope(&self) -> Scope {
+        let scope = |right| self.about.place.scope(right, &self.namespace);
+        self.action.right().map_or(Scope::Cluster, scope)
+    }
+
+    /// Asks for the request to be served again, because its change was built from outdated data such as
+    /// an old KEK epoch. Return the result as the error: the caller gets it if no attempts are left.
+    #[must_use]
+    pub fn retry_or(&mut self, error: Error) -> Error {
+        self.progress.conflict = Some(Conflict::StaleInput);
+        error
+    }
+
+    /// The revision that a change must expect in this attempt to enforce the caller's precondition.
+    pub fn expected_revision(&self) -> Option<Revision> {
+        self.progress.revision.or_else(|| self.precondition.first())
+    }
+
+    /// Returns the error for a revision mismatch. If the caller's precondition also accepts the
+    /// `current` revision, asks for a retry that expects that revision.
+    #[must_use]
+    pub fn revision_mismatch(&mut self, current: Revision) -> Error {
+        if !self.precondition.holds_for(current) {
+            return Error::RevisionMismatch;
+        }
+        self.progress.revision = Some(current);
+        self.retry_or(Error::RevisionMismatch)
+    }
+
+    /// Lets `f` update the progress while it borrows the rest of the request.
+    pub(crate) fn with_progress<T>(
+        &mut self,
+        f: impl FnOnce(&Self, &mut RequestProgress) -> T,
+    ) -> T {
+        let mut progress = std::mem::take(&mut self.progress);
+        let result = f(self, &mut progress);
+        self.progress = progress;
+        result
+    }
+
+    pub(crate) fn attribution(&self, details: Vec<(String, String)>) -> Attribution {
+        let Self { action, attempt, origin: Origin { edge, source, .. }, .. } = *self;
+        let request_id = self.request_id.clone();
+        Attribution { action, attempt, request_id, edge, source, details, basis: None }
+    }
+
+    /// The idempotency record to store. Its fingerprint is salted with the cluster's lineage id, so
+    /// equal requests to unrelated clusters cannot be linked.
+    pub(crate) fn idempotency(&self, lineage: Lineage) -> Option<Idempotency> {
+        self.idempotency.as_ref().map(|IdempotencyKey { key, fingerprint }| Idempotency {
+            namespace: self.namespace.clone(),
+            key: key.clone(),
+            fingerprint: keyed(lineage, fingerprint),
+        })
+    }
+}
+
+/// Hashes the length-prefixed lineage id and fingerprint. The result is stored, so this must not
+/// change.
+fn keyed(lineage: Lineage, fingerprint: &[u8; 32]) -> [u8; 32] {
+    let mut hash = Sha256::new();
+    for part in [&lineage.0[..], fingerprint] {
+        hash.update((part.len() as u64).to_be_bytes());
+        hash.update(part);
+    }
+    hash.finalize().into()
+}
+
+/// The response to a committed change, with the Raft log index at which it was applied.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Changed<T> {
+    pub value: T,
+    pub revision: Option<Revision>,
+    /// This is the stored response of an earlier request with the same idempotency key.
+    pub replayed: bool,
+    pub index: u64,
+}
+
+impl<T> Changed<T> {
+    pub fn map<U>(self, f: impl FnOnce(T) -> U) -> Changed<U> {
+        let Self { value, revision, replayed, index } = self;
+        Changed { value: f(value), revision, replayed, index }
+    }
+
+    pub fn try_map<U, E>(self, f: impl FnOnce(T) -> Result<U, E>) -> Result<Changed<U>, E> {
+        let Self { value, revision, replayed, index } = self;
+        Ok(Changed { value: f(value)?, revision, replayed, index })
+    }
+}
+
+/// The response to a read, with the Raft log index of the state that was read.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+pub struct Seen<T> {
+    pub value: T,
+    pub index: u64,
+}
+
+/// Selects one page of an ordered list.
+#[derive(Clone, Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct Page {
+    pub size: usize,
+    /// The last entry of the previous page, or `None` for the first page.
+    pub after: Option<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_fingerprint_is_the_one_that_states_remember() {
+        let (lineage, fingerprint) = (Lineage([7; 16]), [1; 32]);
+        let expected = crypto::digest::sha256_parts(&[&lineage.0, &fingerprint]);
+        assert_eq!(keyed(lineage, &fingerprint), expected);
+    }
+}

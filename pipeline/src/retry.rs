@@ -1,0 +1,179 @@
+//! Retries requests that lost a race with a concurrent change.
+//!
+//! A change to access rules invalidates every pending decision in its scope. To keep a stream of
+//! such changes from starving a revocation or a cryptographic operation, rule changes take a lock,
+//! and a request whose read set was invalidated holds that lock while it is retried. The lock only
+//! provides fairness, not safety, so it is a lease that expires if its holder is slow.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{RwLock, oneshot};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use crate::audit::committer::NOT_LEADER;
+use crate::metrics::SUPERSEDED;
+use crate::request::progress::Conflict;
+use crate::{CallerRequests, Error, Invocation, RequestProgress};
+
+/// The attempt limit for a change whose read set keeps being invalidated. Two usually suffice.
+const CHANGE_ATTEMPTS_MAX: usize = 8;
+/// The attempt limit for a cryptographic operation, and for a change built from outdated data.
+const ATTEMPTS_MAX: usize = 4;
+
+/// Long enough to authorize and propose a change. A slower lock holder, such as one that generates a
+/// key pair, cannot delay a revocation for longer than this.
+const LEASE_DURATION: Duration = Duration::from_millis(250);
+
+/// Decides whether a request is served again after a conflict. Services never loop themselves: the
+/// gateway calls [`Self::should_retry`] after each failed attempt.
+#[derive(Debug, Default)]
+pub struct ConflictRetry {
+    lease: Option<RulesLease>,
+    change_conflicts: usize,
+    other_conflicts: usize,
+}
+
+impl ConflictRetry {
+    /// Starts counting attempts. Drop the value after the last attempt, because it may hold a lock.
+    pub fn begin(invocation: &mut Invocation) -> Self {
+        invocation.progress.conflict = None;
+        invocation.progress.revision = None;
+        invocation.progress.saved_work = None;
+        Self::default()
+    }
+
+    /// Whether to serve the request again after it failed with `error`. A request whose read set is
+    /// invalidated too often fails with [`Error::NotLeader`], which the gateway and clients retry.
+    pub async fn should_retry(
+        &mut self,
+        requests: &CallerRequests,
+        invocation: &mut Invocation,
+        error: &Error,
+    ) -> Result<bool, Error> {
+        let lock = &requests.shared.rules_lock;
+        self.prepare_retry(lock, &mut invocation.progress, error, invocation.deadline).await
+    }
+
+    async fn prepare_retry(
+        &mut self,
+        lock: &RulesLock,
+        progress: &mut RequestProgress,
+        error: &Error,
+        deadline: Instant,
+    ) -> Result<bool, Error> {
+        let superseded = (*error == Error::Superseded).then_some(Conflict::ChangeReadSet);
+        let Some(conflict) = progress.conflict.take().or(superseded) else { return Ok(false) };
+        match conflict {
+            Conflict::ChangeReadSet => {
+                SUPERSEDED.inc();
+                progress.leaf = None;
+                progress.revision = None;
+                self.other_conflicts = 0;
+                self.change_conflicts += 1;
+                if self.change_conflicts == CHANGE_ATTEMPTS_MAX {
+                    return Err(NOT_LEADER);
+                }
+                if !progress.locks_rules && self.lease.as_ref().is_none_or(RulesLease::has_expired)
+                {
+                    self.lease = Some(lock.exclusive(deadline).await?);
+                }
+                return Ok(true);
+            }
+            Conflict::OperationReadSet => {
+                SUPERSEDED.inc();
+                if self.lease.is_none() {
+                    self.lease = Some(lock.shared(deadline).await?);
+                }
+            }
+            Conflict::DenialOverturned | Conflict::StaleInput => {}
+        }
+        self.other_conflicts += 1;
+        if self.other_conflicts < ATTEMPTS_MAX {
+            Ok(true)
+        } else if conflict == Conflict::StaleInput {
+            Ok(false)
+        } else {
+            Err(NOT_LEADER)
+        }
+    }
+}
+
+/// Holds back changes to access rules. Retried cryptographic operations share the lock; changes take
+/// it exclusively.
+#[derive(Debug, Default)]
+pub(crate) struct RulesLock(Arc<RwLock<()>>);
+
+impl RulesLock {
+    pub(crate) async fn exclusive(&self, deadline: Instant) -> Result<RulesLease, Error> {
+        let guard = timeout_at(deadline, Arc::clone(&self.0).write_owned()).await;
+        guard.map(RulesLease::new).map_err(|_| NOT_LEADER)
+    }
+
+    async fn shared(&self, deadline: Instant) -> Result<RulesLease, Error> {
+        let guard = timeout_at(deadline, Arc::clone(&self.0).read_owned()).await;
+        guard.map(RulesLease::new).map_err(|_| NOT_LEADER)
+    }
+}
+
+/// Holds the lock on changes to access rules until this value is dropped or the lease expires.
+#[derive(Debug)]
+pub struct RulesLease(oneshot::Sender<()>);
+
+impl RulesLease {
+    fn new(guard: impl Send + 'static) -> Self {
+        let (sender, dropped) = oneshot::channel();
+        tokio::spawn(async move {
+            drop(timeout(LEASE_DURATION, dropped).await);
+            drop(guard);
+        });
+        Self(sender)
+    }
+
+    fn has_expired(&self) -> bool {
+        self.0.is_closed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_lease_ends_when_it_is_dropped_or_expires() {
+        let (lock, began) = (Arc::new(RwLock::new(())), Instant::now());
+        drop(RulesLease::new(Arc::clone(&lock).write_owned().await));
+        let slow = RulesLease::new(Arc::clone(&lock).write_owned().await);
+        assert_eq!(began.elapsed(), Duration::ZERO);
+        drop(lock.write().await);
+        assert_eq!(began.elapsed(), LEASE_DURATION);
+        assert!(slow.0.is_closed());
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn each_conflict_has_its_attempt_limit_and_lock_mode() {
+        use Conflict::{DenialOverturned, OperationReadSet, StaleInput};
+        let (unlocked, shared, exclusive) = ((true, true), (true, false), (false, false));
+        for (conflict, error, locks_rules, attempts, last, mode) in [
+            (None, Error::Forbidden, false, 1, Ok(false), unlocked),
+            (None, Error::Superseded, false, 8, Err(NOT_LEADER), exclusive),
+            (None, Error::Superseded, true, 8, Err(NOT_LEADER), unlocked),
+            (Some(OperationReadSet), Error::Superseded, false, 4, Err(NOT_LEADER), shared),
+            (Some(DenialOverturned), Error::Superseded, false, 4, Err(NOT_LEADER), unlocked),
+            (Some(StaleInput), Error::RevisionMismatch, false, 4, Ok(false), unlocked),
+        ] {
+            let (lock, mut retry) = (RulesLock::default(), ConflictRetry::default());
+            let deadline = Instant::now() + LEASE_DURATION;
+            for attempt in 1..=attempts {
+                let mut progress =
+                    RequestProgress { conflict, locks_rules, ..RequestProgress::default() };
+                let result = retry.prepare_retry(&lock, &mut progress, &error, deadline).await;
+                let expected = if attempt < attempts { Ok(true) } else { last.clone() };
+                assert_eq!(result, expected, "{conflict:?}, {error:?}, attempt {attempt}");
+            }
+            let can_read = lock.0.try_read().is_ok();
+            let can_write = lock.0.try_write().is_ok();
+            assert_eq!((can_read, can_write), mode, "{conflict:?}, {error:?}");
+        }
+    }
+}

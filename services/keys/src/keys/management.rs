@@ -1,0 +1,11 @@
+//! Key management: creating, reading, changing, rotating, importing and backing up keys.
+
+pub(super) mod backup;
+pub(super) mod change;
+pub(super) mod create;
+pub(super) mod import;
+pub(super) mod list;
+pub(super) mod maintenance;
+pub(super) mod public;
+pub(super) mod read;
+pub(super) mod rotate;

@@ -1,0 +1,261 @@
+//! Backs up and restores a single key with all its versions and usage counters.
+//!
+//! A lineage is a cluster and the clusters restored from it. A backup has one of two formats:
+//!
+//! ```text
+//! "SRKEY" | 1 | 1 | a ciphertext under the key of the lineage
+//! "SRKEY" | 1 | 2 | HPKE to the backup recipient of another lineage
+//! ```
+//!
+//! The plaintext is [`Contents`] in the state's record encoding, followed by each version's key
+//! material.
+
+use std::sync::Arc;
+
+use crypto::key::Key as Material;
+use crypto::{Header, SecretBytes, Suite};
+use model::{KekEpoch, Key, KeyVersion, RestoreKey, Usage, view};
+use model_types::limits::{KEY_BACKUP_MAX, KEY_BACKUP_VERSIONS_MAX, REASON_MAX};
+use model_types::text::is_plain_line;
+use model_types::{KeyName, Label, Operation, Right, Scope, Version};
+use pipeline::{
+    ChangeKeys, Changed, Context, Error, ExportKeys, Held, Invocation, OperationInput, Permit,
+    ReadKeys, Seen, Sight, active_epoch,
+};
+use serde::{Deserialize, Serialize};
+use wrapping::{Bound, internal};
+use zeroize::Zeroizing;
+
+use super::change::handle_rejection;
+use crate::keys::lineage::LineageKey;
+use crate::keys::operations::export::{Way, check_export};
+use crate::keys::operations::key_access::Uses;
+use crate::keys::operations::select_versions::{Usable, version_of};
+use crate::keys::{Keys, SeenKey, check, named};
+
+const OF_LINEAGE: &[u8; 7] = b"SRKEY\x01\x01";
+const FOR_RECIPIENT: &[u8; 7] = b"SRKEY\x01\x02";
+
+#[derive(Deserialize, Serialize)]
+struct Contents {
+    key: Key,
+    usage: Usage,
+    /// Each version's metadata and usage, and the length of its key material (0 if it has none).
+    versions: Vec<(KeyVersion, Usage, usize)>,
+}
+
+impl Keys {
+    /// Returns an encrypted backup of a key. Without a `recipient`, only this cluster and clusters
+    /// restored from it can decrypt the backup.
+    pub async fn back_up(
+        &self,
+        invocation: &mut Invocation,
+        name: &KeyName,
+        recipient: Option<&[u8]>,
+    ) -> Result<Vec<u8>, Error> {
+        let look = |sight: &Sight<'_>| {
+            let key = named(sight, name)?;
+            if recipient.is_some() {
+                check_export(&key, Way::Sealed)?;
+            }
+            if !key.state.word().allows(Operation::Maintain) {
+                return Err(Error::of_key_state(key.state));
+            }
+            let latest = key.latest().0;
+            if latest > KEY_BACKUP_VERSIONS_MAX {
+                let why = format!(
+                    "the key has {latest} versions, but a backup can hold at most \
+                     {KEY_BACKUP_VERSIONS_MAX}"
+                );
+                return Err(Error::Invalid(why.into()));
+            }
+            let whole = Arc::new(key.clone());
+            let versions = (1..=latest).map(Version).map(|version| {
+                sight.permit_use(Right::BackUpKey, &whole, version, &[])?;
+                version_of(sight, &key, version)
+            });
+            Ok((versions.collect::<Result<Vec<_>, _>>()?, key))
+        };
+        let deadline = invocation.deadline;
+        let compute = |permit: Permit<ExportKeys>, (versions, key): (Vec<KeyVersion>, Key)| async move {
+            let plain = self.contents(self.uses(permit, deadline), key, versions).await?;
+            let (head, body) = match recipient {
+                Some(recipient) => {
+                    let sealed = crypto::seal::seal(recipient, FOR_RECIPIENT, &plain);
+                    (
+                        FOR_RECIPIENT,
+                        sealed.map_err(|_| {
+                            Error::invalid_field(
+                                "recipient",
+                                "`recipient` must be a valid public key",
+                            )
+                        })?,
+                    )
+                }
+                None => {
+                    let key = self.lineage_key(deadline).await?.backup_key()?;
+                    let header = Header {
+                        suite: Suite::XAes256Gcm,
+                        key: self.local.lineage().0,
+                        version: 1,
+                    };
+                    (
+                        OF_LINEAGE,
+                        crypto::encrypt(header, &key, OF_LINEAGE, &plain).map_err(internal)?,
+                    )
+                }
+            };
+            let (backup, mut held) = ([&head[..], &body].concat(), Held::for_items(1));
+            check::length("backup", backup.len(), KEY_BACKUP_MAX)?;
+            held.push(Ok(backup), None, None, 0);
+            Ok(held)
+        };
+        let input = OperationInput::default();
+        self.operations.perform(invocation, input, look, compute).await?.remove(0)
+    }
+
+    async fn contents(
+        &self,
+        mut uses: Uses<'_>,
+        key: Key,
+        held: Vec<KeyVersion>,
+    ) -> Result<Zeroizing<Vec<u8>>, Error> {
+        let (shared, local) = (Arc::new(key.clone()), &self.local);
+        let (mut versions, mut materials) = (Vec::new(), Vec::new());
+        for mut held in held {
+            let (version, mut length) = (held.version, 0);
+            if let Some(wrapped) = held.wrapped.take() {
+                let usable =
+                    Usable { key: Arc::clone(&shared), version, wrapped, is_compromised: false };
+                length = materials.push_mut(uses.uncached(&usable).await?).len();
+            }
+            versions.push((held, local.read(|view| view::usage(view, key.id, version))?, length));
+        }
+        let usage = local.read(|view| view::key_usage(view, key.id))?;
+        let head = trust::encode(&Contents { key, usage, versions });
+        // Allocate the full size now: a reallocation would leave copies of key material in freed
+        // memory.
+        let length = head.len() + materials.iter().map(SecretBytes::len).sum::<usize>();
+        let mut plain = Zeroizing::new(Vec::with_capacity(length));
+        plain.extend(head);
+        for material in materials {
+            material.expose(|bytes| plain.extend_from_slice(bytes));
+        }
+        Ok(plain)
+    }
+
+    /// The public key to which unrelated clusters encrypt key backups for this cluster.
+    pub async fn backup_recipient(
+        &self,
+        invocation: &mut Invocation,
+    ) -> Result<Seen<Vec<u8>>, Error> {
+        let Seen { index, .. } = self.requests.read::<ReadKeys, _>(invocation, |_| Ok(())).await?;
+        let value = self.lineage_key(invocation.deadline).await?.recipient()?.public().to_vec();
+        Ok(Seen { value, index })
+    }
+
+    /// Restores a key backup into the request's namespace, optionally under a new name.
+    pub async fn restore(
+        &self,
+        invocation: &mut Invocation,
+        backup: &[u8],
+        name: Option<&KeyName>,
+    ) -> Result<Changed<SeenKey>, Error> {
+        check::length("backup", backup.len(), KEY_BACKUP_MAX)?;
+        let (_, epoch) =
+            self.requests.decide::<ChangeKeys, _>(invocation, |sight| active_epoch(sight)).await?;
+        let lineage = self.lineage_key(invocation.deadline).await?;
+        let mut change = self.opened(&lineage, backup, &epoch.value).await?;
+        change.key.namespace = invocation.namespace.clone();
+        if let Some(name) = name {
+            change.key.name = name.clone();
+        }
+        let look = |sight: &Sight<'_>| permit_restored(sight, &change.key);
+        let (permit, _) = self.requests.decide::<ChangeKeys, _>(invocation, look).await?;
+        match self.requests.propose(invocation, permit, change).await? {
+            Ok(done) => self.changed_key(done),
+            Err(reject) => Err(handle_rejection(invocation, reject)),
+        }
+    }
+
+    /// Decrypts and validates a key backup, and wraps each version under this cluster's KEK.
+    async fn opened(
+        &self,
+        lineage: &LineageKey,
+        backup: &[u8],
+        epoch: &KekEpoch,
+    ) -> Result<RestoreKey, Error> {
+        let (plain, is_of_lineage) = match backup.split_first_chunk() {
+            Some((OF_LINEAGE, body)) => {
+                (crypto::decrypt(&lineage.backup_key()?, OF_LINEAGE, body), true)
+            }
+            Some((FOR_RECIPIENT, body)) => (lineage.recipient()?.open(FOR_RECIPIENT, body), false),
+            Some(_) | None => return Err(Error::Cryptographic),
+        };
+        let read = plain.ok().and_then(|plain| plain.expose(parse));
+        let (Contents { key, usage, versions: all }, materials) =
+            read.ok_or(Error::Cryptographic)?;
+        self.check_draft(key.algorithm)?;
+        self.local.read(|view| {
+            check::rotation(view, key.rotation.map(|it| it.period), &model::LifePatch::default())
+        })?;
+        let mut versions = Vec::with_capacity(all.len());
+        for ((mut held, usage, _), material) in all.into_iter().zip(materials) {
+            held.wrapped = None;
+            if let Some(material) = material {
+                if let Some(imported) = &mut held.imported {
+                    imported.fingerprint = lineage.fingerprint(key.id, &material)?;
+                }
+                let bound = Bound::of(self.local.lineage(), &key, held.version);
+                held.wrapped = Some(self.unwrapper.wrap(epoch, &bound, material).await?);
+            }
+            versions.push((held, usage));
+        }
+        Ok(RestoreKey { key, usage, versions, is_of_lineage })
+    }
+}
+
+/// Parses a decrypted backup. Anyone can encrypt to the recipient key, so the contents are
+/// validated like a caller's request.
+fn parse(plain: &[u8]) -> Option<(Contents, Vec<Option<Material>>)> {
+    let (contents, mut rest): (Contents, _) = trust::decode_first(plain).ok()?;
+    let Contents { key, versions, .. } = &contents;
+    let phases = versions.iter().map(|(held, ..)| &held.phase).chain([&key.life.phase]);
+    let reasons: Vec<_> = phases.filter_map(|phase| Some(&phase.compromise()?.reason)).collect();
+    let is_label = |(name, value): (&Label, &Label)| {
+        Label::name(name.as_str()).is_ok() && Label::value(value.as_str()).is_ok()
+    };
+    let is_sound = versions.len() <= KEY_BACKUP_VERSIONS_MAX as usize
+        && KeyName::new(key.name.as_str()).is_ok()
+        && check::description(&key.description).is_ok()
+        && check::purpose(key.algorithm, key.purpose).is_ok()
+        && key.labels.iter().all(is_label)
+        && key.protect_from() <= key.primary
+        && key.life.jitter.is_none_or(|jitter| key.rotation.is_some_and(|it| jitter < it.period))
+        && reasons.iter().all(|reason| reason.len() <= REASON_MAX && is_plain_line(reason));
+    let mut materials = Vec::new();
+    for (_, _, length) in versions.iter().filter(|_| is_sound) {
+        let bytes = rest.split_off(..*length)?;
+        let stored = SecretBytes::from_zeroizing(Zeroizing::new(bytes.to_vec()));
+        materials.push(match (bytes.is_empty(), key.algorithm.has_public_key()) {
+            (true, _) => None,
+            (false, true) => {
+                Some(Some(Material::new(key.algorithm, stored)).filter(|it| it.public().is_ok())?)
+            }
+            (false, false) => Some(Material::import(key.algorithm, &stored).ok()?),
+        });
+    }
+    (is_sound && rest.is_empty()).then_some((contents, materials))
+}
+
+/// Checks the permission to create the key or, if it exists, to import into it, so that a restore
+/// cannot bypass those policies.
+fn permit_restored(sight: &Sight<'_>, key: &Key) -> Result<(), Error> {
+    if sight.key(&key.name)?.is_some_and(|present| present.id == key.id) {
+        let scope = Scope::Key(key.namespace.clone(), key.name.clone());
+        return sight.permit(Right::ImportKey, &scope, sight.context());
+    }
+    let making = Some((key.algorithm, key.purpose, key.traits.export));
+    let scope = Scope::Namespace(key.namespace.clone());
+    sight.permit(Right::CreateKey, &scope, Context { making, ..sight.context() })
+}

@@ -1,0 +1,190 @@
+//! Bring your own key: the caller encrypts key material to a single-use import key of the cluster.
+
+use crypto::key::Key as Material;
+use model::{BeginImport, ImportMaterial, Imported, KekEpoch, Key, Wrapped, view};
+use model_types::{Algorithm, KeyId, KeyName, Namespace, Purpose, Scheme, Time, Version};
+use pipeline::{ChangeKeys, Changed, Error, Invocation, Sight, active_epoch};
+use serde::{Deserialize, Serialize};
+use wrapping::Bound;
+
+use super::change::{handle_rejection, target};
+use crate::keys::{Keys, NewKey, SeenKey, named};
+
+/// How many key versions are read at a time when searching for a matching fingerprint.
+const VERSIONS_AT_ONCE: usize = 256;
+
+/// What a caller needs to encrypt key material for import.
+#[derive(Debug, Deserialize, Serialize)]
+pub struct ImportParameters {
+    pub id: KeyId,
+    pub scheme: Scheme,
+    /// The import key's public key: raw bytes for X25519, SPKI for RSA.
+    pub public_key: Vec<u8>,
+    pub info: Vec<u8>,
+    pub expires_at: Time,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct ImportItem {
+    pub id: KeyId,
+    pub sealed: Vec<u8>,
+    pub expires_at: Option<Time>,
+    pub is_new_version: bool,
+}
+
+impl Keys {
+    pub async fn import_parameters(
+        &self,
+        invocation: &mut Invocation,
+        name: &KeyName,
+        scheme: Scheme,
+    ) -> Result<Changed<ImportParameters>, Error> {
+        if !Scheme::IMPORT.contains(&scheme) {
+            let why = "`scheme` must be hpke-x25519, rsa-oaep-sha256 or rsa-aes-kwp";
+            return Err(Error::invalid_field("scheme", why));
+        }
+        let algorithm =
+            if scheme == Scheme::HpkeX25519 { Algorithm::X25519 } else { Algorithm::Rsa3072 };
+        let look = |sight: &Sight<'_>| Ok((external(sight, name)?, active_epoch(sight)?));
+        let (permit, (key, epoch)) =
+            self.requests.decide_change::<ChangeKeys, _>(invocation, look).await?;
+        let id = KeyId(self.local.seams().id()?);
+        let plain = NewKey::plain(Key::import_key_name(key.id, id), algorithm, Purpose::Wrap);
+        let new = NewKey { description: scheme.to_string(), ..plain };
+        let import_key =
+            self.made(&Namespace::system(), id, &new, &epoch, !invocation.dry_run).await?;
+        let change = BeginImport { target: target(invocation, name), import_key };
+        match self.requests.propose(invocation, permit, change).await? {
+            // Omit the revision: it belongs to the internal import key, not to the caller's key.
+            Ok(done) => Changed { revision: None, ..done }.try_map(|it| self.parameters(&it)),
+            Err(reject) => Err(handle_rejection(invocation, reject)),
+        }
+    }
+
+    fn parameters(&self, import_key: &Key) -> Result<ImportParameters, Error> {
+        let Key { id, algorithm, primary, .. } = *import_key;
+        let held = self.local.read(|view| view::version(view, id, primary))?;
+        let wrapped = held.and_then(|held| held.wrapped);
+        let wrapped = wrapped.ok_or_else(|| Error::AlreadyDone { id: id.to_string() })?;
+        let public = wrapping::public_key(algorithm, &wrapped)?;
+        Ok(ImportParameters {
+            id,
+            scheme: scheme_of(import_key)?,
+            public_key: if algorithm == Algorithm::X25519 {
+                public.raw().to_vec()
+            } else {
+                public.spki()
+            },
+            info: info(import_key),
+            expires_at: import_key.life.expires_at.unwrap_or_default(),
+        })
+    }
+
+    pub async fn import(
+        &self,
+        invocation: &mut Invocation,
+        name: &KeyName,
+        item: &ImportItem,
+    ) -> Result<Changed<SeenKey>, Error> {
+        let look = |sight: &Sight<'_>| {
+            let key = external(sight, name)?;
+            let import_key = view::import_key(sight, key.id, item.id, sight.now())?;
+            Ok((key, import_key, active_epoch(sight)?))
+        };
+        let (permit, seen) = self.requests.decide::<ChangeKeys, _>(invocation, look).await?;
+        let (key, import_key, epoch) = seen.value;
+        let (version, fingerprint, wrapped) = match import_key {
+            Some(import_key) => self.brought(invocation, item, (&key, &import_key), &epoch).await?,
+            // The import key is gone. Propose anyway: if this is a retry of the request that
+            // consumed it, the state machine replays the response, and otherwise rejects the
+            // change.
+            None => (key.primary, [0; 32], Wrapped { epoch: epoch.epoch, blob: Vec::new() }),
+        };
+        let change = ImportMaterial {
+            target: target(invocation, name),
+            import_key: item.id,
+            version,
+            wrapped,
+            imported: Imported { fingerprint, expires_at: item.expires_at },
+        };
+        match self.requests.propose(invocation, permit, change).await? {
+            Ok(done) => self.changed_key(done),
+            Err(reject) => Err(handle_rejection(invocation, reject)),
+        }
+    }
+
+    /// Decrypts and validates imported key material, and wraps it for the key version that it
+    /// belongs to.
+    async fn brought(
+        &self,
+        invocation: &Invocation,
+        item: &ImportItem,
+        (key, import_key): (&Key, &Key),
+        epoch: &KekEpoch,
+    ) -> Result<(Version, [u8; 32], Wrapped), Error> {
+        let opener = self.open_own(import_key).await?;
+        let opened = opener.unwrap(scheme_of(import_key)?, &info(import_key), &item.sealed);
+        let material = opened.and_then(|opened| Material::import(key.algorithm, &opened));
+        let material = material.map_err(|_| Error::Cryptographic)?;
+        let fingerprint =
+            self.lineage_key(invocation.deadline).await?.fingerprint(key.id, &material)?;
+        let version = match self.version_for(key, fingerprint)? {
+            Some((version, is_same)) if !(is_same && item.is_new_version) => version,
+            Some(_) | None if item.is_new_version => key.latest().next(),
+            Some(_) | None => return Err(Error::Cryptographic),
+        };
+        let bound = Bound::of(self.local.lineage(), key, version);
+        Ok((version, fingerprint, self.unwrapper.wrap(epoch, &bound, material).await?))
+    }
+
+    /// Finds the newest key version that had the same material (`true`) or has never had any
+    /// (`false`).
+    fn version_for(
+        &self,
+        key: &Key,
+        fingerprint: [u8; 32],
+    ) -> Result<Option<(Version, bool)>, Error> {
+        let (mut after, mut found) = (None, None);
+        loop {
+            let page =
+                self.local.read(|view| view::versions(view, key.id, after, VERSIONS_AT_ONCE))?;
+            let Some(last) = page.last() else { return Ok(found) };
+            after = Some(last.version);
+            for held in page {
+                match held.imported {
+                    Some(imported) if imported.fingerprint == fingerprint => {
+                        found = Some((held.version, true));
+                    }
+                    None if held.state.destroyed_at().is_none() => {
+                        found = Some((held.version, false));
+                    }
+                    Some(_) | None => {}
+                }
+            }
+        }
+    }
+}
+
+fn external(sight: &Sight<'_>, name: &KeyName) -> Result<Key, Error> {
+    let key = named(sight, name)?;
+    if key.traits.is_imported() {
+        return Ok(key);
+    }
+    Err(Error::UnsupportedForKey(
+        "material can be imported only into a key whose `origin` is external".into(),
+    ))
+}
+
+fn scheme_of(import_key: &Key) -> Result<Scheme, Error> {
+    import_key
+        .description
+        .parse()
+        .map_err(|_| Error::Internal("an import key has no scheme".into()))
+}
+
+/// The context string that binds encrypted material to one import. The import key's name contains
+/// both its own id and the target key's id.
+fn info(import_key: &Key) -> Vec<u8> {
+    format!("strongroom {}", import_key.name).into_bytes()
+}

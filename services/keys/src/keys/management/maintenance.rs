@@ -1,0 +1,143 @@
+//! Background tasks: scheduled key rotation, and maintenance of the key cache and the list index.
+
+use std::time::Duration;
+
+use model::{Key, KeyState, RotateKey, STAGING_FORMAT, SetPrimary, StageVersion, Target, view};
+use model_types::{KeyId, Span, Time, Version};
+use pipeline::{Error, ScheduledRotation, active_epoch};
+use tokio::time::Instant;
+
+use crate::cache;
+use crate::keys::Keys;
+
+const LOOK: Duration = Duration::from_millis(250);
+const LIMIT: Duration = Duration::from_secs(5);
+/// How many due rotations are read from the state at a time.
+const AT_ONCE: usize = 16;
+/// How long before a scheduled rotation a key in the JWKS gets its next version. This is twice the time
+/// for which verifiers may cache the set.
+const STAGING_LEAD: Span = Span(10 * 60_000);
+const STAGING_INTERVAL: Span = Span(30_000);
+/// How many upcoming rotations are scanned for keys that are published in a JWKS.
+const UPCOMING_MAX: usize = 10_000;
+
+impl Keys {
+    /// Runs the key service's background tasks. Dropping the future wipes the cache of unwrapped
+    /// keys.
+    pub async fn keep(self) {
+        let guard = cache::guard(&self.cache, &self.local, &self.unwrapper);
+        tokio::join!(guard, self.lead(), self.index.keep());
+    }
+
+    async fn lead(&self) {
+        let mut staged_at = Time(0);
+        loop {
+            tokio::time::sleep(LOOK).await;
+            if self.local.is_leader() && self.unwrapper.can_unwrap() {
+                if let Err(error) = self.make_lineage_key(Instant::now() + LIMIT).await {
+                    tracing::debug!(%error, "cannot create the lineage key yet");
+                }
+                while self.rotate_what_is_due().await == AT_ONCE {}
+                let now = self.committable_time();
+                if now.0.abs_diff(staged_at.0) >= STAGING_INTERVAL.0 {
+                    staged_at = now;
+                    if let Err(error) = self.stage_upcoming(now).await {
+                        tracing::warn!(%error, "cannot stage the next version of a published key; retrying");
+                    }
+                }
+            }
+        }
+    }
+
+    /// This node's time, capped at the latest timestamp that the state machine would accept.
+    fn committable_time(&self) -> Time {
+        let log_time = self.local.read(|view| view::now(view)).unwrap_or_default();
+        self.local.now().min(log_time.plus(model::MAX_JUMP))
+    }
+
+    /// Adds the next version of each published key that rotates soon, so that it appears in the
+    /// JWKS before it signs.
+    async fn stage_upcoming(&self, now: Time) -> Result<(), Error> {
+        let (local, horizon) = (&self.local, now.plus(STAGING_LEAD));
+        if local.state_format()? < STAGING_FORMAT {
+            return Ok(());
+        }
+        for id in local.read(|view| view::rotations_due(view, horizon, UPCOMING_MAX))? {
+            let Some(key) = local.read(|view| view::key_by_id(view, id))? else { continue };
+            let is_upcoming = key.rotates_at().is_some_and(|at| at <= horizon);
+            if is_upcoming && key.is_published() && self.promotable(&key)?.is_none() {
+                let change = ScheduledRotation::Stage(StageVersion(self.rotation(&key).await?));
+                // After a conflict with another change, the next pass looks at the key again.
+                if self.system.propose_once(change, Instant::now() + LIMIT).await?.is_ok() {
+                    tracing::info!(key = %id, "staged the next version");
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The staged version that a scheduled rotation can promote instead of adding one.
+    fn promotable(&self, key: &Key) -> Result<Option<Version>, Error> {
+        self.local.read(|view| {
+            let Some(staged) = view::staged_version(view, key)? else { return Ok(None) };
+            let exposed_at = view::exposed_at(view, &view::exposures(view)?, key.id, &staged)?;
+            let is_usable = staged.state == KeyState::Enabled && exposed_at.is_none();
+            Ok((is_usable && key.algorithm.has_public_key()).then_some(staged.version))
+        })
+    }
+
+    async fn rotation(&self, key: &Key) -> Result<RotateKey, Error> {
+        let epoch = self.local.read(|view| active_epoch(view))?;
+        let wrapped = self.fresh(key, &epoch).await?;
+        Ok(RotateKey { target: unchanged(key), from: key.latest(), wrapped })
+    }
+
+    /// Rotates one batch of keys that are due, and returns how many were rotated.
+    async fn rotate_what_is_due(&self) -> usize {
+        let now = self.committable_time();
+        let keys =
+            self.local.read(|view| view::rotations_due(view, now, AT_ONCE)).unwrap_or_default();
+        let mut rotated = 0;
+        for key in keys {
+            match self.rotate_due(key, now).await {
+                Ok(is_done) => rotated += usize::from(is_done),
+                Err(error) => {
+                    tracing::warn!(%key, %error, "a scheduled rotation failed; retrying");
+                }
+            }
+        }
+        rotated
+    }
+
+    /// Rotates a key if it is due. The change expects the key's current revision, so two leaders
+    /// cannot both rotate it.
+    async fn rotate_due(&self, id: KeyId, now: Time) -> Result<bool, Error> {
+        let key = self.local.read(|view| view::key_by_id(view, id))?;
+        let Some(key) = key.filter(|key| key.rotates_at().is_some_and(|at| at <= now)) else {
+            return Ok(false);
+        };
+        let change = match self.promotable(&key)? {
+            Some(version) => {
+                ScheduledRotation::Promote(SetPrimary { target: unchanged(&key), version })
+            }
+            None => ScheduledRotation::Rotate(self.rotation(&key).await?),
+        };
+        let outcome = self.system.propose_once(change, Instant::now() + LIMIT).await?;
+        match &outcome {
+            Ok(_) => tracing::info!(key = %id, "rotated the key on schedule"),
+            Err(reject) => {
+                tracing::info!(key = %id, %reject, "skipped a scheduled rotation because of a concurrent change")
+            }
+        }
+        Ok(outcome.is_ok())
+    }
+}
+
+/// A change target that matches the key only while it still has its current revision.
+fn unchanged(key: &Key) -> Target {
+    Target {
+        namespace: key.namespace.clone(),
+        name: key.name.clone(),
+        revision: Some(key.revision),
+    }
+}

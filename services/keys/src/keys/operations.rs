@@ -1,0 +1,15 @@
+//! Cryptographic operations with keys, and the version selection and unwrapping that they share.
+
+pub(super) mod agree;
+pub(super) mod certificates;
+pub(super) mod data_key;
+pub(super) mod decrypt;
+pub(super) mod encrypt;
+pub(super) mod export;
+pub(super) mod key_access;
+pub(super) mod mac;
+pub(super) mod perform;
+pub(super) mod reencrypt;
+pub(super) mod select_versions;
+pub(super) mod sign;
+pub(super) mod wrap;

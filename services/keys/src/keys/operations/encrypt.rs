@@ -1,0 +1,98 @@
+//! Encrypts small values. Symmetric ciphertexts get a header that names the key and version; RSA
+//! ciphertexts have none.
+
+use crypto::key::Key;
+use crypto::{Header, SecretBytes, Suite};
+use model_types::limits::{AAD_MAX, PLAINTEXT_MAX};
+use model_types::{KeyUse, Scheme, Version};
+use pipeline::Error;
+use serde::{Deserialize, Serialize};
+
+use super::perform::{Job, Output};
+use super::select_versions::{Choice, Usable};
+use crate::keys::check;
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct EncryptItem {
+    #[serde(with = "crypto::between_members")]
+    pub plaintext: SecretBytes,
+    pub aad: Vec<u8>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheme: Option<Scheme>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<Version>,
+}
+
+impl Job for EncryptItem {
+    fn what(&self) -> KeyUse {
+        KeyUse::Encrypt
+    }
+
+    fn choice(&self) -> Choice {
+        Choice::of(self.version)
+    }
+
+    fn bytes(&self) -> usize {
+        self.plaintext.len()
+    }
+
+    fn aad(&self) -> &[u8] {
+        &self.aad
+    }
+
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
+        if self.plaintext.len() > PLAINTEXT_MAX {
+            let got = self.plaintext.len();
+            return Err(check::over_limit(
+                "plaintext",
+                PLAINTEXT_MAX,
+                format!(
+                    "`plaintext` has {got} bytes, at most {PLAINTEXT_MAX} are allowed: encrypt \
+                     larger data with a data key"
+                ),
+            ));
+        }
+        check::length("aad", self.aad.len(), AAD_MAX)?;
+        // Only deterministic encryption has a reason to choose a version. For other keys, that
+        // would just bypass rotation.
+        if self.version.is_some() && !key.algorithm.is_deterministic() {
+            let why = format!(
+                "{} keys always encrypt with their primary version: leave out `version`",
+                key.algorithm
+            );
+            return Err(Error::UnsupportedForKey(why));
+        }
+        check::encryption_scheme(key, self.scheme, &self.aad).map(drop)
+    }
+
+    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+        encrypt_under(usable, key, self.scheme, &self.aad, &self.plaintext).map(Output::public)
+    }
+}
+
+pub(crate) fn encrypt_under(
+    usable: &Usable,
+    key: &Key,
+    scheme: Option<Scheme>,
+    aad: &[u8],
+    plaintext: &SecretBytes,
+) -> Result<Vec<u8>, Error> {
+    let ciphertext = match check::encryption_scheme(&usable.key, scheme, aad)? {
+        Some(scheme) => {
+            let public = usable.public()?;
+            plaintext.expose(|plaintext| public.encrypt_oaep(scheme, plaintext))
+        }
+        None => {
+            let suite =
+                suite(&usable.key).ok_or_else(|| Error::Internal("the key has no suite".into()))?;
+            let header = Header { suite, key: usable.key.id.0, version: usable.version.0 };
+            plaintext.expose(|plaintext| crypto::encrypt(header, key.stored(), aad, plaintext))
+        }
+    };
+    ciphertext.map_err(check::failed)
+}
+
+pub(crate) fn suite(key: &model::Key) -> Option<Suite> {
+    key.algorithm.material().suite.and_then(Suite::of_number)
+}

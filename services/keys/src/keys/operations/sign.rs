@@ -1,0 +1,136 @@
+//! Signs and verifies messages and digests.
+
+use crypto::key::Key;
+use crypto::key::Signed;
+use model_types::limits::{CONTEXT_MAX, PLAINTEXT_MAX};
+use model_types::{Encoding, KeyUse, Scheme, Version};
+use pipeline::Error;
+use serde::{Deserialize, Serialize};
+
+use super::perform::{Job, Output};
+use super::select_versions::{Choice, Usable};
+use crate::keys::check;
+
+#[derive(Debug, Deserialize, Serialize)]
+pub enum Signable {
+    Message(Vec<u8>),
+    Digest(Vec<u8>),
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct SignItem {
+    pub what: Signable,
+    pub scheme: Option<Scheme>,
+    pub encoding: Option<Encoding>,
+    pub context: Vec<u8>,
+    /// The version that signs; the primary one by default. Verification uses [`VerifyItem::version`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<Version>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct VerifyItem {
+    pub signed: SignItem,
+    pub signature: Vec<u8>,
+    pub version: Option<Version>,
+    pub accept_compromised: bool,
+}
+
+impl SignItem {
+    fn signed(&self) -> Signed<'_> {
+        match &self.what {
+            Signable::Message(message) => Signed::Message(message),
+            Signable::Digest(digest) => Signed::Digest(digest),
+        }
+    }
+
+    fn form(&self, key: &model::Key) -> Result<(Scheme, Encoding), Error> {
+        // A JWS must use the algorithm that the key's JWK announces.
+        let announced = || key.jws_scheme().filter(|_| self.encoding == Some(Encoding::Jws));
+        let scheme = self.scheme.or_else(announced);
+        let scheme = check::one_of("scheme", key, key.algorithm.signing_schemes(), scheme)?;
+        Ok((scheme, check::one_of("encoding", key, key.algorithm.encodings(), self.encoding)?))
+    }
+}
+
+impl Job for SignItem {
+    fn what(&self) -> KeyUse {
+        KeyUse::Sign
+    }
+
+    fn choice(&self) -> Choice {
+        Choice::of(self.version)
+    }
+
+    fn bytes(&self) -> usize {
+        let (Signable::Message(bytes) | Signable::Digest(bytes)) = &self.what;
+        bytes.len()
+    }
+
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
+        let (scheme, _) = self.form(key)?;
+        match (&self.what, scheme.digest()) {
+            (Signable::Message(message), _) => {
+                check::length("message", message.len(), PLAINTEXT_MAX)?;
+            }
+            (Signable::Digest(_), None) => {
+                let tip = if scheme == Scheme::Ed25519 { ", or choose ed25519ph" } else { "" };
+                let why =
+                    format!("`digest`: {scheme} cannot sign a digest: send the `message`{tip}");
+                return Err(Error::UnsupportedForKey(why));
+            }
+            (Signable::Digest(digest), Some(hash)) if digest.len() != hash.bytes() => {
+                let (got, expected) = (digest.len(), hash.bytes());
+                let why = format!(
+                    "`digest` has {got} bytes, but {scheme} needs a {hash} digest of \
+                         {expected} bytes"
+                );
+                return Err(Error::invalid_field("digest", why));
+            }
+            (Signable::Digest(_), Some(_)) => {}
+        }
+        if !self.context.is_empty() && !matches!(scheme, Scheme::MlDsa | Scheme::Ed25519Ph) {
+            return Err(Error::UnsupportedForKey(format!("`context` must be empty for {scheme}")));
+        }
+        check::length("context", self.context.len(), CONTEXT_MAX)
+    }
+
+    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+        let (scheme, encoding) = self.form(&usable.key)?;
+        let signature =
+            key.sign(scheme, self.signed(), &self.context, encoding).map_err(check::failed)?;
+        Ok(Output { scheme: Some(scheme), ..Output::public(signature) })
+    }
+}
+
+impl Job for VerifyItem {
+    fn what(&self) -> KeyUse {
+        KeyUse::Verify
+    }
+
+    fn choice(&self) -> Choice {
+        Choice::any(self.version, self.accept_compromised)
+    }
+
+    fn bytes(&self) -> usize {
+        self.signed.bytes()
+    }
+
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
+        self.signed.check(key)
+    }
+
+    fn run(&self, usable: &Usable, _: &Key) -> Result<Output, Error> {
+        let Self { signed, signature, .. } = self;
+        let (scheme, encoding) = signed.form(&usable.key)?;
+        Ok(Output::verdict(usable.public()?.verify(
+            scheme,
+            signed.signed(),
+            &signed.context,
+            encoding,
+            signature,
+        )))
+    }
+}

@@ -1,0 +1,88 @@
+//! Wraps and unwraps callers' key material in standard formats that other products can read.
+
+use crypto::SecretBytes;
+use crypto::key::Key;
+use model_types::limits::KEY_MATERIAL_MAX;
+use model_types::{Family, KeyUse, Scheme, Version};
+use pipeline::Error;
+use serde::{Deserialize, Serialize};
+
+use super::perform::{Job, Output};
+use super::select_versions::{Choice, Usable};
+use crate::keys::check;
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct WrapItem {
+    #[serde(with = "crypto::between_members")]
+    pub material: SecretBytes,
+    pub scheme: Option<Scheme>,
+}
+
+#[derive(Debug, Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+pub struct UnwrapItem {
+    pub wrapped: Vec<u8>,
+    pub scheme: Option<Scheme>,
+    pub version: Option<Version>,
+    pub accept_compromised: bool,
+}
+
+pub(crate) fn scheme_of(key: &model::Key, asked: Option<Scheme>) -> Result<Scheme, Error> {
+    check::one_of("scheme", key, key.algorithm.wrapping_schemes(), asked)
+}
+
+impl Job for WrapItem {
+    fn what(&self) -> KeyUse {
+        KeyUse::Wrap
+    }
+
+    fn choice(&self) -> Choice {
+        Choice::default()
+    }
+
+    fn bytes(&self) -> usize {
+        self.material.len()
+    }
+
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
+        if self.material.is_empty() {
+            return Err(Error::invalid_field("key_material", "`key_material` must not be empty"));
+        }
+        check::length("key_material", self.material.len(), KEY_MATERIAL_MAX)?;
+        scheme_of(key, self.scheme).map(drop)
+    }
+
+    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+        let wrapped = key.wrap(scheme_of(&usable.key, self.scheme)?, &[], &self.material);
+        wrapped.map(Output::public).map_err(check::failed)
+    }
+}
+
+impl Job for UnwrapItem {
+    fn what(&self) -> KeyUse {
+        KeyUse::Unwrap
+    }
+
+    fn choice(&self) -> Choice {
+        Choice::any(self.version, self.accept_compromised)
+    }
+
+    fn bytes(&self) -> usize {
+        self.wrapped.len()
+    }
+
+    fn check(&self, key: &model::Key) -> Result<(), Error> {
+        check::length("wrapped", self.wrapped.len(), 2 * KEY_MATERIAL_MAX)?;
+        scheme_of(key, self.scheme).map(drop)
+    }
+
+    fn run(&self, usable: &Usable, key: &Key) -> Result<Output, Error> {
+        let material = key.algorithm().material();
+        let is_hybrid =
+            material.family == Family::Rsa && self.wrapped.len() > material.bytes.into();
+        let scheme =
+            scheme_of(&usable.key, self.scheme.or(is_hybrid.then_some(Scheme::RsaAesKwp)))?;
+        key.unwrap(scheme, &[], &self.wrapped).map(Output::secret).map_err(|_| Error::Cryptographic)
+    }
+}

@@ -1,0 +1,43 @@
+//! Errors carry structured details, whether the key service or the state machine rejects the request.
+
+use gateway::NewKey;
+use model_types::limits::DESCRIPTION_MAX;
+use model_types::{Operation, Span, State, Version};
+use pipeline::{EntityKind, ErrorDetail};
+use service_fixture::{Outcome, new_key};
+
+use crate::support::{KeyRequests, start_node};
+
+#[track_caller]
+fn detail(result: &impl Outcome) -> ErrorDetail {
+    result.error().expect("the request must fail").detail().expect("a detail").clone()
+}
+
+#[test]
+fn errors_name_the_entity_the_state_the_field_and_the_limit() {
+    let node = start_node();
+    let root = node.root();
+    let key = ErrorDetail::Entity(EntityKind::Key);
+    assert_eq!(detail(&root.show_key("k")), key);
+    assert_eq!(detail(&root.transition("k", Operation::Disable)), key);
+
+    root.create_key(new_key("k")).unwrap();
+    assert_eq!(detail(&root.create_key(new_key("k"))), key);
+    let missing_version = root.transition_version("k", 9, Operation::Disable);
+    assert_eq!(detail(&missing_version), ErrorDetail::Entity(EntityKind::KeyVersion));
+
+    let state = State::Deactivated;
+    root.rotate("k").unwrap();
+    root.transition_version("k", 1, Operation::Deactivate).unwrap();
+    let enabled = root.transition_version("k", 1, Operation::Enable);
+    assert_eq!(detail(&enabled), ErrorDetail::KeyState { state, version: Some(Version(1)) });
+    root.transition("k", Operation::Deactivate).unwrap();
+    let enabled = root.transition("k", Operation::Enable);
+    assert_eq!(detail(&enabled), ErrorDetail::KeyState { state, version: None });
+
+    let too_fast = root.create_key(NewKey { rotation_period: Some(Span(1)), ..new_key("a") });
+    assert_eq!(detail(&too_fast), ErrorDetail::Field { name: "rotation.period".into() });
+    let description = "x".repeat(DESCRIPTION_MAX + 1);
+    let limit = ErrorDetail::FieldLimit { name: "description".into(), max: DESCRIPTION_MAX as u64 };
+    assert_eq!(detail(&root.create_key(NewKey { description, ..new_key("b") })), limit);
+}
